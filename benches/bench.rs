@@ -1,7 +1,8 @@
-//! Benchmarks of the log: appends compared with `pwrite`, recovery, offset lookups and the cost of 20,000 partitions.
+//! Benchmarks of the log: appends compared with `pwrite`, recovery, offset lookups and the cost of
+//! 20,000 partitions.
 //!
-//! Run them with `cargo bench`, or some with `cargo bench --bench bench -- WORD`. `KLOG_BENCH_FOLDER` overrides the system's temporary
-//! directory.
+//! Run them with `cargo bench`, or some with `cargo bench --bench bench -- WORD`.
+//! `KLOG_BENCH_FOLDER` overrides the system's temporary directory.
 
 use std::fs::OpenOptions;
 use std::hint::black_box;
@@ -26,11 +27,13 @@ const SAMPLE_TIME: Duration = Duration::from_millis(50);
 
 /// Whether the command line names no benchmark, or a part of `name`.
 fn is_selected(name: &str) -> bool {
-    let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
+    let words: Vec<String> =
+        std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
     words.is_empty() || words.iter().any(|word| name.contains(word))
 }
 
-/// Prints the median and quartiles of the time per iteration. `run` times a number of iterations, each of which handles `bytes_len` bytes.
+/// Prints the median and quartiles of the time per iteration. `run` times a number of iterations,
+/// each of which handles `bytes_len` bytes.
 fn measure(name: &str, bytes_len: Option<u64>, run: &mut dyn FnMut(u64) -> Duration) {
     if !is_selected(name) {
         return;
@@ -40,10 +43,13 @@ fn measure(name: &str, bytes_len: Option<u64>, run: &mut dyn FnMut(u64) -> Durat
     while run(iters.into()) < SAMPLE_TIME {
         iters *= 2;
     }
-    let mut samples: Vec<Duration> = (0..SAMPLES_COUNT).map(|_| run(iters.into()) / iters).collect();
+    let mut samples: Vec<Duration> =
+        (0..SAMPLES_COUNT).map(|_| run(iters.into()) / iters).collect();
     samples.sort_unstable();
     let [low, median, high] = [1, 2, 3].map(|quartile| samples[quartile * SAMPLES_COUNT / 4]);
-    let rate = bytes_len.map(|len| format!(", {:.0} MB/s", len as f64 / median.as_secs_f64() / 1e6)).unwrap_or_default();
+    let rate = bytes_len
+        .map(|len| format!(", {:.0} MB/s", len as f64 / median.as_secs_f64() / 1e6))
+        .unwrap_or_default();
     println!("{name}: {median:.2?} (quartiles {low:.2?} and {high:.2?}){rate}");
 }
 
@@ -69,9 +75,13 @@ fn config() -> Arc<LogConfig> {
 }
 
 fn open_at(folder: PathBuf, config: &Arc<LogConfig>, shutdown: Shutdown) -> Log {
-    let tp = TopicPartition { topic: TopicName::new("bench").expect("a name"), partition: PartitionIndex::new(0).expect("a number") };
+    let tp = TopicPartition {
+        topic: TopicName::new("bench").expect("a name"),
+        partition: PartitionIndex::new(0).expect("a number"),
+    };
     let opened = RecoveryParams::after(shutdown);
-    Log::open(folder, tp, Uuid::from_random([1; 16]), Arc::clone(config), opened, NOW).expect("opens")
+    Log::open(folder, tp, Uuid::from_random([1; 16]), Arc::clone(config), opened, NOW)
+        .expect("opens")
 }
 
 /// Builds a batch of exactly `bytes_len` bytes.
@@ -93,10 +103,14 @@ fn appends() {
         let batch = batch(bytes_len);
         let name = format!("append {bytes_len} bytes");
         let bytes_len = Some(batch.bytes.len() as u64);
-        // The latency that a client sees. It excludes the page faults for the segment's next memory-mapped window, which a broker takes on
-        // another thread.
-        measure(&format!("{name}, klog"), bytes_len, &mut |iters| time_appends(&config, &batch, iters, false));
-        measure(&format!("{name}, klog with the page faults"), bytes_len, &mut |iters| time_appends(&config, &batch, iters, true));
+        // The latency that a client sees. It excludes the page faults for the segment's next
+        // memory-mapped window, which a broker takes on another thread.
+        measure(&format!("{name}, klog"), bytes_len, &mut |iters| {
+            time_appends(&config, &batch, iters, false)
+        });
+        measure(&format!("{name}, klog with the page faults"), bytes_len, &mut |iters| {
+            time_appends(&config, &batch, iters, true)
+        });
         measure(&format!("{name}, pwrite"), bytes_len, &mut |iters| time_pwrites(&batch, iters));
     }
 }
@@ -132,7 +146,11 @@ fn time_pwrites(batch: &ValidBatch, iters: u64) -> Duration {
     let mut left = iters;
     while left > 0 {
         let folder = folder();
-        let file = OpenOptions::new().write(true).create_new(true).open(folder.path().join("plain")).expect("opens");
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .open(folder.path().join("plain"))
+            .expect("opens");
         let started = Instant::now();
         let count = left.min(per_file);
         for i in 0..count {
@@ -165,8 +183,12 @@ fn recovery_and_lookups() {
     let bytes_len = 1_000_000_000;
     let path = write_crashed_log(folder.path(), &config, bytes_len);
     let open = |shutdown| open_at(path.clone(), &config, shutdown);
-    measure("open a log of 1 GB after a crash", None, &mut |iters| repeat(iters, || open(Shutdown::ProcessDied).end()));
-    measure("open a log of 1 GB after a power loss", Some(bytes_len), &mut |iters| repeat(iters, || open(Shutdown::PowerLost).end()));
+    measure("open a log of 1 GB after a crash", None, &mut |iters| {
+        repeat(iters, || open(Shutdown::ProcessDied).end())
+    });
+    measure("open a log of 1 GB after a power loss", Some(bytes_len), &mut |iters| {
+        repeat(iters, || open(Shutdown::PowerLost).end())
+    });
 
     let mut log = open(Shutdown::ProcessDied);
     let end = log.end().get();
@@ -174,7 +196,8 @@ fn recovery_and_lookups() {
     measure("look up an offset anywhere in 1 GB", None, &mut |iters| {
         repeat(iters, || {
             at = (at * 6_364_136_223 + 1_442_695_040) % end;
-            log.read(Offset::new(at).expect("not negative"), 1 << 20, log.end(), true).expect("reads")
+            log.read(Offset::new(at).expect("not negative"), 1 << 20, log.end(), true)
+                .expect("reads")
         })
     });
     let batch = batch(1 << 10);
@@ -189,7 +212,9 @@ fn recovery_and_lookups() {
 /// Returns the resident memory of this process, without file-backed and shared pages.
 fn resident_bytes() -> usize {
     let text = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let field = |i: usize| text.split(' ').nth(i).and_then(|pages| pages.trim().parse::<usize>().ok()).unwrap_or(0);
+    let field = |i: usize| {
+        text.split(' ').nth(i).and_then(|pages| pages.trim().parse::<usize>().ok()).unwrap_or(0)
+    };
     (field(1) - field(2)) * 4096
 }
 
@@ -201,13 +226,15 @@ fn many_partitions() {
     let path = |i: usize| folder.path().join(format!("bench-{i}"));
     let before = resident_bytes();
     let started = Instant::now();
-    let mut logs: Vec<Log> = (0..PARTITIONS).map(|i| open_at(path(i), &config, Shutdown::Clean)).collect();
+    let mut logs: Vec<Log> =
+        (0..PARTITIONS).map(|i| open_at(path(i), &config, Shutdown::Clean)).collect();
     let created = started.elapsed();
     let empty = resident_bytes() - before;
     let started = Instant::now();
     for log in &mut logs {
         log.append_as_leader(&batch, LeaderEpoch::ZERO, NOW).expect("appends");
-        // After two calls without an append in between, the log counts as idle and releases its append resources.
+        // After two calls without an append in between, the log counts as idle and releases its
+        // append resources.
         log.housekeeping(NOW, log.end(), true).expect("keeps");
         log.housekeeping(NOW, log.end(), true).expect("keeps");
     }
@@ -223,9 +250,15 @@ fn many_partitions() {
         again.push(started.elapsed());
         drop(logs);
     }
-    println!("{PARTITIONS} partitions, one thread: created in {created:.2?} ({} bytes each)", empty / PARTITIONS);
+    println!(
+        "{PARTITIONS} partitions, one thread: created in {created:.2?} ({} bytes each)",
+        empty / PARTITIONS
+    );
     println!("  appended to once and released in {written:.2?} ({} bytes each)", held / PARTITIONS);
-    println!("  closed in {closed:.2?}, reopened in {:.2?}, recovered after a crash in {:.2?}", again[0], again[1]);
+    println!(
+        "  closed in {closed:.2?}, reopened in {:.2?}, recovered after a crash in {:.2?}",
+        again[0], again[1]
+    );
 }
 
 fn main() {

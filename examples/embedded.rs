@@ -7,14 +7,20 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use klog::broker::{Server, ServerConfig};
-use klog::client::{Client, ClientConfig, Consumer, Event, NewRecord, NewTopic, Position, Producer};
+use klog::client::{
+    Client, ClientConfig, Consumer, Event, NewRecord, NewTopic, Position, Producer,
+};
 use klog::types::{PartitionIndex, TopicName, TopicPartition};
 
 /// Starts a broker, produces three records and consumes them.
 #[tokio::main]
 pub async fn main() -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
-    let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+    let config = ServerConfig {
+        listen: "127.0.0.1:0".to_owned(),
+        data: directory.path().join("data"),
+        ..ServerConfig::default()
+    };
     let server = Server::start(config).await?;
     println!("broker listening on {}", server.address());
 
@@ -25,24 +31,33 @@ pub async fn main() -> Result<(), Box<dyn Error>> {
         outcome?;
     }
 
-    // `send` waits for each acknowledgement. For throughput, use `push` with the delivery callback of `Producer::new`.
+    // `send` waits for each acknowledgement. For throughput, use `push` with the delivery callback
+    // of `Producer::new`.
     let producer = Producer::new(&client, |_| {});
     let mut writer = producer.topic(&topic).await?;
     for word in ["hello", "from", "inside"] {
-        let (partition, stored) = writer.send(&NewRecord { value: Some(word.as_bytes()), ..NewRecord::default() }).await?;
-        println!("{word} is in partition {partition} at offset {}", stored.base_offset.ok_or("no offset")?);
+        let (partition, stored) = writer
+            .send(&NewRecord { value: Some(word.as_bytes()), ..NewRecord::default() })
+            .await?;
+        println!(
+            "{word} is in partition {partition} at offset {}",
+            stored.base_offset.ok_or("no offset")?
+        );
     }
     producer.close().await?;
 
     let mut consumer = Consumer::new(&client);
-    let partition = TopicPartition { topic, partition: PartitionIndex::new(0).ok_or("no such partition")? };
+    let partition =
+        TopicPartition { topic, partition: PartitionIndex::new(0).ok_or("no such partition")? };
     consumer.assign(&[(partition, Position::Earliest)]).await?;
     let mut words = Vec::new();
     while words.len() < 3 {
         match consumer.poll(Duration::from_secs(10)).await? {
             Some(Event::Records(fetched)) => {
                 let _: ControlFlow<()> = fetched.for_each(|record| {
-                    words.push(String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned());
+                    words.push(
+                        String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned(),
+                    );
                     ControlFlow::Continue(())
                 })?;
             }

@@ -1,4 +1,5 @@
-//! Fuzzes request frames, and the same bytes as responses. Decoding must yield a message or an error.
+//! Fuzzes request frames, and the same bytes as responses. Decoding must yield a message or an
+//! error.
 #![no_main]
 
 use bytes::Bytes;
@@ -14,7 +15,10 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let body = frame.slice(frame.len() - input.left()..);
     if let Ok(encoded) = api.reencode_request(header.version, body.clone()) {
         // Re-encoding is stable.
-        assert_eq!(api.reencode_request(header.version, encoded.clone().into()).as_ref(), Ok(&encoded));
+        assert_eq!(
+            api.reencode_request(header.version, encoded.clone().into()).as_ref(),
+            Ok(&encoded)
+        );
     }
     let mut input = Reader::new(body.clone());
     if api.read_response_header(header.version, &mut input).is_ok() {

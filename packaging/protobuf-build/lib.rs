@@ -1,14 +1,15 @@
 //! Generates the message types of `raft-proto` without protoc.
 //!
-//! The published `protobuf-build` runs protoc 3, and has no copy of it for Apple silicon. This package has only the methods that the
-//! build script of `raft-proto` calls.
+//! The published `protobuf-build` runs protoc 3, and has no copy of it for Apple silicon. This
+//! package has only the methods that the build script of `raft-proto` calls.
 
 use std::path::PathBuf;
 use std::{env, fs};
 
 use protobuf_codegen_pure::Codegen;
 
-/// The `.proto` files to compile, and the directories of their imports. Its methods panic on failure, which fails the build.
+/// The `.proto` files to compile, and the directories of their imports. Its methods panic on
+/// failure, which fails the build.
 #[derive(Default)]
 pub struct Builder {
     codegen: Codegen,
@@ -48,10 +49,13 @@ impl Builder {
 
     /// Writes the modules to `$OUT_DIR/protos`, with a `mod.rs` that declares them.
     pub fn generate(&mut self) {
-        let directory = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR for a build script")).join("protos");
+        let directory =
+            PathBuf::from(env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR for a build script"))
+                .join("protos");
         fs::create_dir_all(&directory).expect("OUT_DIR is writable");
         self.codegen.out_dir(&directory).run().expect("the .proto files are valid");
-        let declarations: String = self.modules.iter().map(|module| format!("pub mod {module};\n")).collect();
+        let declarations: String =
+            self.modules.iter().map(|module| format!("pub mod {module};\n")).collect();
         fs::write(directory.join("mod.rs"), declarations).expect("OUT_DIR is writable");
     }
 }

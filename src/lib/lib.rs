@@ -1,5 +1,8 @@
 #![doc = include_str!("README.md")]
-#![cfg_attr(not(feature = "console"), allow(dead_code, unused_imports, reason = "some items serve only the optional modules"))]
+#![cfg_attr(
+    not(feature = "console"),
+    allow(dead_code, unused_imports, reason = "some items serve only the optional modules")
+)]
 
 pub mod access;
 pub mod broker;

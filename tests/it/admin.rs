@@ -33,7 +33,11 @@ impl Fixture {
     }
 
     fn metadata(&mut self) -> MetadataResponse {
-        let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..MetadataRequest::default() };
+        let request = MetadataRequest {
+            topics: None,
+            allow_auto_topic_creation: false,
+            ..MetadataRequest::default()
+        };
         self.raw.call(12, &request)
     }
 
@@ -44,7 +48,10 @@ impl Fixture {
     }
 
     fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> i16 {
-        let configs = configs.iter().map(|(name, value)| RequestConfig { name: (*name).into(), value: Some((*value).into()) });
+        let configs = configs.iter().map(|(name, value)| RequestConfig {
+            name: (*name).into(),
+            value: Some((*value).into()),
+        });
         let topic = RequestTopic {
             name: name.into(),
             num_partitions: partitions,
@@ -58,16 +65,28 @@ impl Fixture {
 
     fn alter(&mut self, resource_type: i8, resource_name: &str, name: &str, value: &str) -> i16 {
         let config = Altering { name: name.into(), config_operation: 0, value: Some(value.into()) };
-        let resource = AlteringResource { resource_type, resource_name: resource_name.into(), configs: vec![config] };
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
+        let resource = AlteringResource {
+            resource_type,
+            resource_name: resource_name.into(),
+            configs: vec![config],
+        };
+        let request =
+            IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
         self.raw.call(1, &request).responses[0].error_code
     }
 
     /// Returns the value and source of a topic config.
     fn config(&mut self, topic: &str, name: &str) -> (String, i8) {
         let configuration_keys = Some(vec![name.to_owned()]);
-        let resource = RequestResource { resource_type: TOPIC, resource_name: topic.into(), configuration_keys };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..DescribeConfigsRequest::default() };
+        let resource = RequestResource {
+            resource_type: TOPIC,
+            resource_name: topic.into(),
+            configuration_keys,
+        };
+        let request = DescribeConfigsRequest {
+            resources: vec![resource],
+            ..DescribeConfigsRequest::default()
+        };
         let config = self.raw.call(4, &request).results.remove(0).configs.remove(0);
         (config.value.unwrap(), config.config_source)
     }
@@ -82,13 +101,17 @@ fn topics_and_configs_survive_kill_and_clean_shutdown() {
     let grow = Growing { name: "kept".into(), count: 3, assignments: None };
     let grow = CreatePartitionsRequest { topics: vec![grow], ..CreatePartitionsRequest::default() };
     assert_eq!(fixture.raw.call(3, &grow).results[0].error_code, 0);
-    let delete = DeleteTopicsRequest { topic_names: vec!["gone".into()], ..DeleteTopicsRequest::default() };
+    let delete =
+        DeleteTopicsRequest { topic_names: vec!["gone".into()], ..DeleteTopicsRequest::default() };
     assert_eq!(fixture.raw.call(5, &delete).responses[0].error_code, 0);
     assert_eq!(fixture.alter(TOPIC, "kept", "max.message.bytes", "5000"), 0);
     assert_eq!(fixture.alter(BROKER, "", "log.segment.bytes", "2000000"), 0);
     let topics = fixture.topics();
     let cluster_id = fixture.metadata().cluster_id;
-    assert_eq!(topics.iter().map(|(name, _, partitions)| (name.as_str(), *partitions)).collect::<Vec<_>>(), [("kept", 3)]);
+    assert_eq!(
+        topics.iter().map(|(name, _, partitions)| (name.as_str(), *partitions)).collect::<Vec<_>>(),
+        [("kept", 3)]
+    );
 
     for round in ["killed", "stopped"] {
         match round {
@@ -120,7 +143,12 @@ fn torn_metadata_log_is_truncated_and_corrupt_one_prevents_startup() {
     let topics = fixture.topics();
     fixture.node.kill();
     let path = dir.path().join("data/klog-quorum/raft.log");
-    OpenOptions::new().append(true).open(&path).unwrap().write_all(&[0, 0, 0, 90, 1, 2, 3, 4, 5]).unwrap();
+    OpenOptions::new()
+        .append(true)
+        .open(&path)
+        .unwrap()
+        .write_all(&[0, 0, 0, 90, 1, 2, 3, 4, 5])
+        .unwrap();
     let mut fixture = Fixture::open(&dir);
     assert_eq!(fixture.topics(), topics);
     assert_eq!(fixture.create("d", 1, &[]), 0);
@@ -141,7 +169,10 @@ fn torn_metadata_log_is_truncated_and_corrupt_one_prevents_startup() {
         .unwrap();
     let message = String::from_utf8(output.stderr).unwrap();
     assert!(
-        !output.status.success() && message.contains("klog-quorum, raft.log is damaged at byte 16: restore that directory from a backup"),
+        !output.status.success()
+            && message.contains(
+                "klog-quorum, raft.log is damaged at byte 16: restore that directory from a backup"
+            ),
         "{message}"
     );
 }
@@ -151,7 +182,10 @@ fn auto_created_topic_uses_broker_defaults() {
     let node = Node::start_with(&["--set", "num.partitions=4"]);
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let requested = |allow| MetadataRequest {
-        topics: Some(vec![klog::wire::api::k03_metadata::RequestTopic { name: Some("wanted".into()), topic_id: Uuid::ZERO }]),
+        topics: Some(vec![klog::wire::api::k03_metadata::RequestTopic {
+            name: Some("wanted".into()),
+            topic_id: Uuid::ZERO,
+        }]),
         allow_auto_topic_creation: allow,
         ..MetadataRequest::default()
     };
@@ -168,14 +202,26 @@ fn auto_created_topic_uses_broker_defaults() {
     assert_eq!(raw.call(12, &requested(true)).topics[0].error_code, 3);
 }
 
-/// The count exceeds both the limit per request and the number of topics that a retry can deduplicate.
+/// The count exceeds both the limit per request and the number of topics that a retry can
+/// deduplicate.
 #[test]
 fn oversized_create_topics_request_is_rejected_per_topic() {
     let dir = tempfile::tempdir().unwrap();
     let mut fixture = Fixture::open(&dir);
-    let topic = |number| RequestTopic { name: format!("{number}"), num_partitions: 1, replication_factor: 1, ..RequestTopic::default() };
-    let request = CreateTopicsRequest { topics: (0..66_000).map(topic).collect(), ..CreateTopicsRequest::default() };
+    let topic = |number| RequestTopic {
+        name: format!("{number}"),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..RequestTopic::default()
+    };
+    let request = CreateTopicsRequest {
+        topics: (0..66_000).map(topic).collect(),
+        ..CreateTopicsRequest::default()
+    };
     let response = fixture.raw.call(7, &request);
-    assert!(response.topics.len() == 66_000 && response.topics.iter().all(|topic| topic.error_code != 0));
+    assert!(
+        response.topics.len() == 66_000
+            && response.topics.iter().all(|topic| topic.error_code != 0)
+    );
     assert_eq!(fixture.create("one", 1, &[]), 0);
 }

@@ -1,4 +1,5 @@
-//! The test binary's allocator, which measures heap use. Counters are per thread, so parallel tests do not affect each other.
+//! The test binary's allocator, which measures heap use. Counters are per thread, so parallel tests
+//! do not affect each other.
 #![allow(unsafe_code)] // A `GlobalAlloc` needs `unsafe`. This one only forwards to `System`.
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -22,7 +23,8 @@ fn count(bytes: isize) {
     });
 }
 
-// SAFETY: every call is forwarded to `System` unchanged. Counting touches only two thread-local cells and never allocates.
+// SAFETY: every call is forwarded to `System` unchanged. Counting touches only two thread-local
+// cells and never allocates.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
@@ -38,7 +40,8 @@ unsafe impl GlobalAlloc for Counting {
 
     unsafe fn realloc(&self, ptr: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
         count(new_size as isize - layout.size() as isize);
-        // SAFETY: `ptr` was allocated by `System` through this allocator, and the caller upholds the contract of `GlobalAlloc::realloc`.
+        // SAFETY: `ptr` was allocated by `System` through this allocator, and the caller upholds
+        // the contract of `GlobalAlloc::realloc`.
         unsafe { System.realloc(ptr, layout, new_size) }
     }
 }

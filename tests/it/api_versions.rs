@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use klog::wire::api::k03_metadata::MetadataRequest;
-use klog::wire::api::k18_api_versions::{ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature};
+use klog::wire::api::k18_api_versions::{
+    ApiVersionsRequest, ApiVersionsResponse, ResponseApiKey, ResponseSupportedFeature,
+};
 use klog::wire::api::{Api, ApiKey, Request};
 use klog::wire::codec::{Reader, Wire, Writer};
 use klog::wire::error::ErrorCode;
@@ -12,7 +14,10 @@ use crate::raw::RawConnection;
 use crate::support::Node;
 
 fn named(name: &str, version: &str) -> ApiVersionsRequest {
-    ApiVersionsRequest { client_software_name: name.to_owned(), client_software_version: version.to_owned() }
+    ApiVersionsRequest {
+        client_software_name: name.to_owned(),
+        client_software_version: version.to_owned(),
+    }
 }
 
 /// Returns the version ranges that a node advertises.
@@ -71,7 +76,11 @@ fn ranges_include_versions_that_clients_assume() {
         let range = ranges.iter().find(|range| range.api_key == key.number());
         let range = range.unwrap_or_else(|| panic!("{client}: {} is not told", key.name()));
         for version in *versions {
-            assert!(range.min_version <= *version && *version <= range.max_version, "{client}: {} v{version}", key.name());
+            assert!(
+                range.min_version <= *version && *version <= range.max_version,
+                "{client}: {} v{version}",
+                key.name()
+            );
         }
     }
 }
@@ -82,7 +91,8 @@ fn ranges_match_kafka_4_3() {
         let key = Api::try_from(range.api_key).unwrap();
         let (mut first, mut last) = key.versions();
         match key {
-            // Old librdkafka compresses only if Produce v0 is advertised. InitProducerId v6 is not stable in Kafka 4.3.
+            // Old librdkafka compresses only if Produce v0 is advertised. InitProducerId v6 is not
+            // stable in Kafka 4.3.
             Api::Produce => first = 0,
             Api::InitProducerId => last = 5,
             _ => (),
@@ -111,11 +121,13 @@ fn response_header_is_v0_in_every_version() {
         let response = raw.read_frame().unwrap().unwrap();
         assert_eq!(response[..4], (7000 + i32::from(version)).to_be_bytes());
         let mut input = Reader::new(response.slice(4..));
-        let body = ApiVersionsResponse::get(ApiKey::ApiVersions.version(version), &mut input).unwrap();
+        let body =
+            ApiVersionsResponse::get(ApiKey::ApiVersions.version(version), &mut input).unwrap();
         assert_eq!((body.error_code, input.left()), (0, 0), "v{version}");
         assert!(!body.api_keys.is_empty());
         if version >= 3 {
-            // Old librdkafka crashes on a tagged field with its default value. All have their defaults here, so the tag count must be 0.
+            // Old librdkafka crashes on a tagged field with its default value. All have their
+            // defaults here, so the tag count must be 0.
             assert_eq!(response.last(), Some(&0));
         }
     }
@@ -144,7 +156,9 @@ fn unsupported_version_gets_a_v0_response_with_the_supported_range() {
 fn invalid_software_name_is_rejected_without_closing_the_connection() {
     let node = Node::start();
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    for (name, version) in [("", "1"), ("a", ""), ("-a", "1"), ("a", "1."), ("a b", "1"), ("a", "1\n"), ("é", "1")] {
+    for (name, version) in
+        [("", "1"), ("a", ""), ("-a", "1"), ("a", "1."), ("a b", "1"), ("a", "1\n"), ("é", "1")]
+    {
         let response = raw.call(3, &named(name, version));
         assert_eq!(response.error_code, ErrorCode::InvalidRequest.code(), "{name:?} {version:?}");
         assert_eq!(response.api_keys, []);
@@ -155,7 +169,9 @@ fn invalid_software_name_is_rejected_without_closing_the_connection() {
 #[test]
 fn other_unknown_versions_and_keys_close_the_connection() {
     let node = Node::start();
-    for (key, version) in [(3, 14), (3, -1), (0, 2), (0, 14), (4, 0), (5, 0), (999, 0), (-1, 0), (i16::MIN, 3)] {
+    for (key, version) in
+        [(3, 14), (3, -1), (0, 2), (0, 14), (4, 0), (5, 0), (999, 0), (-1, 0), (i16::MIN, 3)]
+    {
         let mut raw = RawConnection::connect(node.address()).unwrap();
         let mut frame = header(key, version, 1, false);
         frame.extend([0; 40]);
@@ -197,7 +213,11 @@ fn invalid_frame_length_closes_the_connection() {
 fn metadata_distinguishes_null_and_empty_topic_lists_after_v0() {
     // Metadata v0 cannot encode a null topic list.
     let body = |version, bytes: &[u8]| {
-        MetadataRequest::get(ApiKey::Metadata.version(version), &mut Reader::new(Bytes::copy_from_slice(bytes))).map(|body| body.topics)
+        MetadataRequest::get(
+            ApiKey::Metadata.version(version),
+            &mut Reader::new(Bytes::copy_from_slice(bytes)),
+        )
+        .map(|body| body.topics)
     };
     assert_eq!(body(0, &[0, 0, 0, 0]), Ok(Some(vec![])));
     assert!(body(0, &[0xff, 0xff, 0xff, 0xff]).is_err());
@@ -209,7 +229,8 @@ fn metadata_distinguishes_null_and_empty_topic_lists_after_v0() {
 
 #[test]
 fn features_at_their_default_are_not_written() {
-    // Without features, the response ends in a tag count of 0. Otherwise only the non-default tagged fields are written.
+    // Without features, the response ends in a tag count of 0. Otherwise only the non-default
+    // tagged fields are written.
     let v = ApiKey::ApiVersions.version(3);
     let encode = |response: &ApiVersionsResponse| {
         let mut out = Writer::default();
@@ -218,12 +239,21 @@ fn features_at_their_default_are_not_written() {
     };
     assert_eq!(encode(&ApiVersionsResponse::default()), [0, 0, 1, 0, 0, 0, 0, 0]);
     let feature = ResponseSupportedFeature { name: "f".to_owned(), min_version: 1, max_version: 2 };
-    let with = ApiVersionsResponse { supported_features: vec![feature], finalized_features_epoch: 0, ..ApiVersionsResponse::default() };
+    let with = ApiVersionsResponse {
+        supported_features: vec![feature],
+        finalized_features_epoch: 0,
+        ..ApiVersionsResponse::default()
+    };
     let tagged = [2, 0, 8, 2, 2, b'f', 0, 1, 0, 2, 0, 1, 8, 0, 0, 0, 0, 0, 0, 0, 0];
     assert_eq!(encode(&with)[7..], tagged);
     let mut out = Writer::default();
     write_response_header(ApiKey::ApiVersions, 4, 9, &mut out);
     assert_eq!(out.bytes, [0, 0, 0, 9]);
-    assert_eq!(RequestHeader::read(&mut Reader::new(Bytes::from(header(18, 3, 9, true)))).unwrap().correlation_id, 9);
+    assert_eq!(
+        RequestHeader::read(&mut Reader::new(Bytes::from(header(18, 3, 9, true))))
+            .unwrap()
+            .correlation_id,
+        9
+    );
     assert_eq!(<ApiVersionsRequest as Request>::KEY.number(), 18);
 }

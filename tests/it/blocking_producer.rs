@@ -1,17 +1,23 @@
-//! klog's own producer for synchronous tests, which can keep a transaction open while they do other things.
+//! klog's own producer for synchronous tests, which can keep a transaction open while they do other
+//! things.
 
 use klog::client::{Client, ClientConfig, NewRecord, Producer};
 use klog::types::TopicName;
 use tokio::runtime::{Builder, Runtime};
 
-/// An idempotent producer whose calls block, and panic on any error. Dropping it does not end its transaction.
+/// An idempotent producer whose calls block, and panic on any error. Dropping it does not end its
+/// transaction.
 pub struct BlockingProducer {
     producer: Producer,
     runtime: Runtime,
 }
 
 impl BlockingProducer {
-    pub fn connect(brokers: &str, transactional_id: Option<&str>, properties: &[(&str, &str)]) -> BlockingProducer {
+    pub fn connect(
+        brokers: &str,
+        transactional_id: Option<&str>,
+        properties: &[(&str, &str)],
+    ) -> BlockingProducer {
         let mut config = ClientConfig::new(brokers);
         config.allow_auto_create = true;
         for (key, value) in properties {
@@ -30,8 +36,13 @@ impl BlockingProducer {
 
     /// Sends one record and waits for its acknowledgement.
     pub fn send(&self, topic: &str, key: &str, value: &str) {
-        let record = NewRecord { key: Some(key.as_bytes()), value: Some(value.as_bytes()), ..NewRecord::default() };
-        let mut writer = self.runtime.block_on(self.producer.topic(&TopicName::new(topic).unwrap())).unwrap();
+        let record = NewRecord {
+            key: Some(key.as_bytes()),
+            value: Some(value.as_bytes()),
+            ..NewRecord::default()
+        };
+        let mut writer =
+            self.runtime.block_on(self.producer.topic(&TopicName::new(topic).unwrap())).unwrap();
         self.runtime.block_on(writer.send(&record)).unwrap();
     }
 

@@ -1,4 +1,5 @@
-//! `klog consume`: `--tail`, ordering by time, control records, internal topics, signals and timeouts.
+//! `klog consume`: `--tail`, ordering by time, control records, internal topics, signals and
+//! timeouts.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -10,7 +11,9 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch::FetchRequest;
 use klog::wire::codec::Records;
-use klog::wire::records::{BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches};
+use klog::wire::records::{
+    BatchBuilder, BatchOptions, ControlType, ProducerStamp, control_batch, split_batches,
+};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -66,7 +69,11 @@ impl ConsumeProcess {
         self.stdout.read_to_string(&mut rest).unwrap();
         self.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
         // The hint about a second signal appears only if shutdown is slow.
-        (status.code(), rest, stderr.split_inclusive('\n').filter(|line| !line.contains("a second signal")).collect())
+        (
+            status.code(),
+            rest,
+            stderr.split_inclusive('\n').filter(|line| !line.contains("a second signal")).collect(),
+        )
     }
 }
 
@@ -77,11 +84,16 @@ impl Drop for ConsumeProcess {
     }
 }
 
-/// Produces one record per entry of `times` to a partition of `t`, with that number as value and timestamp.
+/// Produces one record per entry of `times` to a partition of `t`, with that number as value and
+/// timestamp.
 fn produce_at_times(node: &Node, partition: &str, times: &[u32]) {
     for time in times {
         let input = format!("{time}\n");
-        ok(node, &["produce", "t", "-p", partition, "--timestamp", &time.to_string()], input.as_bytes());
+        ok(
+            node,
+            &["produce", "t", "-p", partition, "--timestamp", &time.to_string()],
+            input.as_bytes(),
+        );
     }
 }
 
@@ -118,7 +130,10 @@ fn tail_returns_the_latest_records_across_partitions() {
     ] {
         let output = klog(&node, &[&["consume", "t"], arguments].concat(), b"");
         assert_eq!(output.status.code(), Some(2), "{arguments:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{arguments:?}: {output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains(message),
+            "{arguments:?}: {output:?}"
+        );
     }
 }
 
@@ -129,7 +144,10 @@ fn records_unread_in_a_stdout_socket_are_not_committed() {
     ok(&node, &["produce", "t"], b"1\n2\n3\n");
     let (reader, stdout) = UnixStream::pair().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["-b", node.address(), "consume", "t", "-g", "g"]).stdout(OwnedFd::from(stdout)).stderr(Stdio::piped());
+    command
+        .args(["-b", node.address(), "consume", "t", "-g", "g"])
+        .stdout(OwnedFd::from(stdout))
+        .stderr(Stdio::piped());
     let reader = BufReader::with_capacity(1, ChildStdout::from(OwnedFd::from(reader)));
     let mut consumer = ConsumeProcess { child: command.spawn().unwrap(), stdout: reader };
     consumer.expect("1\n2\n");
@@ -173,7 +191,8 @@ fn partitions_are_merged_by_time() {
     check(&node, &["consume", "t", "-g", "g", "-e"], "");
 }
 
-/// Modifies the log of `t` in a stopped node's directory and restarts the node with a full recovery.
+/// Modifies the log of `t` in a stopped node's directory and restarts the node with a full
+/// recovery.
 fn restart_with_modified_log(data: &Path, change: impl FnOnce(&mut Vec<u8>)) -> Node {
     let log = data.join("t-0/00000000000000000000.log");
     let mut bytes = fs::read(&log).unwrap();
@@ -195,14 +214,23 @@ fn control_flag_shows_transaction_markers() {
     ok(&node, &["produce", "t"], b"a\n");
     node.stop();
     let node = restart_with_modified_log(&data, |bytes| {
-        let mut marker = control_batch(ControlType::Commit, 7, ProducerStamp { id: 5, epoch: 0, base_sequence: -1 }, 1000);
+        let mut marker = control_batch(
+            ControlType::Commit,
+            7,
+            ProducerStamp { id: 5, epoch: 0, base_sequence: -1 },
+            1000,
+        );
         marker[..8].copy_from_slice(&1i64.to_be_bytes());
         bytes.extend(marker);
     });
     check(&node, &["consume", "t", "-e"], "a\n");
     let marker = r#"{"key":{"marker":"commit","type":"marker"},"value":{"coordinator_epoch":7}}"#;
     check(&node, &["consume", "t", "-e", "--control"], &format!("a\n{marker}\n"));
-    check(&node, &["consume", "t", "-e", "--control", "--raw", "-f", "%a{control} %k{hex}\n"], "false \ntrue 00000001\n");
+    check(
+        &node,
+        &["consume", "t", "-e", "--control", "--raw", "-f", "%a{control} %k{hex}\n"],
+        "false \ntrue 00000001\n",
+    );
     check(&node, &["consume", "t", "-e", "--control", "--grep", "k:commit", "-f", "%o\n"], "1\n");
     check(&node, &["consume", "t", "-e", "--control", "--tail", "1", "-f", "%o\n"], "1\n");
 }
@@ -213,13 +241,25 @@ fn consumer_offsets_records_are_decoded() {
     ok(&node, &["topic", "create", "t"], b"");
     ok(&node, &["produce", "t"], b"a\nb\n");
     ok(&node, &["consume", "t", "-g", "readers", "-e"], b"");
-    let shown = ok(&node, &["consume", "__consumer_offsets", "-e", "--grep", "k:offset", "-f", "%k %v\n"], b"");
+    let shown = ok(
+        &node,
+        &["consume", "__consumer_offsets", "-e", "--grep", "k:offset", "-f", "%k %v\n"],
+        b"",
+    );
     let shown = String::from_utf8(shown).unwrap();
-    assert!(shown.starts_with(r#"{"group":"readers","partition":0,"topic":"t","type":"offset"} {"#), "{shown}");
+    assert!(
+        shown.starts_with(r#"{"group":"readers","partition":0,"topic":"t","type":"offset"} {"#),
+        "{shown}"
+    );
     assert!(shown.lines().last().unwrap().contains(r#""offset":2"#), "{shown}");
     let lines = ok(&node, &["consume", "__consumer_offsets", "-e", "-J"], b"");
-    let lines: Vec<serde_json::Value> = lines.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
-    let group = lines.iter().find(|line| line["key"]["type"] == "group" && line["value"]["members"][0]["assigned"][0] == "t-0");
+    let lines: Vec<serde_json::Value> = lines
+        .split(|byte| *byte == b'\n')
+        .filter_map(|line| serde_json::from_slice(line).ok())
+        .collect();
+    let group = lines.iter().find(|line| {
+        line["key"]["type"] == "group" && line["value"]["members"][0]["assigned"][0] == "t-0"
+    });
     assert!(group.is_some_and(|group| group["value"]["protocol_type"] == "consumer"), "{lines:?}");
     let raw = ok(&node, &["consume", "__consumer_offsets", "-e", "--raw", "-f", "%k{hex}\n"], b"");
     assert!(String::from_utf8(raw).unwrap().contains(&format!("0001{:04x}", "readers".len())));
@@ -273,7 +313,10 @@ fn following_consumer_warns_when_no_broker_is_reachable() {
     node.kill();
     let mut line = String::new();
     BufReader::new(consumer.child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-    assert!(line.contains("no broker can be reached") && line.contains("waiting for a broker"), "{line}");
+    assert!(
+        line.contains("no broker can be reached") && line.contains("waiting for a broker"),
+        "{line}"
+    );
     consumer.signal(Signal::SIGINT);
     assert_eq!(consumer.wait().0, Some(0));
 }
@@ -286,8 +329,12 @@ fn exit_at_end_ignores_records_produced_after_startup() {
     let line = "x".repeat(1000) + "\n";
     ok(&node, &["produce", "t"], line.repeat(1000).as_bytes());
     for group in [&[][..], &["-g", "g"]] {
-        // The topic exceeds the consumer's buffer and the pipe, so the consumer is still fetching after the first line.
-        let mut consumer = ConsumeProcess::start(&node, &[&["t", "-e", "-X", "max.partition.fetch.bytes=1000"], group].concat());
+        // The topic exceeds the consumer's buffer and the pipe, so the consumer is still fetching
+        // after the first line.
+        let mut consumer = ConsumeProcess::start(
+            &node,
+            &[&["t", "-e", "-X", "max.partition.fetch.bytes=1000"], group].concat(),
+        );
         consumer.expect(&line);
         ok(&node, &["produce", "t"], b"later\n");
         let mut rest = String::new();
@@ -295,7 +342,11 @@ fn exit_at_end_ignores_records_produced_after_startup() {
         assert_eq!(consumer.wait().0, Some(0));
         let later = rest.lines().filter(|line| *line == "later").count();
         // The second consumer starts after the first `later` was produced.
-        assert_eq!((rest.lines().count(), later), if group.is_empty() { (999, 0) } else { (1000, 1) }, "{group:?}");
+        assert_eq!(
+            (rest.lines().count(), later),
+            if group.is_empty() { (999, 0) } else { (1000, 1) },
+            "{group:?}"
+        );
     }
 }
 
@@ -326,7 +377,10 @@ fn signal_before_the_end_is_a_failure() {
         consumer.expect(&lines(1..=3));
         consumer.signal(Signal::SIGTERM);
         let (code, _, stderr) = consumer.wait();
-        assert!(code == Some(1) && stderr.contains("interrupted before the end, after 3 records"), "{words:?}: {code:?} {stderr}");
+        assert!(
+            code == Some(1) && stderr.contains("interrupted before the end, after 3 records"),
+            "{words:?}: {code:?} {stderr}"
+        );
     }
     check(&node, &["group", "export", "g"], "t,0,3\n");
 }
@@ -347,11 +401,17 @@ fn timeout_before_the_end_is_a_failure() {
     let started = cases.map(|(client, words, ..)| {
         ok(&node, &["quota", "set", "--client-id", client, "consumer_byte_rate=10"], b"");
         let client = format!("client.id={client}");
-        ConsumeProcess::start(&node, &[&["t", "-f", "%o\n", "--timeout", "4s", "-X", &client], words].concat())
+        ConsumeProcess::start(
+            &node,
+            &[&["t", "-f", "%o\n", "--timeout", "4s", "-X", &client], words].concat(),
+        )
     });
     for (consumer, (client, _, code, stdout, stderr)) in started.into_iter().zip(cases) {
         let ended = consumer.wait();
-        assert!(ended.0 == Some(code) && ended.1 == stdout && ended.2.contains(stderr), "{client}: {ended:?}");
+        assert!(
+            ended.0 == Some(code) && ended.1 == stdout && ended.2.contains(stderr),
+            "{client}: {ended:?}"
+        );
     }
 }
 
@@ -381,7 +441,10 @@ fn closed_stdout_does_not_hide_a_failed_commit() {
     node.kill();
     consumer.close_stdout();
     let (code, _, stderr) = consumer.wait();
-    assert!(code == Some(1) && stderr.contains("was not confirmed, so records may be redelivered"), "{code:?} {stderr}");
+    assert!(
+        code == Some(1) && stderr.contains("was not confirmed, so records may be redelivered"),
+        "{code:?} {stderr}"
+    );
 }
 
 /// Apache Kafka delays a group's first rebalance by three seconds.
@@ -418,30 +481,54 @@ fn bounded_read_fails_when_the_cluster_is_unreachable() {
     let line = "x".repeat(1000) + "\n";
     // One or two large batches would be fetched whole before the node dies.
     ok(&node, &["produce", "t", "-X", "batch.size=4096"], line.repeat(1000).as_bytes());
-    // With little prefetching, the pipe fills long before the end. The timeout only keeps a regression from hanging the test.
-    let little = ["-X", "queued.max.messages.kbytes=1", "-X", "max.partition.fetch.bytes=1000", "--timeout", "20s"];
+    // With little prefetching, the pipe fills long before the end. The timeout only keeps a
+    // regression from hanging the test.
+    let little = [
+        "-X",
+        "queued.max.messages.kbytes=1",
+        "-X",
+        "max.partition.fetch.bytes=1000",
+        "--timeout",
+        "20s",
+    ];
     let mut consumer = ConsumeProcess::start(&node, &[&["t", "-e"][..], &little].concat());
     consumer.expect(&line);
     node.kill();
     let mut rest = String::new();
     consumer.stdout.read_to_string(&mut rest).unwrap();
     let (code, _, stderr) = consumer.wait();
-    assert!(code == Some(1) && rest.len() < 999 * line.len(), "{code:?} after {} bytes: {stderr}", rest.len());
-    assert!(stderr.contains("no broker can be reached") && stderr.contains(node.address()), "{stderr}");
+    assert!(
+        code == Some(1) && rest.len() < 999 * line.len(),
+        "{code:?} after {} bytes: {stderr}",
+        rest.len()
+    );
+    assert!(
+        stderr.contains("no broker can be reached") && stderr.contains(node.address()),
+        "{stderr}"
+    );
 }
 
-/// Merges timestamps 10 and 20 of one partition with 30 of another. A large `fetch.min.bytes` delays the fetch of 20 by `wait_ms`, like a
-/// slow link.
+/// Merges timestamps 10 and 20 of one partition with 30 of another. A large `fetch.min.bytes`
+/// delays the fetch of 20 by `wait_ms`, like a slow link.
 fn merge_with_slow_fetch(wait_ms: i32, flags: &str) -> std::process::Output {
     let proxy = ProxiedNode::start();
     let node = &proxy.node;
     ok(node, &["topic", "create", "t", "-p", "3"], b"");
     produce_at_times(node, "0", &[10, 20]);
     produce_at_times(node, "1", &[30]);
-    // A consumer that has just reached the end of the other partition would otherwise send a fetch without a wait.
-    (0..2).for_each(|_| proxy.modify_next(move |fetch: &mut FetchRequest| fetch.max_wait_ms = wait_ms));
-    let slow = format!("-X max.partition.fetch.bytes=100 -X fetch.min.bytes=10000 -X fetch.max.wait.ms={wait_ms}");
-    klog(node, &format!("consume t --order time {flags} {slow}").split(' ').collect::<Vec<_>>(), b"")
+    // A consumer that has just reached the end of the other partition would otherwise send a fetch
+    // without a wait.
+    (0..2).for_each(|_| {
+        proxy.modify_next(move |fetch: &mut FetchRequest| fetch.max_wait_ms = wait_ms)
+    });
+    let slow = format!(
+        "-X max.partition.fetch.bytes=100 -X fetch.min.bytes=10000 -X fetch.max.wait.ms={wait_ms}"
+    );
+    klog(
+        node,
+        &format!("consume t --order time {flags} {slow}").split(' ').collect::<Vec<_>>(),
+        b"",
+    )
 }
 
 #[test]
@@ -461,9 +548,30 @@ fn time_order_is_not_blocked_by_an_empty_partition_on_timeout() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "3", "-c", "max.message.bytes=6000000"], b"");
     // The record is large enough that the partition gets paused at its end.
-    ok(&node, &["produce", "t", "-p", "0", "-X", "max.request.size=6000000"], "x".repeat(5_000_000).as_bytes());
+    ok(
+        &node,
+        &["produce", "t", "-p", "0", "-X", "max.request.size=6000000"],
+        "x".repeat(5_000_000).as_bytes(),
+    );
     ok(&node, &["produce", "t", "-p", "1"], b"last\n");
-    check(&node, &["consume", "t", "--order", "time", "-o", "0:9", "-c", "2", "-f", "%p ", "--timeout", "3s"], "0 1 ");
+    check(
+        &node,
+        &[
+            "consume",
+            "t",
+            "--order",
+            "time",
+            "-o",
+            "0:9",
+            "-c",
+            "2",
+            "-f",
+            "%p ",
+            "--timeout",
+            "3s",
+        ],
+        "0 1 ",
+    );
 }
 
 #[test]
@@ -472,8 +580,17 @@ fn truncated_segment_is_reported_immediately() {
     let mut node = Node::open(dir.path(), &["--set", "log.roll.ms=1"]);
     produce_at_times(&node, "0", &[10, 20, 30]);
     node.stop();
-    fs::File::options().write(true).open(dir.path().join(format!("t-0/{:020}.log", 1))).unwrap().set_len(65).unwrap();
-    let read = klog(&Node::open(dir.path(), &["--set", "log.retention.ms=-1"]), &["consume", "t", "-e"], b"");
+    fs::File::options()
+        .write(true)
+        .open(dir.path().join(format!("t-0/{:020}.log", 1)))
+        .unwrap()
+        .set_len(65)
+        .unwrap();
+    let read = klog(
+        &Node::open(dir.path(), &["--set", "log.retention.ms=-1"]),
+        &["consume", "t", "-e"],
+        b"",
+    );
     let stderr = String::from_utf8_lossy(&read.stderr);
     assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"10\n"[..]), "{stderr}");
     assert!(stderr.contains("offset 1") && stderr.contains("damaged"), "{stderr}");
@@ -494,13 +611,18 @@ fn blocked_stdout_does_not_count_against_timeout() {
     reading.expect("last\n");
 }
 
-/// Regression test: each search window ended in a fetch that waited at the log end and blocked the next window.
+/// Regression test: each search window ended in a fetch that waited at the log end and blocked the
+/// next window.
 #[test]
 fn tail_search_does_not_wait_for_new_records() {
     let node = Node::start();
     ok(&node, &["produce", "t"], lines(1..=100).as_bytes());
     let waits = ["-X", "fetch.max.wait.ms=25000", "--timeout", "20s"];
-    check(&node, &[&["consume", "t", "--tail", "1", "-e", "--grep", "v:^1$"][..], &waits].concat(), "1\n");
+    check(
+        &node,
+        &[&["consume", "t", "--tail", "1", "-e", "--grep", "v:^1$"][..], &waits].concat(),
+        "1\n",
+    );
 }
 
 #[test]
@@ -515,34 +637,69 @@ fn range_past_the_log_end_yields_no_earlier_records() {
     assert_eq!(reader.wait().1, "7\n");
 }
 
-/// The CPU limit is several times the expected cost, but far below that of scanning all partitions for each record.
+/// The CPU limit is several times the expected cost, but far below that of scanning all partitions
+/// for each record.
 #[test]
 fn cpu_time_does_not_grow_quadratically_with_partitions() {
     let node = Node::start();
     ok(&node, &["topic", "create", "wide", "-p", "4000"], b"");
     let input: String = (0..20_000).map(|number| format!("{number}:{number}\n")).collect();
     ok(&node, &["produce", "wide", "-K", ":"], input.as_bytes());
-    for (words, lines_count) in [("-e", 20_000), ("-e --order time", 20_000), ("-e --order time -g readers", 20_000), ("-e --tail 9", 9)] {
-        let script = format!(r#"ulimit -t 8; exec "$0" -b {} consume wide {words}"#, node.address());
-        let output = Command::new("bash").args(["-c", &script, env!("CARGO_BIN_EXE_klog")]).output().unwrap();
-        assert!(output.status.success(), "{words}: {}: {}", output.status, String::from_utf8_lossy(&output.stderr));
+    for (words, lines_count) in [
+        ("-e", 20_000),
+        ("-e --order time", 20_000),
+        ("-e --order time -g readers", 20_000),
+        ("-e --tail 9", 9),
+    ] {
+        let script =
+            format!(r#"ulimit -t 8; exec "$0" -b {} consume wide {words}"#, node.address());
+        let output = Command::new("bash")
+            .args(["-c", &script, env!("CARGO_BIN_EXE_klog")])
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{words}: {}: {}",
+            output.status,
+            String::from_utf8_lossy(&output.stderr)
+        );
         assert_eq!(output.stdout.lines().count(), lines_count, "{words}");
     }
 }
 
-/// Partition 0 is repeatedly paused for exceeding its share of the buffer, while a fetch of the idle partitions would wait for a minute.
+/// Partition 0 is repeatedly paused for exceeding its share of the buffer, while a fetch of the
+/// idle partitions would wait for a minute.
 #[test]
 fn resumed_partition_does_not_wait_behind_a_fetch_of_idle_ones() {
     let node = Node::start();
     ok(&node, &["topic", "create", "wide", "-p", "600"], b"");
     let line = format!("{}\n", "x".repeat(10_000));
-    ok(&node, &["produce", "wide", "-p", "0", "-X", "batch.size=16384"], line.repeat(3_000).as_bytes());
+    ok(
+        &node,
+        &["produce", "wide", "-p", "0", "-X", "batch.size=16384"],
+        line.repeat(3_000).as_bytes(),
+    );
     let mut consume = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "3000", "-X", "fetch.max.wait.ms=60000"]);
-    assert_eq!(consume.timeout(TEST_TIMEOUT / 2).assert().success().get_output().stdout.len(), line.len() * 3_000);
+    consume.args([
+        "-b",
+        node.address(),
+        "consume",
+        "wide",
+        "--order",
+        "time",
+        "-c",
+        "3000",
+        "-X",
+        "fetch.max.wait.ms=60000",
+    ]);
+    assert_eq!(
+        consume.timeout(TEST_TIMEOUT / 2).assert().success().get_output().stdout.len(),
+        line.len() * 3_000
+    );
 }
 
-/// Each partition is paused once it is fully buffered, and the merge cannot continue until a fetch confirms that it has no more.
+/// Each partition is paused once it is fully buffered, and the merge cannot continue until a fetch
+/// confirms that it has no more.
 #[test]
 fn time_order_does_not_stall_after_each_sequentially_filled_partition() {
     let node = Node::start();
@@ -552,43 +709,78 @@ fn time_order_does_not_stall_after_each_sequentially_filled_partition() {
     for index in 0..300 {
         let mut batch = BatchBuilder::new(BatchOptions::default());
         batch.append(1_000 + i64::from(index), None, Some(&value), &[]).unwrap();
-        let partition_data = vec![RequestPartitionData { index, records: Records::Here(batch.finish().into()) }];
-        let topic_data = vec![RequestTopicData { name: "wide".into(), partition_data, ..<_>::default() }];
+        let partition_data =
+            vec![RequestPartitionData { index, records: Records::Here(batch.finish().into()) }];
+        let topic_data =
+            vec![RequestTopicData { name: "wide".into(), partition_data, ..<_>::default() }];
         let request = ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..<_>::default() };
         until("the partition has a leader", TEST_TIMEOUT, || {
-            (raw.call(9, &request).responses[0].partition_responses[0].error_code == 0).then_some(())
+            (raw.call(9, &request).responses[0].partition_responses[0].error_code == 0)
+                .then_some(())
         });
     }
     // Waiting for an empty fetch after only 40 of the partitions would exceed the timeout.
     let mut consume = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    consume.args(["-b", node.address(), "consume", "wide", "--order", "time", "-c", "300", "-f", "%p\n", "-X", "fetch.max.wait.ms=1500"]);
+    consume.args([
+        "-b",
+        node.address(),
+        "consume",
+        "wide",
+        "--order",
+        "time",
+        "-c",
+        "300",
+        "-f",
+        "%p\n",
+        "-X",
+        "fetch.max.wait.ms=1500",
+    ]);
     consume.timeout(TEST_TIMEOUT).assert().success().stdout(lines(0..=299));
 }
 
 #[test]
 fn out_of_range_committed_offset_follows_auto_offset_reset() {
     let node = Node::start();
-    ok(&node, &["produce", "t", "-J"], b"{\"value\":\"gone\"}\n\n{\"value\":\"old\",\"timestamp\":5}\n{\"value\":\"new\"}\n");
+    ok(
+        &node,
+        &["produce", "t", "-J"],
+        b"{\"value\":\"gone\"}\n\n{\"value\":\"old\",\"timestamp\":5}\n{\"value\":\"new\"}\n",
+    );
     ok(&node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
     ok(&node, &["topic", "trim", "t", "-o", "1", "-y"], b"");
-    let rejected = klog(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=none"], b"");
-    assert!(String::from_utf8_lossy(&rejected.stderr).contains("offset 0 is out of range") && rejected.status.code() == Some(1));
-    check(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=by_duration:PT1H"], "new\n");
+    let rejected =
+        klog(&node, &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=none"], b"");
+    assert!(
+        String::from_utf8_lossy(&rejected.stderr).contains("offset 0 is out of range")
+            && rejected.status.code() == Some(1)
+    );
+    check(
+        &node,
+        &["consume", "t", "-g", "g", "-e", "-X", "auto.offset.reset=by_duration:PT1H"],
+        "new\n",
+    );
 }
 
 #[test]
 fn throttling_past_the_timeout_is_reported() {
     let node = Node::start();
     ok(&node, &["quota", "set", "--client-defaults", "consumer_byte_rate=100"], b"");
-    // The burst allowance is 1,000 bytes and each further 100 cost a second, giving many short throttles or one long one. Each `produce`
-    // writes one batch.
+    // The burst allowance is 1,000 bytes and each further 100 cost a second, giving many short
+    // throttles or one long one. Each `produce` writes one batch.
     for (topic, first_bytes) in [("short", 1000), ("long", 3000)] {
         for value in ["x".repeat(first_bytes), "y".repeat(1000)] {
             ok(&node, &["produce", topic, "-z", "none"], value.as_bytes());
         }
-        let output = klog(&node, &["consume", topic, "--timeout", "6s", "-X", &format!("client.id={topic}")], b"");
+        let output = klog(
+            &node,
+            &["consume", topic, "--timeout", "6s", "-X", &format!("client.id={topic}")],
+            b"",
+        );
         let message = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && message.contains(&format!("{topic}-0 has more records")), "{output:?}");
+        assert!(
+            output.status.success() && message.contains(&format!("{topic}-0 has more records")),
+            "{output:?}"
+        );
         assert!(message.contains("throttled by a broker quota"), "{output:?}");
     }
 }

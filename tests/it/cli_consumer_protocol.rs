@@ -29,7 +29,12 @@ impl Member {
         let stdout = BufReader::new(child.stdout.take().unwrap());
         let read = Arc::new(Mutex::new(Vec::new()));
         let into = Arc::clone(&read);
-        std::thread::spawn(move || stdout.lines().map_while(Result::ok).for_each(|line| into.lock().unwrap().push(line.parse().unwrap())));
+        std::thread::spawn(move || {
+            stdout
+                .lines()
+                .map_while(Result::ok)
+                .for_each(|line| into.lock().unwrap().push(line.parse().unwrap()))
+        });
         Member { child, read }
     }
 
@@ -52,15 +57,20 @@ impl Drop for Member {
 }
 
 fn describe(node: &Node, group: &str) -> Value {
-    let shown: Value = serde_json::from_slice(&ok(node, &["group", "describe", group, "--json"], b"")).unwrap();
+    let shown: Value =
+        serde_json::from_slice(&ok(node, &["group", "describe", group, "--json"], b"")).unwrap();
     shown["groups"][0].clone()
 }
 
 /// Returns the number of partitions assigned to each member, sorted.
 fn assignment_sizes(node: &Node, group: &str) -> Vec<usize> {
     let described = describe(node, group);
-    let mut assignment_sizes: Vec<usize> =
-        described["members"].as_array().unwrap().iter().map(|member| member["assigned"].as_array().unwrap().len()).collect();
+    let mut assignment_sizes: Vec<usize> = described["members"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|member| member["assigned"].as_array().unwrap().len())
+        .collect();
     assignment_sizes.sort_unstable();
     assignment_sizes
 }
@@ -73,15 +83,27 @@ fn members_share_partitions_without_duplicates() {
     let first = Member::start(&node, &["shared", "-g", "sharing"]);
     until("one member reads all", TEST_TIMEOUT, || (first.read().len() == 100).then_some(()));
     let mut second = Member::start(&node, &["shared", "-g", "sharing"]);
-    until("each member has two partitions", TEST_TIMEOUT, || (assignment_sizes(&node, "sharing") == [2, 2]).then_some(()));
+    until("each member has two partitions", TEST_TIMEOUT, || {
+        (assignment_sizes(&node, "sharing") == [2, 2]).then_some(())
+    });
     let described = describe(&node, "sharing");
-    assert_eq!((&described["type"], &described["state"]), (&"consumer".into(), &"Stable".into()), "{described}");
+    assert_eq!(
+        (&described["type"], &described["state"]),
+        (&"consumer".into(), &"Stable".into()),
+        "{described}"
+    );
     ok(&node, &["produce", "shared", "--partitioner", "random"], lines(101..=200).as_bytes());
-    until("both read", TEST_TIMEOUT, || (first.read().len() + second.read().len() == 200).then_some(()));
+    until("both read", TEST_TIMEOUT, || {
+        (first.read().len() + second.read().len() == 200).then_some(())
+    });
     second.stop();
-    until("the remaining member gets all partitions", TEST_TIMEOUT, || (assignment_sizes(&node, "sharing") == [4]).then_some(()));
+    until("the remaining member gets all partitions", TEST_TIMEOUT, || {
+        (assignment_sizes(&node, "sharing") == [4]).then_some(())
+    });
     ok(&node, &["produce", "shared", "--partitioner", "random"], lines(201..=300).as_bytes());
-    until("all is read", TEST_TIMEOUT, || (first.read().len() + second.read().len() == 300).then_some(()));
+    until("all is read", TEST_TIMEOUT, || {
+        (first.read().len() + second.read().len() == 300).then_some(())
+    });
     let mut read = [first.read(), second.read()].concat();
     read.sort_unstable();
     assert_eq!(read, (1..=300).collect::<Vec<u32>>());
@@ -114,10 +136,18 @@ fn coordinator_resolves_regex_subscriptions() {
     let node = Node::start();
     ok(&node, &["produce", "pattern-a"], b"1\n");
     ok(&node, &["produce", "other"], b"2\n");
-    check(&node, &["consume", "-r", "pattern-.", "-g", "p", "--protocol", "consumer", "-c", "1"], "1\n");
+    check(
+        &node,
+        &["consume", "-r", "pattern-.", "-g", "p", "--protocol", "consumer", "-c", "1"],
+        "1\n",
+    );
     check(&node, &["group", "export", "p"], "pattern-a,0,1\n");
     // The regex also matches internal topics, including the one with the group's own commits.
-    check(&node, &["consume", "-r", ".*-a|__.*", "-g", "all", "--protocol", "consumer", "-e"], "1\n");
+    check(
+        &node,
+        &["consume", "-r", ".*-a|__.*", "-g", "all", "--protocol", "consumer", "-e"],
+        "1\n",
+    );
 }
 
 #[test]
@@ -125,7 +155,11 @@ fn group_migrates_from_classic_to_consumer_protocol() {
     let node = Node::start();
     ok(&node, &["produce", "both"], lines(1..=10).as_bytes());
     check(&node, &["consume", "both", "-g", "b", "-c", "3"], &lines(1..=3));
-    check(&node, &["consume", "both", "-g", "b", "--protocol", "consumer", "-c", "3"], &lines(4..=6));
+    check(
+        &node,
+        &["consume", "both", "-g", "b", "--protocol", "consumer", "-c", "3"],
+        &lines(4..=6),
+    );
     check(&node, &["consume", "both", "-g", "b", "--protocol", "consumer", "-e"], &lines(7..=10));
     let output = klog(&node, &["consume", "both", "--protocol", "consumer"], b"");
     assert_eq!(output.status.code(), Some(2), "{output:?}");
@@ -137,15 +171,37 @@ fn static_instance_id_is_exclusive() {
     ok(&node, &["produce", "fixed"], lines(1..=3).as_bytes());
     let mut first = Member::start(&node, &["fixed", "-g", "f", "--instance-id", "one"]);
     until("it reads", TEST_TIMEOUT, || (first.read().len() == 3).then_some(()));
-    let output = klog(&node, &["consume", "fixed", "-g", "f", "--protocol", "consumer", "--instance-id", "one", "-e"], b"");
+    let output = klog(
+        &node,
+        &["consume", "fixed", "-g", "f", "--protocol", "consumer", "--instance-id", "one", "-e"],
+        b"",
+    );
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
-    assert!(stderr.contains("UNRELEASED_INSTANCE_ID") && stderr.contains("klog group kick"), "{stderr}");
+    assert!(
+        stderr.contains("UNRELEASED_INSTANCE_ID") && stderr.contains("klog group kick"),
+        "{stderr}"
+    );
     first.stop();
     // A static member keeps its membership and assignment while it is away.
     assert_eq!(describe(&node, "f")["members"][0]["instance_id"], "one");
     ok(&node, &["produce", "fixed"], b"4\n");
-    check(&node, &["consume", "fixed", "-g", "f", "--protocol", "consumer", "--instance-id", "one", "-c", "1"], "4\n");
+    check(
+        &node,
+        &[
+            "consume",
+            "fixed",
+            "-g",
+            "f",
+            "--protocol",
+            "consumer",
+            "--instance-id",
+            "one",
+            "-c",
+            "1",
+        ],
+        "4\n",
+    );
     ok(&node, &["group", "kick", "f", "--all", "-y"], b"");
     until("it is gone", TEST_TIMEOUT, || assignment_sizes(&node, "f").is_empty().then_some(()));
 }
@@ -172,7 +228,12 @@ fn bounded_read_of_an_unmatched_regex_creates_no_group() {
 /// Otherwise it would exit successfully without reading anything.
 #[test]
 fn bounded_member_waits_for_the_partitions_of_a_dead_member() {
-    let short = ["min.heartbeat.interval.ms=100", "heartbeat.interval.ms=100", "min.session.timeout.ms=5000", "session.timeout.ms=5000"];
+    let short = [
+        "min.heartbeat.interval.ms=100",
+        "heartbeat.interval.ms=100",
+        "min.session.timeout.ms=5000",
+        "session.timeout.ms=5000",
+    ];
     let short = short.map(|setting| format!("--set=group.consumer.{setting}"));
     let node = Node::start_with(&short.each_ref().map(String::as_str));
     ok(&node, &["produce", "t"], lines(1..=3).as_bytes());
@@ -196,7 +257,8 @@ fn returning_static_member_reads_its_new_subscription() {
     check(&node, &back("b"), "3\n");
     // An unchanged subscription causes no rebalance, which would wait for the absent member.
     ok(&node, &["group", "reset", "pair", "-t", "b", "--to", "latest", "-y"], b"");
-    let pair = ["one", "two"].map(|id| ConsumeProcess::start(&node, &["b", "-g", "pair", "--instance-id", id]));
+    let pair = ["one", "two"]
+        .map(|id| ConsumeProcess::start(&node, &["b", "-g", "pair", "--instance-id", id]));
     until("they share", TEST_TIMEOUT, || (assignment_sizes(&node, "pair") == [1, 1]).then_some(()));
     drop(pair);
     ok(&node, &["consume", "b", "-g", "pair", "--instance-id", "one", "-e"], b"");

@@ -16,7 +16,11 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 fn read_three(node: &Node) {
     ok(node, &["topic", "create", "t"], b"");
     for number in 1..=10 {
-        ok(node, &["produce", "t", "--timestamp", &(number * 10).to_string()], lines(number..=number).as_bytes());
+        ok(
+            node,
+            &["produce", "t", "--timestamp", &(number * 10).to_string()],
+            lines(number..=number).as_bytes(),
+        );
     }
     ok(node, &["consume", "t", "-g", "g", "-c", "3"], b"");
 }
@@ -70,7 +74,10 @@ fn reset_supports_every_strategy() {
     ] {
         let output = klog(&node, &[&["group"], arguments].concat(), b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.code() == Some(status) && stderr.contains(message), "{arguments:?}: {stderr}");
+        assert!(
+            output.status.code() == Some(status) && stderr.contains(message),
+            "{arguments:?}: {stderr}"
+        );
     }
 }
 
@@ -100,11 +107,16 @@ fn start(node: &Node, arguments: &[&str]) -> (Running, BufReader<std::process::C
 fn active_members_block_changes_until_they_are_removed() {
     let node = Node::start();
     read_three(&node);
-    let (mut member, mut stdout) = start(&node, &["consume", "t", "-g", "g", "-X", "client.id=reader"]);
+    let (mut member, mut stdout) =
+        start(&node, &["consume", "t", "-g", "g", "-X", "client.id=reader"]);
     let mut line = String::new();
     stdout.read_line(&mut line).unwrap();
     assert_eq!(line, "4\n");
-    for arguments in [&["reset", "g", "--to", "earliest", "-y"][..], &["delete", "g", "-y"], &["forget", "g", "t", "-y"]] {
+    for arguments in [
+        &["reset", "g", "--to", "earliest", "-y"][..],
+        &["delete", "g", "-y"],
+        &["forget", "g", "t", "-y"],
+    ] {
         let output = klog(&node, &[&["group"], arguments].concat(), b"");
         assert_eq!(output.status.code(), Some(1), "{arguments:?}");
     }
@@ -129,13 +141,15 @@ fn records_without_a_committed_offset_are_reported_with_the_lag() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "2"], b"");
     ok(&node, &["group", "reset", "g", "-t", "t:0", "--to", "earliest", "-y"], b"");
-    let (_member, mut stdout) = start(&node, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
+    let (_member, mut stdout) =
+        start(&node, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
     ok(&node, &["produce", "t", "-p", "1"], b"a\nb\n");
     stdout.read_line(&mut String::new()).unwrap();
     for subcommand in ["list", "describe"] {
         let output = klog(&node, &["group", subcommand, "g"], b"");
         assert!(
-            String::from_utf8_lossy(&output.stderr).contains("excludes 2 records in partitions without a committed offset"),
+            String::from_utf8_lossy(&output.stderr)
+                .contains("excludes 2 records in partitions without a committed offset"),
             "{output:?}"
         );
     }
@@ -149,7 +163,9 @@ fn describe_watch_prints_updates() {
     let mut lag = || {
         let mut line = String::new();
         stdout.read_line(&mut line).unwrap();
-        serde_json::from_str::<serde_json::Value>(&line).unwrap()["groups"][0]["lag"].as_i64().unwrap()
+        serde_json::from_str::<serde_json::Value>(&line).unwrap()["groups"][0]["lag"]
+            .as_i64()
+            .unwrap()
     };
     assert_eq!(lag(), 7);
     ok(&node, &["consume", "t", "-g", "g", "-c", "2"], b"");
@@ -174,10 +190,19 @@ fn mirror_copies_topics_records_and_committed_offsets() {
     check(&to, &["topic", "list", "--no-headers"], "");
     let done = mirror(&["--groups", "g"]);
     assert_eq!((&done["records"], &done["groups"]), (&8.into(), &1.into()));
-    check(&to, &["topic", "config", "get", "other", "retention.ms", "--no-headers"], "retention.ms\t600000000000\ttopic\n");
-    check(&to, &["consume", "t", "-e", "-f", "%o:%T=%s "], "0:30=3 1:40=4 2:50=5 3:60=6 4:70=7 5:80=8 6:90=9 7:100=10 ");
+    check(
+        &to,
+        &["topic", "config", "get", "other", "retention.ms", "--no-headers"],
+        "retention.ms\t600000000000\ttopic\n",
+    );
+    check(
+        &to,
+        &["consume", "t", "-e", "-f", "%o:%T=%s "],
+        "0:30=3 1:40=4 2:50=5 3:60=6 4:70=7 5:80=8 6:90=9 7:100=10 ",
+    );
     assert_eq!(committed(&to, "g"), "t,0,1\n");
-    // A second run copies no duplicates, and translates an offset within the range that the first run copied.
+    // A second run copies no duplicates, and translates an offset within the range that the first
+    // run copied.
     ok(&from, &["consume", "t", "-g", "g", "-c", "2"], b"");
     ok(&from, &["produce", "t"], b"11\n");
     let done = mirror(&["--groups", "g"]);
@@ -187,16 +212,24 @@ fn mirror_copies_topics_records_and_committed_offsets() {
     for (arguments, status, message) in [
         (&[from.address(), from.address()][..], 2, "source and target are the same cluster"),
         (&[from.address(), "127.0.0.1:1"], 1, "target cluster"),
-        (&[from.address(), to.address(), "-t", "nothing"], 1, "topic 'nothing' does not exist in the source"),
+        (
+            &[from.address(), to.address(), "-t", "nothing"],
+            1,
+            "topic 'nothing' does not exist in the source",
+        ),
         (&[from.address(), to.address(), "-r", "-t", "("], 2, "invalid regular expression"),
     ] {
         let output = klog(&from, &[&["mirror"], arguments].concat(), b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.code() == Some(status) && stderr.contains(message), "{arguments:?}: {stderr}");
+        assert!(
+            output.status.code() == Some(status) && stderr.contains(message),
+            "{arguments:?}: {stderr}"
+        );
     }
 }
 
-/// The consumers have moved to the target while the mirror still runs. A rewind would redeliver their records.
+/// The consumers have moved to the target while the mirror still runs. A rewind would redeliver
+/// their records.
 #[test]
 fn mirror_never_rewinds_a_group_in_the_target() {
     let from = Node::start();
@@ -222,7 +255,11 @@ fn mirror_restarts_from_the_beginning_for_an_empty_target() {
     let other = Node::start();
     ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
     let mirror = |target: &Node| {
-        let done = ok(&from, &["mirror", from.address(), target.address(), "--groups", ".*", "--json"], b"");
+        let done = ok(
+            &from,
+            &["mirror", from.address(), target.address(), "--groups", ".*", "--json"],
+            b"",
+        );
         let done: serde_json::Value = serde_json::from_slice(&done).unwrap();
         (done["records"].as_u64().unwrap(), done["groups"].as_u64().unwrap())
     };
@@ -244,24 +281,34 @@ fn mirror_restarts_from_the_beginning_for_an_empty_target() {
     let output = klog(&from, &["mirror", from.address(), to.address()], b"");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
-        output.status.success() && stderr.contains("appending all source records") && stderr.contains("are not empty: t\n"),
+        output.status.success()
+            && stderr.contains("appending all source records")
+            && stderr.contains("are not empty: t\n"),
         "{stderr}"
     );
     check(&to, &["consume", "t", "-e"], &format!("own\n{}", lines(1..=3)));
 }
 
-/// By default an empty group's offsets expire after a week, after which the mirror would copy everything again.
+/// By default an empty group's offsets expire after a week, after which the mirror would copy
+/// everything again.
 #[test]
 fn mirror_progress_is_retained_for_years() {
     let from = Node::start();
     let to = Node::start();
     ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
     ok(&from, &["mirror", from.address(), to.address()], b"");
-    let commits = ok(&from, &["consume", "__consumer_offsets", "-e", "--grep", "k:klog-mirror", "-f", "%v\n"], b"");
-    let commits: Vec<serde_json::Value> =
-        commits.split_inclusive(|byte| *byte == b'\n').map(|line| serde_json::from_slice(line).unwrap()).collect();
+    let commits = ok(
+        &from,
+        &["consume", "__consumer_offsets", "-e", "--grep", "k:klog-mirror", "-f", "%v\n"],
+        b"",
+    );
+    let commits: Vec<serde_json::Value> = commits
+        .split_inclusive(|byte| *byte == b'\n')
+        .map(|line| serde_json::from_slice(line).unwrap())
+        .collect();
     let commit = commits.last().unwrap();
-    let kept_ms = commit["expire_timestamp"].as_i64().unwrap() - commit["commit_timestamp"].as_i64().unwrap();
+    let kept_ms =
+        commit["expire_timestamp"].as_i64().unwrap() - commit["commit_timestamp"].as_i64().unwrap();
     assert!(kept_ms > 10 * 365 * 24 * 3_600_000, "{commit}");
 }
 
@@ -272,28 +319,39 @@ fn mirror_skips_a_group_with_active_members_in_the_target() {
     let to = Node::start();
     read_three(&from);
     ok(&from, &["mirror", from.address(), to.address()], b"");
-    let (_member, mut stdout) = start(&to, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
+    let (_member, mut stdout) =
+        start(&to, &["consume", "t", "-g", "g", "-X", "enable.auto.commit=false"]);
     stdout.read_line(&mut String::new()).unwrap();
     let mut mirror = Command::new(env!("CARGO_BIN_EXE_klog"));
     mirror.args(["mirror", from.address(), to.address(), "--groups", "g", "--follow", "--json"]);
     let mut mirror = Running(mirror.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
     let mut message = BufReader::new(mirror.0.stderr.take().unwrap()).lines().map(Result::unwrap);
-    assert_eq!(message.next().unwrap(), "klog: skipping group 'g': it has active members in the target");
+    assert_eq!(
+        message.next().unwrap(),
+        "klog: skipping group 'g': it has active members in the target"
+    );
     // Each of these messages marks the end of another poll.
     for topic in ["u", "v"] {
         ok(&from, &["topic", "create", topic], b"");
         assert_eq!(message.next().unwrap(), format!("klog: new in the source: {topic}"));
     }
-    nix::sys::signal::kill(nix::unistd::Pid::from_raw(mirror.0.id().cast_signed()), nix::sys::signal::Signal::SIGTERM).unwrap();
+    nix::sys::signal::kill(
+        nix::unistd::Pid::from_raw(mirror.0.id().cast_signed()),
+        nix::sys::signal::Signal::SIGTERM,
+    )
+    .unwrap();
     let done: serde_json::Value = serde_json::from_reader(mirror.0.stdout.take().unwrap()).unwrap();
     assert_eq!((&done["records"], &done["groups"]), (&0.into(), &0.into()), "{done}");
 }
 
-/// An unauthorized topic looks like a deleted one, but its recorded progress is valid again once access returns.
+/// An unauthorized topic looks like a deleted one, but its recorded progress is valid again once
+/// access returns.
 #[test]
 fn mirror_writes_no_duplicates_after_temporary_authorization_failure() {
-    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let to = Node::start_with(&["--set", authorizer, "--set", "allow.everyone.if.no.acl.found=true"]);
+    let authorizer =
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let to =
+        Node::start_with(&["--set", authorizer, "--set", "allow.everyone.if.no.acl.found=true"]);
     let from = Node::start();
     ok(&from, &["produce", "t"], lines(1..=3).as_bytes());
     let mirror = ["mirror", from.address(), to.address()];
@@ -301,7 +359,10 @@ fn mirror_writes_no_duplicates_after_temporary_authorization_failure() {
     ok(&to, &["acl", "add", "all", "--user", "*", "--topic", "t", "--deny"], b"");
     let output = klog(&from, &mirror, b"");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.code() == Some(1) && stderr.contains("topic 't' in the target"), "{stderr}");
+    assert!(
+        output.status.code() == Some(1) && stderr.contains("topic 't' in the target"),
+        "{stderr}"
+    );
     ok(&to, &["acl", "remove", "--topic", "t", "-y"], b"");
     ok(&from, &mirror, b"");
     check(&to, &["consume", "t", "-e"], &lines(1..=3));
@@ -315,9 +376,10 @@ fn interrupted_mirror_and_copy_report_an_incomplete_run() {
     for _ in 0..2 {
         ok(&from, &["produce", "t", "-z", "none"], &[b'x'; 300_000]);
     }
-    for (client, words, target, topic) in
-        [("one", &["mirror", from.address(), to.address()][..], &to, "t"), ("two", &["topic", "copy", "t", "u"], &from, "u")]
-    {
+    for (client, words, target, topic) in [
+        ("one", &["mirror", from.address(), to.address()][..], &to, "t"),
+        ("two", &["topic", "copy", "t", "u"], &from, "u"),
+    ] {
         ok(&from, &["quota", "set", "--client-id", client, "consumer_byte_rate=10"], b"");
         let child = Command::new(env!("CARGO_BIN_EXE_klog"))
             .args(["--json", "-b", from.address(), "-X", &format!("client.id={client}")])
@@ -328,7 +390,11 @@ fn interrupted_mirror_and_copy_report_an_incomplete_run() {
         until("the first is there", TEST_TIMEOUT, || {
             (klog(target, &["consume", topic, "-e", "-f", "%o"], b"").stdout == b"0").then_some(())
         });
-        nix::sys::signal::kill(nix::unistd::Pid::from_raw(child.id().cast_signed()), nix::sys::signal::Signal::SIGTERM).unwrap();
+        nix::sys::signal::kill(
+            nix::unistd::Pid::from_raw(child.id().cast_signed()),
+            nix::sys::signal::Signal::SIGTERM,
+        )
+        .unwrap();
         let ended = child.wait_with_output().unwrap();
         let message: serde_json::Value = serde_json::from_slice(&ended.stdout).unwrap();
         assert_eq!(
@@ -348,25 +414,46 @@ fn mirror_accepts_a_profile_for_each_cluster() {
     let to = Node::open_with_env(&dir.path().join("data"), &sasl, ("KLOG_NEW_PASSWORD", "secret"));
     ok(&from, &["produce", "t"], b"a\n");
     let klog = |words: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_klog")).args(words).env("XDG_CONFIG_HOME", dir.path()).output().unwrap();
+        let output = Command::new(env!("CARGO_BIN_EXE_klog"))
+            .args(words)
+            .env("XDG_CONFIG_HOME", dir.path())
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap()
     };
-    let login = ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=admin", "sasl.password=secret"];
+    let login = [
+        "security.protocol=SASL_PLAINTEXT",
+        "sasl.mechanism=SCRAM-SHA-512",
+        "sasl.username=admin",
+        "sasl.password=secret",
+    ];
     let properties: Vec<&str> = login.iter().flat_map(|property| ["-X", property]).collect();
     klog(&[&["profile", "set", "secured", "-b", to.address()], &properties[..]].concat());
     // A password in the environment is meant for the other cluster.
     let mut mirror = Command::new(env!("CARGO_BIN_EXE_klog"));
-    mirror.args(["mirror", from.address(), "secured"]).env("XDG_CONFIG_HOME", dir.path()).env("KLOG_SASL_PASSWORD", "another");
+    mirror
+        .args(["mirror", from.address(), "secured"])
+        .env("XDG_CONFIG_HOME", dir.path())
+        .env("KLOG_SASL_PASSWORD", "another");
     assert!(mirror.status().unwrap().success());
-    klog(&["profile", "set", "secured", "-X", "sasl.jaas.config=module required username=admin password=secret;"]);
+    klog(&[
+        "profile",
+        "set",
+        "secured",
+        "-X",
+        "sasl.jaas.config=module required username=admin password=secret;",
+    ]);
     assert!(mirror.status().unwrap().success());
     assert_eq!(klog(&["--profile", "secured", "consume", "t", "-e"]), "a\n");
     // The current profile's credentials are used only for that profile's brokers.
     klog(&["profile", "use", "secured"]);
     assert_eq!(klog(&["-b", from.address(), "consume", "t", "-e"]), "a\n");
     assert_eq!(klog(&["-b", to.address(), "consume", "t", "-e"]), "a\n");
-    assert_eq!(klog(&["-b", &format!("SASL_PLAINTEXT://{}", to.address()), "consume", "t", "-e"]), "a\n");
+    assert_eq!(
+        klog(&["-b", &format!("SASL_PLAINTEXT://{}", to.address()), "consume", "t", "-e"]),
+        "a\n"
+    );
     // A different host name counts as a different broker. The error suggests `--profile`.
     let other_name = format!("localhost:{}", to.port());
     let output = Command::new(env!("CARGO_BIN_EXE_klog"))
@@ -375,8 +462,23 @@ fn mirror_accepts_a_profile_for_each_cluster() {
         .output()
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.code() == Some(1) && stderr.contains("--profile secured with -b"), "{stderr}");
-    assert_eq!(klog(&["-b", &other_name, "--profile", "secured", "topic", "list", "--names", "--no-headers"]), "t\n");
+    assert!(
+        output.status.code() == Some(1) && stderr.contains("--profile secured with -b"),
+        "{stderr}"
+    );
+    assert_eq!(
+        klog(&[
+            "-b",
+            &other_name,
+            "--profile",
+            "secured",
+            "topic",
+            "list",
+            "--names",
+            "--no-headers"
+        ]),
+        "t\n"
+    );
 }
 
 /// `b.1` and `b_1` collide in metric names, so the target rejects the second.
@@ -390,7 +492,10 @@ fn mirror_continues_after_the_target_rejects_a_topic() {
     ok(&to, &["topic", "create", "b_1"], b"");
     let output = klog(&from, &["mirror", from.address(), to.address()], b"");
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.code() == Some(1) && stderr.contains("topic 'b.1' in the target"), "{stderr}");
+    assert!(
+        output.status.code() == Some(1) && stderr.contains("topic 'b.1' in the target"),
+        "{stderr}"
+    );
     check(&to, &["consume", "a", "c", "-e"], "x\nx\n");
 }
 
@@ -401,15 +506,22 @@ fn following_mirror_survives_topic_deletion() {
     ok(&from, &["produce", "t"], b"a\n");
     ok(&from, &["produce", "u"], b"a\n");
     let mut mirror = Command::new(env!("CARGO_BIN_EXE_klog"));
-    mirror.args(["mirror", from.address(), to.address(), "-t", "t", "-t", "u", "--follow"]).stderr(Stdio::piped());
+    mirror
+        .args(["mirror", from.address(), to.address(), "-t", "t", "-t", "u", "--follow"])
+        .stderr(Stdio::piped());
     let mut mirror = Running(mirror.spawn().unwrap());
     let mut message = BufReader::new(mirror.0.stderr.take().unwrap()).lines().map(Result::unwrap);
     let mirrored = |topic: &str, expected: &str| {
-        until("it is mirrored", TEST_TIMEOUT, || (klog(&to, &["consume", topic, "-e"], b"").stdout == expected.as_bytes()).then_some(()));
+        until("it is mirrored", TEST_TIMEOUT, || {
+            (klog(&to, &["consume", topic, "-e"], b"").stdout == expected.as_bytes()).then_some(())
+        });
     };
     let mut delete = |topic: &str| {
         ok(&from, &["topic", "delete", topic, "-y"], b"");
-        assert!(message.any(|line| line.contains(&format!("deleted in the source: {topic}"))), "{topic}");
+        assert!(
+            message.any(|line| line.contains(&format!("deleted in the source: {topic}"))),
+            "{topic}"
+        );
     };
     mirrored("u", "a\n");
     delete("u");
@@ -422,7 +534,11 @@ fn following_mirror_survives_topic_deletion() {
     }
     mirrored("t", "a\nb\nc\n");
     mirrored("u", "a\nc\n");
-    nix::sys::signal::kill(nix::unistd::Pid::from_raw(mirror.0.id().cast_signed()), nix::sys::signal::Signal::SIGTERM).unwrap();
+    nix::sys::signal::kill(
+        nix::unistd::Pid::from_raw(mirror.0.id().cast_signed()),
+        nix::sys::signal::Signal::SIGTERM,
+    )
+    .unwrap();
     assert!(mirror.0.wait().unwrap().success());
 }
 
@@ -452,11 +568,19 @@ fn following_mirror_picks_up_new_partitions_and_stops_on_sigterm() {
     ok(&from, &["produce", "u"], lines(1..=3).as_bytes());
     ok(&from, &["topic", "grow", "t", "2"], b"");
     ok(&from, &["produce", "t", "-p", "1"], b"added\n");
-    for (topic, partition, expected) in [("u", "0", lines(1..=3)), ("t", "1", "added\n".to_owned())] {
+    for (topic, partition, expected) in [("u", "0", lines(1..=3)), ("t", "1", "added\n".to_owned())]
+    {
         let count = expected.lines().count().to_string();
         until("what came later is mirrored", TEST_TIMEOUT, || {
-            let output = klog(&to, &["consume", topic, "-p", partition, "-c", &count, "--timeout", "1s"], b"");
-            output.status.success().then(|| assert_eq!(String::from_utf8(output.stdout).unwrap(), expected))
+            let output = klog(
+                &to,
+                &["consume", topic, "-p", partition, "-c", &count, "--timeout", "1s"],
+                b"",
+            );
+            output
+                .status
+                .success()
+                .then(|| assert_eq!(String::from_utf8(output.stdout).unwrap(), expected))
         });
     }
     let pid = nix::unistd::Pid::from_raw(mirror.id().cast_signed());
@@ -477,8 +601,13 @@ fn dry_run_reports_what_would_fail() {
     read_three(&node);
     ok(&node, &["topic", "create", "other"], b"");
     let check = |words: &str, code: i32, message: &str| {
-        let output = klog(&node, &format!("group {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
-        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+        let output =
+            klog(&node, &format!("group {words} --dry-run").split(' ').collect::<Vec<_>>(), b"");
+        assert!(
+            output.status.code() == Some(code)
+                && String::from_utf8_lossy(&output.stderr).contains(message),
+            "{output:?}"
+        );
     };
     check("reset g --to +2 -t t -t other", 0, "no offset to reset to: other-0");
     check("reset g --to +2 -t other", 1, "--to earliest");
@@ -489,7 +618,8 @@ fn dry_run_reports_what_would_fail() {
     check("forget g t", 1, "GROUP_SUBSCRIBED_TO_TOPIC");
 }
 
-/// Apache Kafka lists share and streams groups, but describes them as nonexistent through the classic and consumer group APIs.
+/// Apache Kafka lists share and streams groups, but describes them as nonexistent through the
+/// classic and consumer group APIs.
 #[test]
 fn share_and_streams_groups_are_not_reported_as_dead() {
     let proxy = ProxiedNode::start();
@@ -499,11 +629,22 @@ fn share_and_streams_groups_are_not_reported_as_dead() {
         group_state: state.to_owned(),
         group_type: kind.to_owned(),
     };
-    let groups = vec![group("app", "Streams", "Stable"), group("over", "Streams", "Empty"), group("queue", "Share", "Empty")];
+    let groups = vec![
+        group("app", "Streams", "Stable"),
+        group("over", "Streams", "Empty"),
+        group("queue", "Share", "Empty"),
+    ];
     proxy.mock::<ListGroupsRequest>(ListGroupsResponse { groups, ..ListGroupsResponse::default() });
     ok(&proxy.node, &["topic", "create", "t"], b"");
     ok(&proxy.node, &["produce", "t"], b"1\n");
-    let json = |words: &[&str]| serde_json::from_slice::<serde_json::Value>(&ok(&proxy.node, &[words, &["--json"]].concat(), b"")).unwrap();
+    let json = |words: &[&str]| {
+        serde_json::from_slice::<serde_json::Value>(&ok(
+            &proxy.node,
+            &[words, &["--json"]].concat(),
+            b"",
+        ))
+        .unwrap()
+    };
     for (subcommand, name, want) in [
         ("list", "app", r#""Stable" "streams" null"#),
         ("list", "over", r#""Empty" "streams" 0"#),
@@ -514,7 +655,10 @@ fn share_and_streams_groups_are_not_reported_as_dead() {
     }
     for (words, message) in [
         (&["kick", "app", "--all", "-y"][..], "is a streams group"),
-        (&["reset", "app", "--to", "0", "-t", "t", "--dry-run"], "is Stable and has active members"),
+        (
+            &["reset", "app", "--to", "0", "-t", "t", "--dry-run"],
+            "is Stable and has active members",
+        ),
         (&["delete", "app", "--dry-run"], "NON_EMPTY_GROUP"),
         (&["export", "queue"], "has no committed offsets"),
         (&["forget", "queue", "t", "--dry-run"], "has no committed offsets"),
@@ -526,8 +670,13 @@ fn share_and_streams_groups_are_not_reported_as_dead() {
         assert!(output.status.code() == Some(1) && said.contains(message), "{words:?}: {said}");
     }
     let target = Node::start();
-    let mirrored = klog(&proxy.node, &["mirror", &proxy.address, target.address(), "--groups", "queue"], b"");
-    assert!(!mirrored.status.success() && String::from_utf8_lossy(&mirrored.stderr).contains("is a share group"), "{mirrored:?}");
+    let mirrored =
+        klog(&proxy.node, &["mirror", &proxy.address, target.address(), "--groups", "queue"], b"");
+    assert!(
+        !mirrored.status.success()
+            && String::from_utf8_lossy(&mirrored.stderr).contains("is a share group"),
+        "{mirrored:?}"
+    );
     ok(&proxy.node, &["group", "reset", "over", "--to", "0", "-t", "t", "--dry-run"], b"");
 }
 
@@ -540,21 +689,38 @@ fn connect_workers_are_not_shown_as_consumers_without_partitions() {
         session_timeout_ms: 60_000,
         rebalance_timeout_ms: 60_000,
         protocol_type: "connect".to_owned(),
-        protocols: vec![RequestProtocol { name: "sessioned".to_owned(), ..RequestProtocol::default() }],
+        protocols: vec![RequestProtocol {
+            name: "sessioned".to_owned(),
+            ..RequestProtocol::default()
+        }],
         ..JoinGroupRequest::default()
     };
     // This makes the node create the coordinator's topic.
     klog(&node, &["group", "describe", "workers"], b"");
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    let joined = until("it has joined", TEST_TIMEOUT, || Some(raw.call(3, &join)).filter(|joined| joined.error_code == 0));
+    let joined = until("it has joined", TEST_TIMEOUT, || {
+        Some(raw.call(3, &join)).filter(|joined| joined.error_code == 0)
+    });
     let generation_id = joined.generation_id;
     let member_id = joined.member_id;
-    raw.call(2, &SyncGroupRequest { group_id: join.group_id, generation_id, member_id, ..SyncGroupRequest::default() });
-    let shown = |subcommand| String::from_utf8(ok(&node, &["group", subcommand, "workers"], b"")).unwrap();
+    raw.call(
+        2,
+        &SyncGroupRequest {
+            group_id: join.group_id,
+            generation_id,
+            member_id,
+            ..SyncGroupRequest::default()
+        },
+    );
+    let shown =
+        |subcommand| String::from_utf8(ok(&node, &["group", subcommand, "workers"], b"")).unwrap();
     assert!(shown("list").contains("\tconnect/sessioned\t"), "{}", shown("list"));
     assert!(shown("describe").ends_with("\t-\n"), "{}", shown("describe"));
     let rejected = klog(&node, &["consume", "t", "-g", "workers", "-e"], b"");
-    assert!(String::from_utf8_lossy(&rejected.stderr).contains("choose another group with -g"), "{rejected:?}");
+    assert!(
+        String::from_utf8_lossy(&rejected.stderr).contains("choose another group with -g"),
+        "{rejected:?}"
+    );
 }
 
 /// librdkafka commits no offset for a partition from which it has consumed nothing.
@@ -568,10 +734,15 @@ fn partition_without_a_committed_offset_is_reported() {
     }
     ok(&node, &["produce", "t", "-p", "1"], b"1\n2\n3\n");
     let words = "excludes 3 records in partitions without a committed offset";
-    until(words, TEST_TIMEOUT, || message(&["group", "describe", "g"]).contains(words).then_some(()));
+    until(words, TEST_TIMEOUT, || {
+        message(&["group", "describe", "g"]).contains(words).then_some(())
+    });
     ok(&node, &["group", "reset", "g", "--to", "latest", "-y"], b"");
     check(&node, &["group", "export", "g"], "t,0,0\nt,1,3\n");
-    assert!(message(&["group", "reset", "g", "--to", "group:saved", "-y"]).contains("no offset to reset to: t-1"));
+    assert!(
+        message(&["group", "reset", "g", "--to", "group:saved", "-y"])
+            .contains("no offset to reset to: t-1")
+    );
 }
 
 #[test]
@@ -579,8 +750,17 @@ fn resetting_one_offset_of_a_copy_recommits_all_of_them() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "2"], b"");
     ok(&node, &["topic", "copy", "t", "u", "--txn", "c"], b"");
-    until("they are committed", TEST_TIMEOUT, || (klog(&node, &["group", "export", "c"], b"").stdout == b"t,0,0\nt,1,0\n").then_some(()));
-    let commits_count = || ok(&node, &["consume", "__consumer_offsets", "-e", "--isolation", "uncommitted", "-f", "."], b"").len();
+    until("they are committed", TEST_TIMEOUT, || {
+        (klog(&node, &["group", "export", "c"], b"").stdout == b"t,0,0\nt,1,0\n").then_some(())
+    });
+    let commits_count = || {
+        ok(
+            &node,
+            &["consume", "__consumer_offsets", "-e", "--isolation", "uncommitted", "-f", "."],
+            b"",
+        )
+        .len()
+    };
     let before = commits_count();
     ok(&node, &["group", "reset", "c", "-t", "t:0", "--to", "current", "-y"], b"");
     assert_eq!(commits_count(), before + 2);

@@ -1,4 +1,5 @@
-//! Large input to `klog produce` takes memory in proportion to its size, or is rejected at a stated limit.
+//! Large input to `klog produce` takes memory in proportion to its size, or is rejected at a stated
+//! limit.
 
 use std::fs;
 use std::process::Command;
@@ -28,7 +29,8 @@ impl Fixture {
     /// Runs a script in which `klog` is limited to 320 MiB of data.
     fn run(&self, script: &str) -> CommandOutput {
         let limit = format!("ulimit -d {}", 320 << 10);
-        let script = format!(r#"klog() ({limit}; exec "$0" -b {} "$@"); {script}"#, self.node.address());
+        let script =
+            format!(r#"klog() ({limit}; exec "$0" -b {} "$@"); {script}"#, self.node.address());
         let mut command = Command::new("bash");
         command.args(["-c", &script, env!("CARGO_BIN_EXE_klog")]).current_dir(&self.directory);
         CommandOutput::from_output(&command.output().unwrap())
@@ -46,8 +48,11 @@ fn wide_header_is_matched_to_its_schema() {
     let fields = joined(COLUMNS, |index| format!(r#"{{"name":"field_{index}","type":"int"}}"#));
     fixture.write("r.avsc", &format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#));
     let header = joined(COLUMNS, |index| format!("Field {index}"));
-    fixture.write("wide.csv", &format!("{header}\n{}\n", joined(COLUMNS, |index| index.to_string())));
-    fixture.run("klog produce t --input csv -l wide.csv --value-schema bare:r.avsc").assert_success();
+    fixture
+        .write("wide.csv", &format!("{header}\n{}\n", joined(COLUMNS, |index| index.to_string())));
+    fixture
+        .run("klog produce t --input csv -l wide.csv --value-schema bare:r.avsc")
+        .assert_success();
     let stored = fixture.run("klog consume t -e -s bare:r.avsc").assert_success().json();
     assert_eq!(stored["field_29999"], 29_999);
 }
@@ -59,10 +64,16 @@ fn row_with_too_many_cells_is_rejected_alone() {
     fixture.write("rows.csv", &format!("a,b\n1,2\n{commas}\"x\n5,6\n\",y\"\n3,4\n"));
     let expected = "line 3, record 2: the row has more than the limit of 100000 cells";
     fixture.run("klog produce t --input csv -l rows.csv").assert_failure(1, &[expected]);
-    check(&fixture.node, &["consume", "t", "-e"], "{\"a\":\"1\",\"b\":\"2\"}\n{\"a\":\"3\",\"b\":\"4\"}\n");
+    check(
+        &fixture.node,
+        &["consume", "t", "-e"],
+        "{\"a\":\"1\",\"b\":\"2\"}\n{\"a\":\"3\",\"b\":\"4\"}\n",
+    );
 
     fixture.write("header.csv", &commas);
-    fixture.run("klog produce t --input csv -l header.csv").assert_failure(1, &["more than the limit of 100000 columns"]);
+    fixture
+        .run("klog produce t --input csv -l header.csv")
+        .assert_failure(1, &["more than the limit of 100000 columns"]);
 }
 
 #[test]
@@ -71,7 +82,11 @@ fn cell_limit_applies_only_to_the_chosen_delimiter() {
     let list = "x,".repeat(200_000);
     fixture.write("rows.csv", &format!("a;b\n1;{list}\n2;y\n"));
     fixture.run("klog produce t --input csv -l rows.csv").assert_success();
-    check(&fixture.node, &["consume", "t", "-e"], &format!("{{\"a\":\"1\",\"b\":\"{list}\"}}\n{{\"a\":\"2\",\"b\":\"y\"}}\n"));
+    check(
+        &fixture.node,
+        &["consume", "t", "-e"],
+        &format!("{{\"a\":\"1\",\"b\":\"{list}\"}}\n{{\"a\":\"2\",\"b\":\"y\"}}\n"),
+    );
 }
 
 #[test]
@@ -79,6 +94,9 @@ fn endless_line_is_rejected_near_the_record_limit() {
     let fixture = Fixture::new();
     for (flags, read) in [("", "101"), ("-D ';'", "101"), ("-f '%s;'", "200")] {
         let output = fixture.run(&format!("tr '\\0' x < /dev/zero | klog produce t {flags}"));
-        output.assert_failure(1, &[&format!("record 1: still incomplete after {read}"), "max.request.size"]);
+        output.assert_failure(
+            1,
+            &[&format!("record 1: still incomplete after {read}"), "max.request.size"],
+        );
     }
 }

@@ -11,11 +11,16 @@ use nix::libc;
 use crate::cli_records::{check, lines, ok, run_with_closed_stdout};
 use crate::support::Node;
 
-/// A Kafka 0.10 message: offset, length, CRC-32, magic 1, attributes, timestamp, null key and a value.
+/// A Kafka 0.10 message: offset, length, CRC-32, magic 1, attributes, timestamp, null key and a
+/// value.
 pub const OLD_MESSAGE: &[u8] = b"\0\0\0\0\0\0\0\0\0\0\0\x19\x16\x86\xe8\xdb\x01\0\0\0\x01\x8b\xcf\xe5\x68\0\xff\xff\xff\xff\0\0\0\x03old";
 
 fn log(arguments: &[&str]) -> Output {
-    assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).arg("log").args(arguments).output().unwrap()
+    assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
+        .arg("log")
+        .args(arguments)
+        .output()
+        .unwrap()
 }
 
 #[track_caller]
@@ -39,12 +44,16 @@ fn dump_of_a_kafka_log_dir_matches_kafka_dump_log() {
     let golden = golden();
     let dump = fs::read_to_string(golden.with_extension("dump.txt")).unwrap();
     for partition in ["mixed-0", "__consumer_offsets-0", "__transaction_state-0"] {
-        let sections = dump.split("Dumping ").filter(|section| section.starts_with(&format!("{partition}/")) && section.contains(".log\n"));
+        let sections = dump.split("Dumping ").filter(|section| {
+            section.starts_with(&format!("{partition}/")) && section.contains(".log\n")
+        });
         let theirs: Vec<String> = sections
             .flat_map(str::lines)
             .filter(|line| line.starts_with("baseOffset: "))
             .map(|line| {
-                ["baseOffset", "lastOffset", "count", "position", "size", "crc", "producerId"].map(|name| field(line, name)).join(" ")
+                ["baseOffset", "lastOffset", "count", "position", "size", "crc", "producerId"]
+                    .map(|name| field(line, name))
+                    .join(" ")
             })
             .collect();
         let ours = shown(&["dump", golden.join(partition).to_str().unwrap(), "--json"]);
@@ -55,7 +64,12 @@ fn dump_of_a_kafka_log_dir_matches_kafka_dump_log() {
                 let producer = batch["producer"]["id"].as_i64().unwrap_or(-1);
                 format!(
                     "{} {} {} {} {} {} {producer}",
-                    batch["first"], batch["last"], batch["records"], batch["position"], batch["bytes"], batch["crc"]
+                    batch["first"],
+                    batch["last"],
+                    batch["records"],
+                    batch["position"],
+                    batch["bytes"],
+                    batch["crc"]
                 )
             })
             .collect();
@@ -65,8 +79,12 @@ fn dump_of_a_kafka_log_dir_matches_kafka_dump_log() {
     assert!(verified.contains("mixed-0\t2\t14\t66\t0\t65\t"), "{verified}");
     let records = shown(&["dump", golden.join("mixed-0").to_str().unwrap(), "-f", "%o %v{json}\n"]);
     assert_eq!((records.lines().count(), records.lines().next()), (66, Some("0 \"plain 0\"")));
-    let transactions = shown(&["dump", golden.join("__transaction_state-0").to_str().unwrap(), "-J"]);
-    assert!(transactions.lines().last().unwrap().contains(r#""state":"CompleteCommit""#), "{transactions}");
+    let transactions =
+        shown(&["dump", golden.join("__transaction_state-0").to_str().unwrap(), "-J"]);
+    assert!(
+        transactions.lines().last().unwrap().contains(r#""state":"CompleteCommit""#),
+        "{transactions}"
+    );
 }
 
 #[test]
@@ -82,7 +100,11 @@ fn repair_removes_corruption_and_the_broker_serves_the_rest() {
     // While a broker uses the directory, it can be verified but not repaired.
     shown(&["verify", path]);
     let output = log(&["repair", path, "-y"]);
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("a broker is using"),
+        "{output:?}"
+    );
     node.stop();
 
     let segment = data.join("t-0/00000000000000000000.log");
@@ -94,24 +116,46 @@ fn repair_removes_corruption_and_the_broker_serves_the_rest() {
     let output = log(&["verify", path, "--no-headers"]);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{stderr}");
-    for message in
-        [format!("byte {batch_len}: {batch_len} bytes before the next batch are not a valid batch"), "4 bytes up to the end".to_owned()]
-    {
+    for message in [
+        format!("byte {batch_len}: {batch_len} bytes before the next batch are not a valid batch"),
+        "4 bytes up to the end".to_owned(),
+    ] {
         assert!(stderr.contains(&message), "{message}: {stderr}");
     }
-    assert_eq!(run_with_closed_stdout(&["log", "verify", path], b""), Some(1), "whether or not somebody reads the table");
+    assert_eq!(
+        run_with_closed_stdout(&["log", "verify", path], b""),
+        Some(1),
+        "whether or not somebody reads the table"
+    );
     let output = log(&["dump", segment.to_str().unwrap(), "-f", "%o=%s "]);
-    assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stdout).as_ref()), (Some(1), "0=1 2=3 3=4 4=5 "));
+    assert_eq!(
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).as_ref()),
+        (Some(1), "0=1 2=3 3=4 4=5 ")
+    );
 
     let planned = shown(&["repair", path, "--dry-run", "--json"]);
     let planned: serde_json::Value = serde_json::from_str(&planned).unwrap();
-    assert_eq!(planned["repairs"].as_array().unwrap().len(), 4, "two pieces and two indexes: {planned}");
+    assert_eq!(
+        planned["repairs"].as_array().unwrap().len(),
+        4,
+        "two pieces and two indexes: {planned}"
+    );
     assert_eq!(fs::read(&segment).unwrap().len(), whole.len() + 4, "a dry run changes nothing");
     let output = log(&["repair", path]);
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("without a terminal"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("without a terminal"),
+        "{output:?}"
+    );
     shown(&["repair", path, "-y"]);
-    assert_eq!(fs::read(&segment).unwrap(), [&whole[..batch_len], &whole[2 * batch_len..]].concat());
-    assert_eq!(fs::read(segment.with_extension(format!("log.damaged-{batch_len}"))).unwrap(), bytes[batch_len..2 * batch_len]);
+    assert_eq!(
+        fs::read(&segment).unwrap(),
+        [&whole[..batch_len], &whole[2 * batch_len..]].concat()
+    );
+    assert_eq!(
+        fs::read(segment.with_extension(format!("log.damaged-{batch_len}"))).unwrap(),
+        bytes[batch_len..2 * batch_len]
+    );
     shown(&["verify", path]);
 
     let node = Node::open(&data, &[]);
@@ -124,7 +168,8 @@ fn repair_removes_corruption_and_the_broker_serves_the_rest() {
 fn dump_continues_after_a_batch_with_undecodable_records() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::open(dir.path(), &[]);
-    (1..=3).for_each(|number| drop(ok(&node, &["produce", "t"], lines(number..=number).as_bytes())));
+    (1..=3)
+        .for_each(|number| drop(ok(&node, &["produce", "t"], lines(number..=number).as_bytes())));
     node.stop();
     let segment = dir.path().join("t-0/00000000000000000000.log");
     let mut bytes = fs::read(&segment).unwrap();
@@ -136,23 +181,38 @@ fn dump_continues_after_a_batch_with_undecodable_records() {
     second[17..21].copy_from_slice(&crc.to_be_bytes());
     fs::write(&segment, bytes).unwrap();
     let output = log(&["dump", segment.to_str().unwrap(), "-f", "%s "]);
-    assert_eq!((output.status.code(), String::from_utf8_lossy(&output.stdout).as_ref()), (Some(1), "1 3 "));
-    assert!(String::from_utf8_lossy(&output.stderr).contains(&format!("byte {batch_len}")), "{output:?}");
+    assert_eq!(
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).as_ref()),
+        (Some(1), "1 3 ")
+    );
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains(&format!("byte {batch_len}")),
+        "{output:?}"
+    );
     // Add a problem that can be repaired.
     fs::write(segment.with_file_name("leader-epoch-checkpoint"), b"0\n1\n\xff\n").unwrap();
     let repaired = log(&["repair", dir.path().to_str().unwrap(), "-y"]);
     assert_eq!(repaired.status.code(), Some(1), "{repaired:?}");
-    assert!(String::from_utf8_lossy(&repaired.stderr).contains("1 problem cannot be repaired"), "{repaired:?}");
+    assert!(
+        String::from_utf8_lossy(&repaired.stderr).contains("1 problem cannot be repaired"),
+        "{repaired:?}"
+    );
     assert!(!segment.with_file_name("leader-epoch-checkpoint").exists());
     let again = log(&["repair", dir.path().to_str().unwrap(), "-y"]);
-    assert!(again.status.code() == Some(1) && !String::from_utf8_lossy(&again.stderr).contains("nothing to repair"), "{again:?}");
+    assert!(
+        again.status.code() == Some(1)
+            && !String::from_utf8_lossy(&again.stderr).contains("nothing to repair"),
+        "{again:?}"
+    );
 }
 
 #[test]
 fn dump_stops_at_a_length_that_overflows_its_format() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::open(dir.path(), &[]);
-    ["a".to_owned(), "x".repeat(300), "b".to_owned()].iter().for_each(|value| drop(ok(&node, &["produce", "t"], value.as_bytes())));
+    ["a".to_owned(), "x".repeat(300), "b".to_owned()]
+        .iter()
+        .for_each(|value| drop(ok(&node, &["produce", "t"], value.as_bytes())));
     node.stop();
     let output = log(&["dump", dir.path().join("t-0").to_str().unwrap(), "-f", "%V{big8}%v"]);
     assert_eq!((output.status.code(), &output.stdout[..]), (Some(1), &b"\x01a"[..]));
@@ -167,10 +227,20 @@ fn log_dir_locked_by_kafka_is_rejected() {
     fs::create_dir_all(data.join("t-0")).unwrap();
     File::create(data.join("t-0/00000000000000000000.log")).unwrap();
     let lock = File::create(data.join(".lock")).unwrap();
-    let whole = libc::flock { l_type: libc::F_WRLCK as _, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
+    let whole = libc::flock {
+        l_type: libc::F_WRLCK as _,
+        l_whence: libc::SEEK_SET as i16,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    };
     fcntl(&lock, FcntlArg::F_SETLK(&whole)).unwrap();
     let output = log(&["repair", data.to_str().unwrap(), "-y"]);
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("a broker is using"),
+        "{output:?}"
+    );
     // A node rejects a partition without metadata regardless of the lock, so remove it.
     fs::remove_dir_all(data.join("t-0")).unwrap();
     let serve = &["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()];
@@ -198,7 +268,10 @@ fn invalid_paths_and_formats_are_reported() {
     ] {
         let output = log(arguments);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.code() == Some(status) && stderr.contains(message), "{arguments:?}: {stderr}");
+        assert!(
+            output.status.code() == Some(status) && stderr.contains(message),
+            "{arguments:?}: {stderr}"
+        );
     }
 }
 
@@ -213,21 +286,30 @@ fn valid_legacy_messages_are_not_treated_as_corruption() {
         let output = log(&[words, &[partition.to_str().unwrap()]].concat());
         let message = String::from_utf8_lossy(&output.stderr);
         assert!(
-            !output.status.success() && message.contains("before Kafka 0.11") && !message.contains("klog log repair"),
+            !output.status.success()
+                && message.contains("before Kafka 0.11")
+                && !message.contains("klog log repair"),
             "{words:?}: {message}"
         );
     }
     assert_eq!(fs::read(&segment).unwrap(), OLD_MESSAGE);
     let damaged = [&OLD_MESSAGE[..OLD_MESSAGE.len() - 1], b"x"].concat();
     fs::write(&segment, [&damaged, OLD_MESSAGE].concat()).unwrap();
-    assert!(!log(&["repair", "-y", partition.to_str().unwrap()]).status.success(), "a valid legacy message follows");
+    assert!(
+        !log(&["repair", "-y", partition.to_str().unwrap()]).status.success(),
+        "a valid legacy message follows"
+    );
     // Later partitions are still checked.
     let later = dir.path().join("young-0");
     fs::create_dir(&later).unwrap();
     fs::write(later.join("00000000000000000000.log"), b"no batch").unwrap();
     for subcommand in ["verify", "dump"] {
-        let message = String::from_utf8(log(&[subcommand, dir.path().to_str().unwrap()]).stderr).unwrap();
-        assert!(message.contains("before Kafka 0.11") && message.contains("young-0"), "{subcommand}: {message}");
+        let message =
+            String::from_utf8(log(&[subcommand, dir.path().to_str().unwrap()]).stderr).unwrap();
+        assert!(
+            message.contains("before Kafka 0.11") && message.contains("young-0"),
+            "{subcommand}: {message}"
+        );
     }
     // A legacy message with a bad checksum is corruption.
     fs::write(&segment, damaged).unwrap();
@@ -252,7 +334,10 @@ fn symlinked_partition_is_not_repaired_while_its_node_runs() {
     }
     for named in ["t-0", "t-0/", "t-0/00000000000000000000.log", "../current/"] {
         let output = log(&["repair", data.join(named).to_str().unwrap(), "-y"]);
-        assert!(String::from_utf8_lossy(&output.stderr).contains("a broker is using"), "{named}: {output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains("a broker is using"),
+            "{named}: {output:?}"
+        );
     }
 }
 

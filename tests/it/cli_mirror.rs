@@ -6,7 +6,9 @@ use std::sync::mpsc;
 use std::time::Instant;
 
 use klog::wire::api::ApiKey;
-use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic};
+use klog::wire::api::k00_produce::{
+    ProduceRequest, ProduceResponse, ResponsePartitionResponse, ResponseTopic,
+};
 use klog::wire::api::k03_metadata::{MetadataRequest, MetadataResponse};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -33,16 +35,23 @@ impl MirrorProcess {
             "g",
         ]));
         // Only some tests create the group.
-        let stderr_lines = std::mem::replace(&mut follower.stderr_lines, Box::new(std::iter::empty()));
-        follower.stderr_lines = Box::new(stderr_lines.filter(|line| !line.contains("no group in the source matches 'g'")));
+        let stderr_lines =
+            std::mem::replace(&mut follower.stderr_lines, Box::new(std::iter::empty()));
+        follower.stderr_lines = Box::new(
+            stderr_lines.filter(|line| !line.contains("no group in the source matches 'g'")),
+        );
         follower
     }
 
     pub fn spawn(command: &mut Command) -> MirrorProcess {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let (lines, (tell, message)) = (BufReader::new(child.stderr.take().unwrap()).lines(), mpsc::channel());
-        std::thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| tell.send(line)));
-        let stderr_lines = Box::new(std::iter::from_fn(move || message.recv_timeout(TEST_TIMEOUT).ok()));
+        let (lines, (tell, message)) =
+            (BufReader::new(child.stderr.take().unwrap()).lines(), mpsc::channel());
+        std::thread::spawn(move || {
+            lines.map_while(Result::ok).try_for_each(|line| tell.send(line))
+        });
+        let stderr_lines =
+            Box::new(std::iter::from_fn(move || message.recv_timeout(TEST_TIMEOUT).ok()));
         MirrorProcess { child, stderr_lines }
     }
 
@@ -70,7 +79,9 @@ impl Drop for MirrorProcess {
 /// Waits until a topic contains exactly the expected records.
 #[track_caller]
 fn wait_for_records(node: &Node, topic: &str, expected: &str) {
-    until("it is mirrored", TEST_TIMEOUT, || (klog(node, &["consume", topic, "-e"], b"").stdout == expected.as_bytes()).then_some(()));
+    until("it is mirrored", TEST_TIMEOUT, || {
+        (klog(node, &["consume", topic, "-e"], b"").stdout == expected.as_bytes()).then_some(())
+    });
 }
 
 #[test]
@@ -85,7 +96,11 @@ fn topic_deleted_during_setup_does_not_block_other_topics() {
         from.before(api, |_, node| node(&["topic", "delete", "a", "-y"]));
         let output = klog(&to, &["mirror", &from.address, to.address()], b"");
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.code() == Some(1) && stderr.contains("topic 'a' was deleted in the source"), "{api:?}: {stderr}");
+        assert!(
+            output.status.code() == Some(1)
+                && stderr.contains("topic 'a' was deleted in the source"),
+            "{api:?}: {stderr}"
+        );
         check(&to, &["consume", "b", "-e"], "x\n");
     }
 }
@@ -110,16 +125,26 @@ fn following_mirror_survives_deletion_of_a_topic_being_added() {
 fn following_mirror_survives_records_that_precede_their_config_change() {
     let from = Node::start();
     let to = Node::start();
-    ok(&from, &["topic", "create", "t", "-c", "max.message.bytes=2000", "-c", "cleanup.policy=compact"], b"");
+    ok(
+        &from,
+        &["topic", "create", "t", "-c", "max.message.bytes=2000", "-c", "cleanup.policy=compact"],
+        b"",
+    );
     ok(&from, &["produce", "t", "-k", "key"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
     let mut all = "1\n".to_owned();
     wait_for_records(&to, "t", &all);
     let large = "x".repeat(3000) + "\n";
-    for (change, key, line) in [("set t max.message.bytes=9000", &["-k", "other"][..], &large[..]), ("unset t cleanup.policy", &[], "2\n")]
-    {
+    for (change, key, line) in [
+        ("set t max.message.bytes=9000", &["-k", "other"][..], &large[..]),
+        ("unset t cleanup.policy", &[], "2\n"),
+    ] {
         mirror.while_stopped(|| {
-            ok(&from, &["topic", "config"].into_iter().chain(change.split(' ')).collect::<Vec<_>>(), b"");
+            ok(
+                &from,
+                &["topic", "config"].into_iter().chain(change.split(' ')).collect::<Vec<_>>(),
+                b"",
+            );
             ok(&from, &[&["produce", "t"], key].concat(), line.as_bytes());
         });
         all += line;
@@ -140,7 +165,8 @@ fn repeated_rejections_keep_the_mirror_and_its_offset_map_alive() {
     let to = Node::start();
     let topics = ["a", "b", "c", "d"];
     ok(&from, &[&["topic", "create", "-c", "max.message.bytes=2000"][..], &topics].concat(), b"");
-    // Each transaction marker shifts the offset mapping, giving more entries than a commit can store.
+    // Each transaction marker shifts the offset mapping, giving more entries than a commit can
+    // store.
     ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=600).as_bytes());
     let _mirror = MirrorProcess::start(from.address(), &to);
     wait_for_records(&to, "t", &lines(1..=600));
@@ -159,21 +185,34 @@ fn repeated_rejections_keep_the_mirror_and_its_offset_map_alive() {
 #[test]
 fn rejected_record_causes_no_gap_or_duplicates() {
     let large = format!("k:{}\n", "x".repeat(3000));
-    for (setting, rejected) in [("max.message.bytes=2000", large.as_str()), ("cleanup.policy=compact", "keyless\n")] {
+    for (setting, rejected) in
+        [("max.message.bytes=2000", large.as_str()), ("cleanup.policy=compact", "keyless\n")]
+    {
         let from = Node::start();
         let to = Node::start();
         ok(&to, &["topic", "create", "t", "-c", setting], b"");
         let keyed = |numbers| lines(numbers).replace('\n', ":v\n");
         for input in [&keyed(1..=300), rejected, &keyed(301..=600)] {
-            ok(&from, &[&["produce", "t"][..], if input.contains(':') { &["-K:"] } else { &[] }].concat(), input.as_bytes());
+            ok(
+                &from,
+                &[&["produce", "t"][..], if input.contains(':') { &["-K:"] } else { &[] }].concat(),
+                input.as_bytes(),
+            );
         }
         let mirror = ["mirror", from.address(), to.address()];
         for _ in 0..2 {
             let output = klog(&to, &mirror, b"");
-            assert!(String::from_utf8_lossy(&output.stderr).contains("offset 300 was not written"), "{output:?}");
+            assert!(
+                String::from_utf8_lossy(&output.stderr).contains("offset 300 was not written"),
+                "{output:?}"
+            );
             check(&to, &["consume", "t", "-e", "-f", "%k\\n"], &lines(1..=300));
         }
-        ok(&to, &["topic", "config", "set", "t", "max.message.bytes=9000", "cleanup.policy=delete"], b"");
+        ok(
+            &to,
+            &["topic", "config", "set", "t", "max.message.bytes=9000", "cleanup.policy=delete"],
+            b"",
+        );
         ok(&to, &mirror, b"");
         assert_eq!(ok(&to, &["consume", "t", "-e"], b""), ok(&from, &["consume", "t", "-e"], b""));
     }
@@ -184,13 +223,15 @@ fn rejected_record_causes_no_gap_or_duplicates() {
 fn untranslatable_group_offset_is_a_failure() {
     let from = Node::start();
     let to = Node::start();
-    // Each transaction marker shifts the offset mapping, giving more entries than the mirror can store.
+    // Each transaction marker shifts the offset mapping, giving more entries than the mirror can
+    // store.
     ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=600).as_bytes());
     check(&from, &["consume", "t", "-g", "g", "-c", "1"], "1\n");
     ok(&to, &["mirror", from.address(), to.address()], b"");
     let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "g"], b"");
     assert!(
-        output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cannot sync group 'g' in t-0"),
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("cannot sync group 'g' in t-0"),
         "{output:?}"
     );
 }
@@ -201,9 +242,18 @@ fn unknown_group_name_is_reported() {
     let to = Node::start();
     ok(&from, &["produce", "t"], b"1\n");
     check(&from, &["consume", "t", "-g", "billing", "-c", "1"], "1\n");
-    let output = klog(&to, &["mirror", from.address(), to.address(), "--groups", "billing", "--groups", "biling"], b"");
+    let output = klog(
+        &to,
+        &["mirror", from.address(), to.address(), "--groups", "billing", "--groups", "biling"],
+        b"",
+    );
     let message = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && message.matches("no group").count() == 1 && message.contains("matches 'biling'"), "{message}");
+    assert!(
+        output.status.success()
+            && message.matches("no group").count() == 1
+            && message.contains("matches 'biling'"),
+        "{message}"
+    );
 }
 
 #[test]
@@ -242,12 +292,14 @@ fn configs_of_a_deleted_topic_do_not_carry_over_to_the_recreated_one() {
     mirror.expect_stderr("deleted in the source: t");
     ok(&from, &["produce", "t", "-k", "key"], b"2\n");
     wait_for_records(&to, "t", "1\n2\n");
-    let get = ["topic", "config", "get", "t", "cleanup.policy", "max.message.bytes", "--no-headers"];
+    let get =
+        ["topic", "config", "get", "t", "cleanup.policy", "max.message.bytes", "--no-headers"];
     check(&to, &get, "cleanup.policy\tdelete\tdefault\nmax.message.bytes\t5000\ttopic\n");
     drop(mirror);
     // A new run cannot know who set the config.
     ok(&to, &["topic", "config", "set", "t", "cleanup.policy=compact"], b"");
-    MirrorProcess::start(from.address(), &to).expect_stderr("topic 't' has cleanup.policy=compact in the target and retains less");
+    MirrorProcess::start(from.address(), &to)
+        .expect_stderr("topic 't' has cleanup.policy=compact in the target and retains less");
 }
 
 #[test]
@@ -267,7 +319,8 @@ fn source_recreated_between_polls_is_reported_and_its_configs_are_copied() {
     assert!(
         mirror
             .stderr_lines
-            .any(|line| line.contains("'t' was deleted and recreated in the source") || line.contains("deleted in the source: t"))
+            .any(|line| line.contains("'t' was deleted and recreated in the source")
+                || line.contains("deleted in the source: t"))
     );
     wait_for_records(&to, "t", "1\n2\n");
 }
@@ -297,7 +350,8 @@ fn mirror_survives_a_shrunken_source_while_the_target_is_stalled() {
     let to = Node::start();
     ok(&from.node, &["topic", "create", "t", "-p", "2"], b"");
     ok(&from.node, &["produce", "t", "-p", "0"], b"1\n");
-    let arguments = ["mirror", &from.address, to.address(), "--follow", "-X", "metadata.max.age.ms=100"];
+    let arguments =
+        ["mirror", &from.address, to.address(), "--follow", "-X", "metadata.max.age.ms=100"];
     let mut mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(arguments));
     wait_for_records(&to, "t", "1\n");
     to.signal(Signal::SIGSTOP);
@@ -305,7 +359,9 @@ fn mirror_survives_a_shrunken_source_while_the_target_is_stalled() {
     ok(&from.node, &["produce", "t", "-p", "0"], b"2\n");
     let asks = |api| {
         from.before(api, |_, _| ());
-        until("the mirror sends the request to the source", TEST_TIMEOUT, || from.all_hooks_ran().then_some(()));
+        until("the mirror sends the request to the source", TEST_TIMEOUT, || {
+            from.all_hooks_ran().then_some(())
+        });
     };
     [ApiKey::Fetch; 2].into_iter().for_each(asks);
     ok(&from.node, &["topic", "delete", "t", "-y"], b"");
@@ -317,8 +373,9 @@ fn mirror_survives_a_shrunken_source_while_the_target_is_stalled() {
     }
     to.signal(Signal::SIGCONT);
     mirror.expect_stderr("new in the source: t");
-    let mirrored =
-        until("it is mirrored", TEST_TIMEOUT, || Some(klog(&to, &["consume", "t", "-e"], b"").stdout).filter(|all| all.contains(&b'3')));
+    let mirrored = until("it is mirrored", TEST_TIMEOUT, || {
+        Some(klog(&to, &["consume", "t", "-e"], b"").stdout).filter(|all| all.contains(&b'3'))
+    });
     // Record 2 may have been deleted with its topic before it was fetched.
     assert!(matches!(&mirrored[..], b"1\n2\n3\n" | b"1\n3\n"), "{mirrored:?}");
 }
@@ -332,7 +389,12 @@ fn recreated_target_is_mirrored_from_the_beginning() {
         ok(&to, &["topic", "create", "t"], b"");
     };
     let ends_with = |expected: &str| {
-        until(expected, TEST_TIMEOUT, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(expected.as_bytes()).then_some(()));
+        until(expected, TEST_TIMEOUT, || {
+            klog(&to, &["consume", "t", "-e"], b"")
+                .stdout
+                .ends_with(expected.as_bytes())
+                .then_some(())
+        });
     };
     ok(&from, &["produce", "t"], b"1\n2\n");
     ok(&to, &["mirror", from.address(), to.address()], b"");
@@ -355,8 +417,12 @@ fn deleted_target_is_mirrored_again_whether_busy_or_idle() {
     for topic in ["busy", "idle"] {
         ok(&from, &["produce", topic], b"1\n");
     }
-    let mut mirror =
-        MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), &to.address, "--follow"]));
+    let mut mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args([
+        "mirror",
+        from.address(),
+        &to.address,
+        "--follow",
+    ]));
     ["busy", "idle"].into_iter().for_each(|topic| wait_for_records(&to.node, topic, "1\n"));
     to.before(ApiKey::Produce, |_, node| node(&["topic", "delete", "busy", "idle", "-y"]));
     ok(&from, &["produce", "busy"], b"2\n");
@@ -381,13 +447,17 @@ fn target_that_lost_records_is_mirrored_again() {
         "--name",
         "m",
     ]));
-    let has = |expected: &str| until(expected, TEST_TIMEOUT, || (to.run("consume t -e").stdout == expected).then_some(()));
+    let has = |expected: &str| {
+        until(expected, TEST_TIMEOUT, || (to.run("consume t -e").stdout == expected).then_some(()))
+    };
     has("1\n");
     to.cluster("stop 3").assert_success();
     ok(&from, &["produce", "t"], b"2\n");
     has("1\n2\n");
     // A committed offset proves that the mirror has seen the acknowledgement.
-    until("the offset is committed", TEST_TIMEOUT, || (klog(&from, &["group", "export", "m"], b"").stdout == b"t,0,2\n").then_some(()));
+    until("the offset is committed", TEST_TIMEOUT, || {
+        (klog(&from, &["group", "export", "m"], b"").stdout == b"t,0,2\n").then_some(())
+    });
     to.cluster("kill 2").assert_success();
     to.cluster("start 3").assert_success();
     ok(&from, &["produce", "t"], b"3\n");
@@ -399,12 +469,21 @@ fn target_that_lost_records_is_mirrored_again() {
 
 #[test]
 fn authorization_failure_in_the_target_does_not_block_the_rest() {
-    let settings = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let settings = [
+        "--set",
+        "authorizer.class.name=StandardAuthorizer",
+        "--set",
+        "allow.everyone.if.no.acl.found=true",
+    ];
     let from = Node::start();
     let to = Node::start_with(&settings);
     let fails = |words: &[&str], code, message: &str| {
         let output = klog(&to, words, b"");
-        assert!(output.status.code() == Some(code) && String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
+        assert!(
+            output.status.code() == Some(code)
+                && String::from_utf8_lossy(&output.stderr).contains(message),
+            "{output:?}"
+        );
     };
     ok(&from, &["produce", "t"], b"1\n2\n");
     for group in ["a", "b"] {
@@ -432,7 +511,9 @@ fn group_sync_fails_if_the_target_end_offset_is_unavailable() {
     (0..1000).for_each(|_| to.before(ApiKey::ListOffsets, |request, _| request.clear()));
     let output = klog(&from, &["mirror", from.address(), &to.address, "--groups", "g"], b"");
     assert!(
-        output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("cannot sync offsets in t-0 for group 'g'"),
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr)
+                .contains("cannot sync offsets in t-0 for group 'g'"),
         "{output:?}"
     );
 }
@@ -459,7 +540,9 @@ fn source_expansion_does_not_hide_a_deleted_target() {
     ok(&from, &["produce", "t"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
     let mirrored = |expected: &str| {
-        until(expected, TEST_TIMEOUT / 2, || (klog(&to, &["consume", "t", "-e"], b"").stdout == expected.as_bytes()).then_some(()));
+        until(expected, TEST_TIMEOUT / 2, || {
+            (klog(&to, &["consume", "t", "-e"], b"").stdout == expected.as_bytes()).then_some(())
+        });
     };
     mirrored("1\n");
     ok(&to, &["topic", "delete", "t", "-y"], b"");
@@ -469,7 +552,8 @@ fn source_expansion_does_not_hide_a_deleted_target() {
     mirrored("1\n2\n");
 }
 
-/// The mirror continues with partition 0 at once. When it misses partition 1, it drops the topic and adds it again.
+/// The mirror continues with partition 0 at once. When it misses partition 1, it drops the topic
+/// and adds it again.
 #[test]
 fn readded_topic_keeps_its_progress_and_offset_map() {
     let from = Node::start();
@@ -478,7 +562,10 @@ fn readded_topic_keeps_its_progress_and_offset_map() {
     let mut mirror = MirrorProcess::start(from.address(), &to);
     let mirrored = |expected: String| {
         until("it is mirrored", TEST_TIMEOUT, || {
-            klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(expected.as_bytes()).then_some(())
+            klog(&to, &["consume", "t", "-e"], b"")
+                .stdout
+                .ends_with(expected.as_bytes())
+                .then_some(())
         });
     };
     mirrored(lines(1..=2));
@@ -520,14 +607,27 @@ fn topic_deletions_do_not_delay_adding_new_topics() {
 #[test]
 fn regex_followers_forget_deleted_topics() {
     let to = Node::start();
-    for words in [&["mirror", "FROM", to.address(), "--follow"][..], &["consume", "-b", "FROM", "-r", "gone|stays|more"]] {
+    for words in [
+        &["mirror", "FROM", to.address(), "--follow"][..],
+        &["consume", "-b", "FROM", "-r", "gone|stays|more"],
+    ] {
         let from = ProxiedNode::start();
         for topic in ["gone", "stays", "more"] {
             ok(&from.node, &["topic", "create", topic], b"");
         }
         let (tell, requested) = mpsc::channel();
         from.mock_with(move |request: MetadataRequest| {
-            drop(tell.send(request.topics.into_iter().flatten().filter_map(|topic| topic.name).collect::<Vec<_>>().join(" ")));
+            drop(
+                tell.send(
+                    request
+                        .topics
+                        .into_iter()
+                        .flatten()
+                        .filter_map(|topic| topic.name)
+                        .collect::<Vec<_>>()
+                        .join(" "),
+                ),
+            );
             None
         });
         let wait_for_metadata_request = |names: &str| {
@@ -537,7 +637,9 @@ fn regex_followers_forget_deleted_topics() {
             }
         };
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(words.iter().map(|word| word.replace("FROM", &from.address))).args(["-X", "metadata.max.age.ms=50"]);
+        command
+            .args(words.iter().map(|word| word.replace("FROM", &from.address)))
+            .args(["-X", "metadata.max.age.ms=50"]);
         let _running = MirrorProcess::spawn(&mut command);
         wait_for_metadata_request("gone more stays");
         ok(&from.node, &["topic", "delete", "gone", "-y"], b"");
@@ -558,10 +660,23 @@ fn topic_recreated_during_list_offsets_is_read_from_the_start() {
         request.clear();
         node(&["topic", "delete", "t", "-y"]);
         let script = r#"seq 1 5 | "$0" -b "$1" produce -q t"#;
-        assert!(Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_klog"), &address]).status().unwrap().success());
+        assert!(
+            Command::new("sh")
+                .args(["-c", script, env!("CARGO_BIN_EXE_klog"), &address])
+                .status()
+                .unwrap()
+                .success()
+        );
     });
-    let _mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", &from.address, to.address(), "--follow"]));
-    until("it is mirrored", TEST_TIMEOUT, || klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(b"5\n").then_some(()));
+    let _mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args([
+        "mirror",
+        &from.address,
+        to.address(),
+        "--follow",
+    ]));
+    until("it is mirrored", TEST_TIMEOUT, || {
+        klog(&to, &["consume", "t", "-e"], b"").stdout.ends_with(b"5\n").then_some(())
+    });
     check(&to, &["consume", "t", "-e"], "a\nb\n1\n2\n3\n4\n5\n");
 }
 
@@ -589,11 +704,13 @@ fn copy_and_mirror_ignore_auto_offset_reset_after_a_trim() {
         let to = Node::start();
         ok(&from.node, &["produce", "t"], b"1\n2\n3\n");
         from.before(ApiKey::Fetch, |_, node| node(&["topic", "trim", "t", "-o", "1", "-y"]));
-        let words = subcommand.replace("FROM", &from.address).replace("TO", to.address()) + " --profile p";
+        let words =
+            subcommand.replace("FROM", &from.address).replace("TO", to.address()) + " --profile p";
         let sandbox = Sandbox::new();
         sandbox.run("profile set p -b h:1 -X auto.offset.reset=latest").assert_success();
         sandbox.run(&words).assert_success();
-        let (node, topic) = if subcommand.starts_with("mirror") { (&to, "t") } else { (&from.node, "c") };
+        let (node, topic) =
+            if subcommand.starts_with("mirror") { (&to, "t") } else { (&from.node, "c") };
         check(node, &["consume", topic, "-e"], "2\n3\n");
     }
 }
@@ -605,7 +722,8 @@ fn following_mirror_starts_despite_an_offline_partition() {
     from.run("topic create t --assign 1,3,3").assert_success();
     let write = |partition: u32, line: &str| {
         std::fs::write(from.path("line"), line).unwrap();
-        from.run(&format!("produce t -p {partition} -l {}", from.path("line").display())).assert_success();
+        from.run(&format!("produce t -p {partition} -l {}", from.path("line").display()))
+            .assert_success();
     };
     let brokers = from.status()["brokers"].as_str().unwrap().to_owned();
     write(1, "before");
@@ -614,7 +732,8 @@ fn following_mirror_starts_despite_an_offline_partition() {
     from.cluster("stop 3").assert_success();
     let has = |partition: &str, expected: &[u8]| {
         until("it is mirrored", TEST_TIMEOUT, || {
-            (klog(&to, &["consume", "t", "-e", "-p", partition], b"").stdout == expected).then_some(())
+            (klog(&to, &["consume", "t", "-e", "-p", partition], b"").stdout == expected)
+                .then_some(())
         });
     };
     let mut mirror = MirrorProcess::start(&brokers, &to);
@@ -632,13 +751,19 @@ fn target_data_loss_is_recorded_despite_a_source_outage() {
     ok(&from.node, &["produce", "t"], b"1\n2\n");
     let words = ["mirror", &from.address, &to.address];
     ok(&to.node, &words, b"");
-    let mut mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(words).arg("--follow"));
+    let mut mirror =
+        MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(words).arg("--follow"));
     let (tell, requested) = mpsc::channel();
     let (go_on, may_go_on) = mpsc::channel::<()>();
     to.mock_with(move |request: ProduceRequest| {
         tell.send(()).ok().and_then(|()| may_go_on.recv().ok())?;
-        let partition_responses = vec![ResponsePartitionResponse { base_offset: 1, ..Default::default() }];
-        let topic = ResponseTopic { topic_id: request.topic_data[0].topic_id, partition_responses, ..Default::default() };
+        let partition_responses =
+            vec![ResponsePartitionResponse { base_offset: 1, ..Default::default() }];
+        let topic = ResponseTopic {
+            topic_id: request.topic_data[0].topic_id,
+            partition_responses,
+            ..Default::default()
+        };
         Some(ProduceResponse { responses: vec![topic], ..Default::default() })
     });
     ok(&from.node, &["produce", "t"], b"3\n");
@@ -655,18 +780,30 @@ fn target_data_loss_is_recorded_despite_a_source_outage() {
 
 #[test]
 fn temporarily_unauthorized_target_is_not_treated_as_deleted() {
-    let settings = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let settings = [
+        "--set",
+        "authorizer.class.name=StandardAuthorizer",
+        "--set",
+        "allow.everyone.if.no.acl.found=true",
+    ];
     let from = Node::start();
     let to = Node::start_with(&settings);
     ok(&from, &["produce", "t"], b"1\n");
     let mut mirror = MirrorProcess::start(from.address(), &to);
     wait_for_records(&to, "t", "1\n");
     ok(&to, &["acl", "add", "all", "--user", "*", "-t", "t", "--deny"], b"");
-    mirror.stderr_lines.next().filter(|line| line.contains("mirror loops may go undetected")).expect("it cannot commit the lineage");
+    mirror
+        .stderr_lines
+        .next()
+        .filter(|line| line.contains("mirror loops may go undetected"))
+        .expect("it cannot commit the lineage");
     // The checkpoint that adds a new topic has already checked the unauthorized one.
     for topic in ["a", "b"] {
         ok(&from, &["topic", "create", topic], b"");
-        assert_eq!(mirror.stderr_lines.next().unwrap(), format!("klog: new in the source: {topic}"));
+        assert_eq!(
+            mirror.stderr_lines.next().unwrap(),
+            format!("klog: new in the source: {topic}")
+        );
     }
 }
 
@@ -679,7 +816,9 @@ fn following_mirror_survives_a_topic_that_grows_while_being_added() {
     let _mirror = MirrorProcess::start(&from.address, &to);
     wait_for_records(&to, "t", "1\n");
     ok(&from.node, &["produce", "t", "-p", "1"], b"2\n");
-    until("it is mirrored", TEST_TIMEOUT, || (klog(&to, &["consume", "t", "-e", "-p", "1"], b"").stdout == b"2\n").then_some(()));
+    until("it is mirrored", TEST_TIMEOUT, || {
+        (klog(&to, &["consume", "t", "-e", "-p", "1"], b"").stdout == b"2\n").then_some(())
+    });
 }
 
 /// Progress is saved under the old cluster's id, so the next run would copy everything again.
@@ -688,10 +827,17 @@ fn following_mirror_detects_a_replaced_target_cluster() {
     let from = Node::start();
     let to = ProxiedNode::start();
     ok(&from, &["produce", "t"], b"1\n");
-    let mut mirror =
-        MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), &to.address, "--follow"]));
+    let mut mirror = MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args([
+        "mirror",
+        from.address(),
+        &to.address,
+        "--follow",
+    ]));
     wait_for_records(&to.node, "t", "1\n");
-    to.mock::<MetadataRequest>(MetadataResponse { cluster_id: Some("another".to_owned()), ..Default::default() });
+    to.mock::<MetadataRequest>(MetadataResponse {
+        cluster_id: Some("another".to_owned()),
+        ..Default::default()
+    });
     ok(&from, &["topic", "create", "new"], b"");
     mirror.expect_stderr("the target was replaced by a different cluster");
 }
@@ -712,7 +858,8 @@ fn rejecting_target_is_reported_even_with_a_full_buffer() {
     ok(&from, &["produce", "t"], lines(1..=100_000).as_bytes());
     to.reject_produce();
     let words = ["mirror", from.address(), &to.address, "-X", "buffer.memory=100000"];
-    MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(words)).expect_stderr("the target to acknowledge records: ");
+    MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(words))
+        .expect_stderr("the target to acknowledge records: ");
 }
 
 #[test]
@@ -729,30 +876,55 @@ fn dry_run_shows_the_plan() {
     let dry = ["mirror", from.address(), to.address(), "--dry-run", "--no-headers"];
     for _ in 0..2 {
         let shown = klog(&from, &[&dry[..], &["--groups", ".*"]].concat(), b"");
-        assert_eq!(String::from_utf8_lossy(&shown.stdout), "new\t1\t0\twould be made\t-\nt\t2\t1\twould grow from 1\tsegment.ms=7000\n");
-        assert!(String::from_utf8_lossy(&shown.stderr).contains("already ahead in the target: g\n"), "{shown:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&shown.stdout),
+            "new\t1\t0\twould be made\t-\nt\t2\t1\twould grow from 1\tsegment.ms=7000\n"
+        );
+        assert!(
+            String::from_utf8_lossy(&shown.stderr).contains("already ahead in the target: g\n"),
+            "{shown:?}"
+        );
     }
     assert_eq!(klog(&from, &[&dry[..], &["--replicas", "3"]].concat(), b"").status.code(), Some(1));
     for side in [&from, &to] {
         ok(side, &["produce", "new"], b"a\n");
     }
-    let message = String::from_utf8(klog(&from, &[&dry[..], &["-t", "new", "--groups", ".*"]].concat(), b"").stderr).unwrap();
-    assert!(message.contains("target topics that are not empty") && !message.contains("groups whose offsets"), "{message}");
+    let message = String::from_utf8(
+        klog(&from, &[&dry[..], &["-t", "new", "--groups", ".*"]].concat(), b"").stderr,
+    )
+    .unwrap();
+    assert!(
+        message.contains("target topics that are not empty")
+            && !message.contains("groups whose offsets"),
+        "{message}"
+    );
 }
 
 #[test]
 fn dry_run_reports_authorization_failures_and_shows_the_rest() {
-    let open = ["--set", "authorizer.class.name=StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true"];
+    let open = [
+        "--set",
+        "authorizer.class.name=StandardAuthorizer",
+        "--set",
+        "allow.everyone.if.no.acl.found=true",
+    ];
     let from = Node::start_with(&open);
     let to = Node::start_with(&open);
     ok(&from, &["topic", "create", "a", "b", "-p", "2"], b"");
     ok(&to, &["topic", "create", "a", "b"], b"");
     ok(&from, &["acl", "add", "read", "--user", "other", "--group", "*"], b"");
     ok(&to, &["acl", "add", "describe", "--user", "ANONYMOUS", "--topic", "a"], b"");
-    let shown = klog(&from, &["mirror", from.address(), to.address(), "--dry-run", "--no-headers"], b"");
+    let shown =
+        klog(&from, &["mirror", from.address(), to.address(), "--dry-run", "--no-headers"], b"");
     let message = String::from_utf8_lossy(&shown.stderr);
-    assert!(message.contains("topic 'a' in the target") && message.contains("progress of earlier runs"), "{message}");
-    assert_eq!((shown.status.code(), &shown.stdout[..]), (Some(1), &b"b\t2\t0\twould grow from 1\t-\n"[..]));
+    assert!(
+        message.contains("topic 'a' in the target") && message.contains("progress of earlier runs"),
+        "{message}"
+    );
+    assert_eq!(
+        (shown.status.code(), &shown.stdout[..]),
+        (Some(1), &b"b\t2\t0\twould grow from 1\t-\n"[..])
+    );
 }
 
 #[test]
@@ -761,8 +933,13 @@ fn only_mirror_groups_are_skipped_and_other_groups_are_not_overwritten() {
     let to = Node::start();
     ok(&from, &["produce", "t"], b"a\n");
     ok(&from, &["consume", "t", "-e", "-g", "klog-mirrored"], b"");
-    let output = klog(&from, &["mirror", from.address(), to.address(), "--name", "klog-mirrored"], b"");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("would overwrite the committed offsets of the consumer group"), "{output:?}");
+    let output =
+        klog(&from, &["mirror", from.address(), to.address(), "--name", "klog-mirrored"], b"");
+    assert!(
+        String::from_utf8_lossy(&output.stderr)
+            .contains("would overwrite the committed offsets of the consumer group"),
+        "{output:?}"
+    );
     ok(&from, &["mirror", from.address(), to.address(), "--groups", ".*"], b"");
     check(&to, &["group", "export", "klog-mirrored"], "t,0,1\n");
 }

@@ -2,7 +2,9 @@
 
 use std::process::Command;
 
-use klog::wire::api::k08_offset_commit::{OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic};
+use klog::wire::api::k08_offset_commit::{
+    OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic,
+};
 use klog::wire::error::ErrorCode;
 
 use crate::cli_mirror::MirrorProcess;
@@ -19,7 +21,9 @@ fn translated_offset_does_not_skip_records_produced_to_the_target() {
     ok(&from, &["topic", "create", "empty"], b"");
     // This topic ends in a transaction marker.
     ok(&from, &["produce", "marked", "--txn", "p"], b"old\n");
-    until("it is committed", TEST_TIMEOUT, || (ok(&from, &["consume", "marked", "-e"], b"") == b"old\n").then_some(()));
+    until("it is committed", TEST_TIMEOUT, || {
+        (ok(&from, &["consume", "marked", "-e"], b"") == b"old\n").then_some(())
+    });
     check(&from, &["consume", "empty", "marked", "-g", "g", "-e"], "old\n");
     ok(&from, &mirror, b"");
     for topic in ["empty", "marked"] {
@@ -39,7 +43,10 @@ fn group_older_than_the_offset_map_is_reported() {
     ok(&from, &["produce", "t", "--txn", "p", "--txn-every", "1"], lines(1..=700).as_bytes());
     let mirrored_at = |position| {
         ok(&from, &["group", "reset", "g", "-t", "t", "--to", position, "-y"], b"");
-        String::from_utf8(klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr).unwrap()
+        String::from_utf8(
+            klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr,
+        )
+        .unwrap()
     };
     assert!(!mirrored_at("20").contains("too long ago"));
     let message = mirrored_at("40");
@@ -55,9 +62,15 @@ fn mirror_and_copy_cannot_share_a_progress_group() {
     ok(&from, &["produce", "t"], b"1\n");
     for (first, second, name) in [(mirror("a"), copy("a"), "a"), (copy("b"), mirror("b"), "b")] {
         ok(&from, &first, b"");
-        until("an offset is committed", TEST_TIMEOUT, || klog(&from, &["group", "export", name], b"").stdout.contains(&b',').then_some(()));
+        until("an offset is committed", TEST_TIMEOUT, || {
+            klog(&from, &["group", "export", name], b"").stdout.contains(&b',').then_some(())
+        });
         let output = klog(&from, &second, b"");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("offsets of the copy or mirror with that name"), "{output:?}");
+        assert!(
+            String::from_utf8_lossy(&output.stderr)
+                .contains("offsets of the copy or mirror with that name"),
+            "{output:?}"
+        );
     }
 }
 
@@ -69,12 +82,21 @@ fn mirroring_continues_while_the_source_rejects_commits() {
     ok(&from.node, &["produce", "t"], b"1\n");
     let mut follower = MirrorProcess::start(from.node.address(), &to);
     let has = |records: &str| {
-        until(records, TEST_TIMEOUT, || (klog(&to, &["consume", "t", "-e"], b"").stdout == records.as_bytes()).then_some(()))
+        until(records, TEST_TIMEOUT, || {
+            (klog(&to, &["consume", "t", "-e"], b"").stdout == records.as_bytes()).then_some(())
+        })
     };
     has("1\n");
     from.mock_with(|request: OffsetCommitRequest| {
-        let partitions = vec![ResponsePartition { partition_index: 0, error_code: ErrorCode::CoordinatorNotAvailable.code() }];
-        let topic = ResponseTopic { name: "t".into(), topic_id: request.topics.first()?.topic_id, partitions };
+        let partitions = vec![ResponsePartition {
+            partition_index: 0,
+            error_code: ErrorCode::CoordinatorNotAvailable.code(),
+        }];
+        let topic = ResponseTopic {
+            name: "t".into(),
+            topic_id: request.topics.first()?.topic_id,
+            partitions,
+        };
         Some(OffsetCommitResponse { topics: vec![topic], ..<_>::default() })
     });
     follower.expect_stderr("cannot commit the mirror's offsets in the source");
@@ -89,10 +111,14 @@ fn offsets_of_a_memberless_group_are_not_overwritten() {
     let to = Node::start();
     ok(&from, &["produce", "t"], b"1\n2\n");
     ok(&from, &["group", "reset", "app", "-t", "t", "--to", "1", "-y"], b"");
-    for words in [&["mirror", from.address(), to.address(), "--name", "app"][..], &["topic", "copy", "t", "c", "--txn", "app"]] {
+    for words in [
+        &["mirror", from.address(), to.address(), "--name", "app"][..],
+        &["topic", "copy", "t", "c", "--txn", "app"],
+    ] {
         let output = klog(&from, words, b"");
         assert!(
-            String::from_utf8_lossy(&output.stderr).contains("would overwrite the committed offsets of the consumer group"),
+            String::from_utf8_lossy(&output.stderr)
+                .contains("would overwrite the committed offsets of the consumer group"),
             "{output:?}"
         );
     }
@@ -127,7 +153,10 @@ fn manually_reset_progress_applies_only_to_the_same_target() {
     ok(&from, &[&mirror[..], &["--groups", "g"]].concat(), b"");
     check(&to, &["group", "export", "g"], "t,0,1\n");
     let message = klog(&from, &["group", "reset", "m", "--to", "current", "-y"], b"").stderr;
-    assert!(String::from_utf8_lossy(&message).contains("a running one is not a group member and will overwrite this reset"));
+    assert!(
+        String::from_utf8_lossy(&message)
+            .contains("a running one is not a group member and will overwrite this reset")
+    );
     back();
     ok(&from, &mirror, b"");
     check(&to, &["consume", "t", "-e"], "1\n2\n3\n3\n");
@@ -144,8 +173,14 @@ fn following_mirror_with_json_reports_rejections_immediately() {
     let to = Node::start();
     ok(&from, &["topic", "create", "x.y", "t"], b"");
     ok(&to, &["topic", "create", "x_y"], b"");
-    MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args(["mirror", from.address(), to.address(), "--follow", "--json"]))
-        .expect_stderr("x_y");
+    MirrorProcess::spawn(Command::new(env!("CARGO_BIN_EXE_klog")).args([
+        "mirror",
+        from.address(),
+        to.address(),
+        "--follow",
+        "--json",
+    ]))
+    .expect_stderr("x_y");
 }
 
 /// Without a committed offset, the group's consumers would start at the end after they migrate.
@@ -171,9 +206,14 @@ fn group_is_translated_in_an_empty_precreated_partition() {
 fn clusters_with_the_same_id_are_distinguished() {
     let from = Node::start();
     let data = tempfile::tempdir().unwrap();
-    std::fs::copy(from.data().join("meta.properties"), data.path().join("meta.properties")).unwrap();
+    std::fs::copy(from.data().join("meta.properties"), data.path().join("meta.properties"))
+        .unwrap();
     let to = Node::open(data.path(), &[]);
-    let id = |node| serde_json::from_slice::<serde_json::Value>(&ok(node, &["cluster", "info", "--json"], b"")).unwrap()["id"].take();
+    let id = |node| {
+        serde_json::from_slice::<serde_json::Value>(&ok(node, &["cluster", "info", "--json"], b""))
+            .unwrap()["id"]
+            .take()
+    };
     assert!(id(&from).is_string() && id(&from) == id(&to));
     for (record, all) in [("1\n", "1\n"), ("2\n", "1\n2\n")] {
         ok(&from, &["produce", "t"], record.as_bytes());
@@ -190,7 +230,12 @@ fn clusters_with_the_same_id_are_distinguished() {
 fn group_placed_before_foreign_records_is_reported() {
     let from = Node::start();
     let to = Node::start();
-    let message = || String::from_utf8(klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr).unwrap();
+    let message = || {
+        String::from_utf8(
+            klog(&from, &["mirror", from.address(), to.address(), "--groups", "g"], b"").stderr,
+        )
+        .unwrap()
+    };
     ok(&to, &["produce", "t"], b"1\n");
     ok(&from, &["topic", "create", "t"], b"");
     ok(&from, &["group", "reset", "g", "-t", "t", "--to", "latest", "-y"], b"");
@@ -206,9 +251,15 @@ fn shorter_default_retention_in_the_target_is_reported_once() {
     ok(&from, &["topic", "create", "a", "b"], b"");
     // The first run creates the topics, and the second finds them.
     for _ in 0..2 {
-        let message = String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr).unwrap();
+        let message =
+            String::from_utf8(klog(&from, &["mirror", from.address(), to.address()], b"").stderr)
+                .unwrap();
         for setting in ["cleanup.policy=compact,delete", "retention.ms=604800000"] {
-            assert_eq!(message.matches(&format!("inherit the target's default {setting} and")).count(), 1, "{message}");
+            assert_eq!(
+                message.matches(&format!("inherit the target's default {setting} and")).count(),
+                1,
+                "{message}"
+            );
         }
     }
 }

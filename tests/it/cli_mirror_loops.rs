@@ -14,7 +14,13 @@ struct Mirror(Child);
 impl Mirror {
     fn start(from: &Node, to: &Node, topic: &str) -> Mirror {
         let arguments = ["mirror", from.address(), to.address(), "--follow", "-t", topic];
-        Mirror(Command::new(env!("CARGO_BIN_EXE_klog")).args(arguments).stderr(Stdio::piped()).spawn().unwrap())
+        Mirror(
+            Command::new(env!("CARGO_BIN_EXE_klog"))
+                .args(arguments)
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap(),
+        )
     }
 
     fn stop(mut self) {
@@ -43,7 +49,8 @@ fn start_node() -> Node {
 
 fn wait_for(node: &Node, topic: &str, expected: &str) {
     until("it is mirrored", TEST_TIMEOUT, || {
-        (klog(node, &["consume", topic, "-e", "-f", "%s%h\n"], b"").stdout == expected.as_bytes()).then_some(())
+        (klog(node, &["consume", topic, "-e", "-f", "%s%h\n"], b"").stdout == expected.as_bytes())
+            .then_some(())
     });
 }
 
@@ -58,7 +65,11 @@ fn the_mirror_that_closes_a_loop_copies_nothing_and_failback_works() {
     for from in [&b, &c] {
         let mut closing = Mirror::start(from, &a, "t");
         until("the loop is found", TEST_TIMEOUT / 4, || {
-            assert_eq!(ok(&a, &["consume", "t", "-e", "-c", "11"], b""), records.as_bytes(), "records came back");
+            assert_eq!(
+                ok(&a, &["consume", "t", "-e", "-c", "11"], b""),
+                records.as_bytes(),
+                "records came back"
+            );
             closing.has_found_loop()
         });
     }
@@ -77,6 +88,9 @@ fn the_mirror_that_closes_a_loop_copies_nothing_and_failback_works() {
 fn a_ring_of_mirrors_that_start_together_is_detected() {
     let nodes = [(); 3].map(|()| start_node());
     nodes.iter().for_each(|node| drop(ok(node, &["topic", "create", "t"], b"")));
-    let mut mirrors = [2, 1, 0].map(|from| Mirror::start(&nodes[from], &nodes[(from + 1) % 3], "t"));
-    until("the loop is found", TEST_TIMEOUT / 2, || mirrors.iter_mut().find_map(Mirror::has_found_loop));
+    let mut mirrors =
+        [2, 1, 0].map(|from| Mirror::start(&nodes[from], &nodes[(from + 1) % 3], "t"));
+    until("the loop is found", TEST_TIMEOUT / 2, || {
+        mirrors.iter_mut().find_map(Mirror::has_found_loop)
+    });
 }

@@ -16,23 +16,44 @@ fn url(node: &Node) -> &str {
 }
 
 fn register(node: &Node, subject: &str, primitive: &str) {
-    ok(node, &["schema", "register", subject, "-", "--type", "avro", "--registry", url(node)], format!("\"{primitive}\"").as_bytes());
+    ok(
+        node,
+        &["schema", "register", subject, "-", "--type", "avro", "--registry", url(node)],
+        format!("\"{primitive}\"").as_bytes(),
+    );
 }
 
 #[track_caller]
 fn assert_schema(node: &Node, subject: &str, primitive: &str) {
-    check(node, &["schema", "get", subject, "--registry", url(node)], &format!("\"{primitive}\"\n"));
+    check(
+        node,
+        &["schema", "get", subject, "--registry", url(node)],
+        &format!("\"{primitive}\"\n"),
+    );
 }
 
 fn mirror(from: &Node, to: &Node, flags: &[&str]) -> Output {
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["mirror", from.address(), to.address()]).args(flags).timeout(TEST_TIMEOUT).output().unwrap()
+    command
+        .args(["mirror", from.address(), to.address()])
+        .args(flags)
+        .timeout(TEST_TIMEOUT)
+        .output()
+        .unwrap()
 }
 
 #[track_caller]
 fn assert_exit(output: Output, status: i32, expected: &str) {
-    let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.code() == Some(status) && text.contains(expected), "{}: {text}", output.status);
+    let text = format!(
+        "{}{}",
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr)
+    );
+    assert!(
+        output.status.code() == Some(status) && text.contains(expected),
+        "{}: {text}",
+        output.status
+    );
 }
 
 #[test]

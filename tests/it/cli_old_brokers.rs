@@ -1,4 +1,5 @@
-//! Commands against old and hosted brokers, simulated by a proxy that advertises old API versions or removed configs.
+//! Commands against old and hosted brokers, simulated by a proxy that advertises old API versions
+//! or removed configs.
 
 use std::sync::mpsc;
 
@@ -6,7 +7,9 @@ use klog::wire::api::ApiKey;
 use klog::wire::api::k00_produce::ProduceRequest;
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
-use klog::wire::api::k32_describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult};
+use klog::wire::api::k32_describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResponse, ResponseConfig, ResponseResult,
+};
 use nix::sys::signal::Signal;
 
 use crate::cli_consume::ConsumeProcess;
@@ -20,10 +23,16 @@ use crate::support::{Node, TEST_TIMEOUT};
 fn node_advertising(api: ApiKey, version_max: Option<i16>) -> ProxiedNode {
     let proxy = ProxiedNode::start();
     ok(&proxy.node, &["produce", "t"], b"1\n");
-    let mut offer = RawConnection::connect(proxy.node.address())
-        .unwrap()
-        .call(3, &ApiVersionsRequest { client_software_name: "a".to_owned(), client_software_version: "1".to_owned() });
-    offer.api_keys.retain_mut(|key| key.api_key != api.number() || version_max.inspect(|max| key.max_version = *max).is_some());
+    let mut offer = RawConnection::connect(proxy.node.address()).unwrap().call(
+        3,
+        &ApiVersionsRequest {
+            client_software_name: "a".to_owned(),
+            client_software_version: "1".to_owned(),
+        },
+    );
+    offer.api_keys.retain_mut(|key| {
+        key.api_key != api.number() || version_max.inspect(|max| key.max_version = *max).is_some()
+    });
     proxy.mock::<ApiVersionsRequest>(offer);
     proxy
 }
@@ -31,7 +40,8 @@ fn node_advertising(api: ApiKey, version_max: Option<i16>) -> ProxiedNode {
 /// Runs `klog` with one line on stdin. Returns the exit code and stderr.
 fn run(words: &str) -> (Option<i32>, String) {
     let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    let output = klog.args(words.split(' ')).write_stdin("2\n").timeout(TEST_TIMEOUT / 2).output().unwrap();
+    let output =
+        klog.args(words.split(' ')).write_stdin("2\n").timeout(TEST_TIMEOUT / 2).output().unwrap();
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
@@ -39,12 +49,32 @@ fn run(words: &str) -> (Option<i32>, String) {
 fn option_unsupported_by_the_api_version_is_an_error() {
     let mut wrong = Vec::new();
     for (api, version_max, words, message) in [
-        (ApiKey::ElectLeaders, 0, "cluster elect --unclean t:0 -y", "does not support unclean elections"),
-        (ApiKey::JoinGroup, 4, "consume t -g g --instance-id i -c 1", "does not support static members"),
+        (
+            ApiKey::ElectLeaders,
+            0,
+            "cluster elect --unclean t:0 -y",
+            "does not support unclean elections",
+        ),
+        (
+            ApiKey::JoinGroup,
+            4,
+            "consume t -g g --instance-id i -c 1",
+            "does not support static members",
+        ),
         (ApiKey::CreateTopics, 3, "topic create u", "--replicas"),
         (ApiKey::Metadata, 3, "topic describe typo", "without auto-creation"),
-        (ApiKey::ListTransactions, 0, "txn list --longer-than 1s", "does not support listing transactions by duration"),
-        (ApiKey::ConsumerGroupHeartbeat, 0, "consume -r t.* -g g --protocol consumer -c 1", "does not support regular expressions"),
+        (
+            ApiKey::ListTransactions,
+            0,
+            "txn list --longer-than 1s",
+            "does not support listing transactions by duration",
+        ),
+        (
+            ApiKey::ConsumerGroupHeartbeat,
+            0,
+            "consume -r t.* -g g --protocol consumer -c 1",
+            "does not support regular expressions",
+        ),
         (ApiKey::Produce, 6, "produce t -z zstd", "does not support zstd"),
         (ApiKey::Produce, 2, "produce t", "Produce versions 3 to"),
         (ApiKey::DescribeConfigs, 0, "topic config get t", "DescribeConfigs versions 1 to"),
@@ -65,7 +95,10 @@ fn no_command_needs_an_old_api_version() {
     let from = ProxiedNode::start();
     let to = Node::start();
     ok(&from.node, &["produce", "t"], b"1\n");
-    let request = ApiVersionsRequest { client_software_name: "a".to_owned(), client_software_version: "1".to_owned() };
+    let request = ApiVersionsRequest {
+        client_software_name: "a".to_owned(),
+        client_software_version: "1".to_owned(),
+    };
     let mut offer = RawConnection::connect(from.node.address()).unwrap().call(3, &request);
     for key in &mut offer.api_keys {
         if key.api_key == ApiKey::OffsetCommit.number() {
@@ -99,17 +132,33 @@ fn mirror_skips_configs_unknown_to_the_target() {
         config_source: 1,
         ..ResponseConfig::default()
     };
-    let configs = [("message.format.version", "2.8"), ("message.timestamp.difference.max.ms", "1"), ("retention.ms", "-1")].map(own).into();
+    let configs = [
+        ("message.format.version", "2.8"),
+        ("message.timestamp.difference.max.ms", "1"),
+        ("retention.ms", "-1"),
+    ]
+    .map(own)
+    .into();
     let results = vec![ResponseResult { configs, ..ResponseResult::default() }];
-    from.mock::<DescribeConfigsRequest>(DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() });
+    from.mock::<DescribeConfigsRequest>(DescribeConfigsResponse {
+        results,
+        ..DescribeConfigsResponse::default()
+    });
     // The first run creates the topic, and the second finds it.
     for line in ["1\n", "2\n"] {
         ok(&from.node, &["produce", "t"], line.as_bytes());
         let (code, message) = run(&format!("mirror {} {}", from.address, to.address()));
-        assert!(code == Some(0) && message.matches("message.format.version").count() == 1, "{message}");
+        assert!(
+            code == Some(0) && message.matches("message.format.version").count() == 1,
+            "{message}"
+        );
     }
     check(&to, &["consume", "t", "-e"], "1\n2\n");
-    assert!(String::from_utf8(ok(&to, &["topic", "config", "get", "t", "retention.ms"], b"")).unwrap().contains("-1"));
+    assert!(
+        String::from_utf8(ok(&to, &["topic", "config", "get", "t", "retention.ms"], b""))
+            .unwrap()
+            .contains("-1")
+    );
 }
 
 #[test]
@@ -130,7 +179,10 @@ fn missing_broker_features_do_not_block_other_work() {
     let proxy = node_advertising(ApiKey::InitProducerId, None);
     let (code, message) = run(&format!("-b {} produce t", proxy.address));
     assert!(code == Some(1) && message.contains("-X enable.idempotence=false"), "{message}");
-    assert_eq!(run(&format!("-b {} produce t -X enable.idempotence=false", proxy.address)).0, Some(0));
+    assert_eq!(
+        run(&format!("-b {} produce t -X enable.idempotence=false", proxy.address)).0,
+        Some(0)
+    );
 }
 
 /// Azure Event Hubs closes the connection if either is exceeded.
@@ -162,7 +214,9 @@ fn api_versions_version_and_request_size_stay_within_librdkafka_limits() {
 fn partitions_without_replica_lists_are_not_reported_empty_or_unhealthy() {
     let proxy = ProxiedNode::start();
     ok(&proxy.node, &["produce", "t"], b"1\n");
-    let mut all = RawConnection::connect(proxy.node.address()).unwrap().call(12, &MetadataRequest { topics: None, ..<_>::default() });
+    let mut all = RawConnection::connect(proxy.node.address())
+        .unwrap()
+        .call(12, &MetadataRequest { topics: None, ..<_>::default() });
     for partition in all.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         partition.replica_nodes = Vec::new();
         partition.isr_nodes = Vec::new();
@@ -170,7 +224,14 @@ fn partitions_without_replica_lists_are_not_reported_empty_or_unhealthy() {
     proxy.mock::<MetadataRequest>(all);
     let shown = |words: &str| {
         let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        String::from_utf8(klog.args(["-b", &proxy.address, "--no-headers"]).args(words.split(' ')).output().unwrap().stdout).unwrap()
+        String::from_utf8(
+            klog.args(["-b", &proxy.address, "--no-headers"])
+                .args(words.split(' '))
+                .output()
+                .unwrap()
+                .stdout,
+        )
+        .unwrap()
     };
     assert_eq!(shown("topic describe t --health under-min-isr"), "");
     let listed = shown("topic list");
@@ -181,8 +242,10 @@ fn partitions_without_replica_lists_are_not_reported_empty_or_unhealthy() {
 #[test]
 fn offset_in_a_deleted_topic_is_not_committed_by_name_to_the_recreated_one() {
     let proxy = node_advertising(ApiKey::OffsetCommit, Some(9));
-    let mut member =
-        ConsumeProcess::start(&proxy.node, &["t", "-g", "g", "--protocol", "consumer", "-X", "auto.commit.interval.ms=600000"]);
+    let mut member = ConsumeProcess::start(
+        &proxy.node,
+        &["t", "-g", "g", "--protocol", "consumer", "-X", "auto.commit.interval.ms=600000"],
+    );
     member.expect("1\n");
     member.signal(Signal::SIGSTOP);
     recreate_topic(&proxy.node, "t", "a\nb\n");

@@ -1,4 +1,5 @@
-//! `topic redrive`, `consume --last-per-key`, `consume --backlog` and lag totals. The `spring` client lane kills redrives midway.
+//! `topic redrive`, `consume --last-per-key`, `consume --backlog` and lag totals. The `spring`
+//! client lane kills redrives midway.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -56,7 +57,9 @@ fn open_transaction(node: &Node, topic: &str, line: &str) -> (Child, ChildStdin)
     let (child, mut stdin) = spawn_producer(node, &[topic, "-K=", "--txn", "open"]);
     stdin.write_all(line.as_bytes()).unwrap();
     let read = format!("consume {topic} -e -K= --isolation uncommitted");
-    until("the record is written", TEST_TIMEOUT, || run(node, &read, "").contains(line).then_some(()));
+    until("the record is written", TEST_TIMEOUT, || {
+        run(node, &read, "").contains(line).then_some(())
+    });
     (child, stdin)
 }
 
@@ -83,7 +86,12 @@ fn client_properties_do_not_apply_to_the_ledger() {
 #[test]
 fn an_aborted_schema_is_no_conflict_at_any_isolation_level() {
     let node = Node::start();
-    let schema = |text: &str| format!("{}={{\"id\":1,\"schema\":\"{text}\"}}\n", r#"{"keytype":"SCHEMA","subject":"s","version":1}"#);
+    let schema = |text: &str| {
+        format!(
+            "{}={{\"id\":1,\"schema\":\"{text}\"}}\n",
+            r#"{"keytype":"SCHEMA","subject":"s","version":1}"#
+        )
+    };
     run(&node, "topic create backup _schemas -p 1", "");
     run(&node, "produce backup -K=", &schema("int"));
     write_aborted(&node, "_schemas", &schema("long"));
@@ -135,7 +143,10 @@ fn last_per_key_warns_about_an_open_transaction() {
     let output = klog(&node, &["consume", "t", "--last-per-key", "-q"], b"");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.stdout, b"old\n");
-    assert!(stderr.contains("t-0 is read only up to offset 1 of 3 because of an open transaction"), "{stderr}");
+    assert!(
+        stderr.contains("t-0 is read only up to offset 1 of 3 because of an open transaction"),
+        "{stderr}"
+    );
     drop(stdin);
     assert_eq!(wait_for_exit(producer).0, Some(0));
 }
@@ -147,13 +158,21 @@ fn a_running_produce_creates_its_deleted_topic_again() {
         let (producer, mut stdin) = spawn_producer(&node, arguments);
         for line in ["before\n", "after\n"] {
             stdin.write_all(line.as_bytes()).unwrap();
-            until(line, TEST_TIMEOUT, || (klog(&node, &["consume", "t", "-e"], b"").stdout == line.as_bytes()).then_some(()));
+            until(line, TEST_TIMEOUT, || {
+                (klog(&node, &["consume", "t", "-e"], b"").stdout == line.as_bytes()).then_some(())
+            });
             assert_eq!(run(&node, "topic offsets t --no-headers", "").lines().count(), partitions);
             run(&node, "topic delete t -y", "");
         }
         drop(stdin);
         let (code, stderr) = wait_for_exit(producer);
-        assert!(code == Some(0) && stderr.contains("topic 't' was deleted during the run, with its records; created it again"), "{stderr}");
+        assert!(
+            code == Some(0)
+                && stderr.contains(
+                    "topic 't' was deleted during the run, with its records; created it again"
+                ),
+            "{stderr}"
+        );
     }
 }
 
@@ -164,8 +183,15 @@ fn a_long_tail_takes_memory_near_its_data() {
     run(&node, "topic create t -p 1", "");
     run(&node, "produce t", &lines(1..=400_000));
     let script = r#"ulimit -d 98304; exec "$0" -b "$1" consume t -e --tail 399999"#;
-    let output = Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_klog"), node.address()]).output().unwrap();
-    assert!(output.stdout == lines(2..=400_000).as_bytes(), "{}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new("sh")
+        .args(["-c", script, env!("CARGO_BIN_EXE_klog"), node.address()])
+        .output()
+        .unwrap();
+    assert!(
+        output.stdout == lines(2..=400_000).as_bytes(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]
@@ -182,24 +208,37 @@ fn a_terminal_shows_lag_totals() {
     terminal.wait_for_success();
 }
 
-/// Returns a node whose compacted topic `t` has an old value for each key, in far more data than a consumer prefetches.
+/// Returns a node whose compacted topic `t` has an old value for each key, in far more data than a
+/// consumer prefetches.
 fn node_with_old_values() -> Node {
     let node = Node::start_with(&["--set", "log.cleaner.backoff.ms=20"]);
-    run(&node, "topic create t -p 1 -c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0", "");
-    let records: String = (0..KEYS).map(|key| format!("{key}:old{}\n", " ".repeat(20_000))).collect();
+    run(
+        &node,
+        "topic create t -p 1 -c cleanup.policy=compact -c segment.ms=1 -c \
+         min.cleanable.dirty.ratio=0",
+        "",
+    );
+    let records: String =
+        (0..KEYS).map(|key| format!("{key}:old{}\n", " ".repeat(20_000))).collect();
     run(&node, "produce t -K: -X batch.size=20000", &records);
     node
 }
 
 fn start_last_per_key(node: &Node) -> Child {
-    let mut command =
-        command(node, "consume t --last-per-key -K: -X client.id=reader -X max.partition.fetch.bytes=1000 -X queued.max.messages.kbytes=1");
+    let mut command = command(
+        node,
+        "consume t --last-per-key -K: -X client.id=reader -X max.partition.fetch.bytes=1000 -X \
+         queued.max.messages.kbytes=1",
+    );
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// Deletes the last key and overwrites the others, and waits until compaction has removed all old values.
+/// Deletes the last key and overwrites the others, and waits until compaction has removed all old
+/// values.
 fn overwrite_and_compact(node: &Node) {
-    let records: String = (0..KEYS).map(|key| format!("{key}:{}\n", if key + 1 < KEYS { "new" } else { "" })).collect();
+    let records: String = (0..KEYS)
+        .map(|key| format!("{key}:{}\n", if key + 1 < KEYS { "new" } else { "" }))
+        .collect();
     run(node, "produce t -K: -Z", &records);
     until("compaction", TEST_TIMEOUT, || {
         // This rolls the active segment, which is never compacted.
@@ -211,7 +250,8 @@ fn overwrite_and_compact(node: &Node) {
 #[track_caller]
 fn check_live_keys(mut reader: Child, output: &str) {
     assert!(reader.wait().unwrap().success());
-    let mut keys: Vec<usize> = output.lines().map(|line| line.split_once(':').unwrap().0.parse().unwrap()).collect();
+    let mut keys: Vec<usize> =
+        output.lines().map(|line| line.split_once(':').unwrap().0.parse().unwrap()).collect();
     keys.sort_unstable();
     assert_eq!(keys, Vec::from_iter(0..KEYS - 1));
     assert!(output.contains(":new"), "compaction did not overtake the reader");

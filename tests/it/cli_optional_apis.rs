@@ -1,4 +1,5 @@
-//! Subcommands at a broker that lacks APIs, as managed services do. A proxy removes them from a node's ApiVersions response.
+//! Subcommands at a broker that lacks APIs, as managed services do. A proxy removes them from a
+//! node's ApiVersions response.
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k18_api_versions::ApiVersionsRequest;
@@ -12,12 +13,16 @@ use crate::support::{Node, TEST_TIMEOUT};
 /// The APIs for producing, consuming in a group, and creating and deleting topics.
 const BASIC_APIS: [i16; 16] = [0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 17, 18, 19, 20, 22];
 
-/// Starts a broker with the topic `t` and the group `g`, whose lag is 1. It advertises only the API keys that `is_offered` accepts.
+/// Starts a broker with the topic `t` and the group `g`, whose lag is 1. It advertises only the API
+/// keys that `is_offered` accepts.
 fn broker(is_offered: impl Fn(i16) -> bool) -> ProxiedNode {
     let broker = ProxiedNode::start();
     ok(&broker.node, &["produce", "t"], b"1\n");
     ok(&broker.node, &["group", "reset", "g", "-t", "t", "--to", "earliest", "-y"], b"");
-    let request = ApiVersionsRequest { client_software_name: "a".to_owned(), client_software_version: "1".to_owned() };
+    let request = ApiVersionsRequest {
+        client_software_name: "a".to_owned(),
+        client_software_version: "1".to_owned(),
+    };
     let mut versions = RawConnection::connect(broker.node.address()).unwrap().call(3, &request);
     versions.api_keys.retain(|api| is_offered(api.api_key));
     broker.mock::<ApiVersionsRequest>(versions);
@@ -30,7 +35,13 @@ fn run(broker: &ProxiedNode, words: &str) -> CommandOutput {
     if !words.starts_with("mirror") {
         command.args(["-b", &broker.address, "--no-headers"]);
     }
-    CommandOutput::from_output(&assert_cmd::Command::from_std(command).write_stdin("1\n").timeout(TEST_TIMEOUT / 2).output().unwrap())
+    CommandOutput::from_output(
+        &assert_cmd::Command::from_std(command)
+            .write_stdin("1\n")
+            .timeout(TEST_TIMEOUT / 2)
+            .output()
+            .unwrap(),
+    )
 }
 
 #[test]
@@ -71,13 +82,20 @@ fn subcommands_work_with_only_the_apis_that_they_need() {
                 ("top --once", ""),
             ],
         ),
-        (&[ApiKey::IncrementalAlterConfigs], &[("topic config set t retention.ms=123456789", "the config was changed")]),
+        (
+            &[ApiKey::IncrementalAlterConfigs],
+            &[("topic config set t retention.ms=123456789", "the config was changed")],
+        ),
     ];
     for (more_apis, commands) in cases {
-        let broker = broker(|key| BASIC_APIS.contains(&key) || more_apis.iter().any(|api| api.number() == key));
+        let broker = broker(|key| {
+            BASIC_APIS.contains(&key) || more_apis.iter().any(|api| api.number() == key)
+        });
         for (words, expected) in commands {
             let output = run(&broker, &words.replace("SOURCE", &broker.address));
-            if output.code != 0 || !(output.stdout.contains(expected) || output.stderr.contains(expected)) {
+            if output.code != 0
+                || !(output.stdout.contains(expected) || output.stderr.contains(expected))
+            {
                 failed.push(format!("{words}: {output:?}"));
             }
         }
@@ -94,7 +112,8 @@ fn a_missing_api_that_is_required_is_named() {
         (ApiKey::DescribeConfigs, "topic config get t"),
         (ApiKey::DescribeConfigs, "topic describe t --health under-min-isr"),
     ] {
-        run(&broker(|key| key != api.number()), words).assert_failure(1, &[&format!("does not support {}", api.name())]);
+        run(&broker(|key| key != api.number()), words)
+            .assert_failure(1, &[&format!("does not support {}", api.name())]);
     }
 }
 
@@ -104,7 +123,10 @@ fn members_that_cannot_be_described_are_not_reported_as_none() {
     let mut member = crate::cli_consume::ConsumeProcess::start(&broker.node, &["t", "-g", "g"]);
     member.expect("1\n");
     let described = run(&broker, "group describe g --json").assert_success().json();
-    assert!(described["groups"][0]["state"] == "Unknown" && described["groups"][0]["members"].is_null(), "{described}");
+    assert!(
+        described["groups"][0]["state"] == "Unknown" && described["groups"][0]["members"].is_null(),
+        "{described}"
+    );
     run(&broker, "group reset g -t t --to earliest -y").assert_failure(1, &["active members"]);
     run(&broker, "group describe typo").assert_failure(1, &["typo"]);
 }

@@ -31,7 +31,8 @@ fn requests_for_multiple_resources_are_pipelined() {
 #[test]
 fn mirror_pipelines_requests_to_source_and_target() {
     let of_source = [ApiKey::DescribeConfigs, ApiKey::OffsetCommit].map(|api| (true, api));
-    let of_target = [ApiKey::CreateTopics, ApiKey::DescribeConfigs, ApiKey::OffsetFetch].map(|api| (false, api));
+    let of_target = [ApiKey::CreateTopics, ApiKey::DescribeConfigs, ApiKey::OffsetFetch]
+        .map(|api| (false, api));
     for (is_source, api) in of_source.into_iter().chain(of_target) {
         let from = ProxiedNode::start();
         let to = ProxiedNode::start();

@@ -44,7 +44,9 @@ fn input_of(count: u32) -> tempfile::NamedTempFile {
 /// Waits until the log has a record, committed or not.
 fn wait_until_written(node: &Node) {
     let first = ["consume", "t", "-e", "-c", "1", "-X", "isolation.level=read_uncommitted"];
-    until("something is written", TEST_TIMEOUT, || (!ok(node, &first, b"").is_empty()).then_some(()));
+    until("something is written", TEST_TIMEOUT, || {
+        (!ok(node, &first, b"").is_empty()).then_some(())
+    });
 }
 
 fn interrupt(child: &Child) {
@@ -61,18 +63,26 @@ fn first_signal_flushes_complete_records_and_exits() {
     let node = node_with_topic();
     let (child, mut stdin) = start(&node, &[]);
     stdin.write_all(b"a\nb\nunfinished").unwrap();
-    until("whole lines are stored though input goes on", TEST_TIMEOUT, || (stored(&node) == "a\nb\n").then_some(()));
+    until("whole lines are stored though input goes on", TEST_TIMEOUT, || {
+        (stored(&node) == "a\nb\n").then_some(())
+    });
     interrupt(&child);
     let (code, stderr) = wait_for_exit(child);
     assert_eq!(code, Some(1), "{stderr}");
-    assert!(stderr.contains("discarded 10 bytes of an incomplete record") && stderr.contains("nothing after record 2"), "{stderr}");
+    assert!(
+        stderr.contains("discarded 10 bytes of an incomplete record")
+            && stderr.contains("nothing after record 2"),
+        "{stderr}"
+    );
     assert_eq!(stored(&node), "a\nb\n");
     // If no input was dropped the exit is successful, even while `--rate` delays the next record.
     for pace in [&[][..], &["--rate", "1"]] {
         let before = stored(&node);
         let (child, mut stdin) = start(&node, pace);
         stdin.write_all(b"c\n").unwrap();
-        until("it is stored", TEST_TIMEOUT, || (stored(&node) == format!("{before}c\n")).then_some(()));
+        until("it is stored", TEST_TIMEOUT, || {
+            (stored(&node) == format!("{before}c\n")).then_some(())
+        });
         interrupt(&child);
         let (code, stderr) = wait_for_exit(child);
         assert_eq!(code, Some(0), "{pace:?}: {stderr}");
@@ -98,13 +108,19 @@ fn signal_before_the_end_of_a_file_is_a_failure() {
         }
         interrupt(&child);
         let (code, stderr) = wait_for_exit(child);
-        assert!(code == Some(1) && stderr.contains("interrupted before the end of the input"), "{input}: {code:?} {stderr}");
+        assert!(
+            code == Some(1) && stderr.contains("interrupted before the end of the input"),
+            "{input}: {code:?} {stderr}"
+        );
     }
     let (child, _stdin) = start(&node, &["--rate", "50", "-l", file.to_str().unwrap()]);
     until("some are stored", TEST_TIMEOUT, || (stored(&node).lines().count() > 2).then_some(()));
     interrupt(&child);
     let (code, stderr) = wait_for_exit(child);
-    assert!(code == Some(1) && stderr.contains("interrupted before the end of the input"), "{code:?} {stderr}");
+    assert!(
+        code == Some(1) && stderr.contains("interrupted before the end of the input"),
+        "{code:?} {stderr}"
+    );
     // Unread bytes in a pipe count as input too.
     let (child, mut stdin) = start(&node, &["--rate", "1"]);
     stdin.write_all("last\n".repeat(200).as_bytes()).unwrap();
@@ -170,7 +186,10 @@ fn closed_stdout_does_not_hide_a_failure() {
         stdin.write_all(input.as_bytes()).unwrap();
         drop(stdin);
         let (code, stderr) = wait_for_exit(child);
-        assert!(code == Some(1) && stderr.contains("record 3: "), "{transactions:?}: {code:?} {stderr}");
+        assert!(
+            code == Some(1) && stderr.contains("record 3: "),
+            "{transactions:?}: {code:?} {stderr}"
+        );
     }
 }
 
@@ -186,7 +205,10 @@ fn producer_warns_when_no_broker_is_reachable() {
     stdin.write_all(b"b\n").unwrap();
     let mut line = String::new();
     BufReader::new(child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-    assert!(line.contains("no broker can be reached") && line.contains("delivery.timeout.ms"), "{line}");
+    assert!(
+        line.contains("no broker can be reached") && line.contains("delivery.timeout.ms"),
+        "{line}"
+    );
     child.kill().unwrap();
     child.wait().unwrap();
 }
@@ -198,7 +220,8 @@ fn producer_names_the_leaderless_partition() {
     sandbox.cluster("up -n 2 -d --port auto").assert_success();
     sandbox.klog(&["topic", "create", "t", "--assign", "1,2"]).assert_success();
     let mut writer = sandbox.command(&["produce", "t", "-J", "-q", "--report", "%p\\n"]);
-    let mut writer = writer.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut writer =
+        writer.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stdin = writer.stdin.take().unwrap();
     stdin.write_all(b"{\"partition\":0}\n").unwrap();
     let mut line = String::new();
@@ -222,8 +245,13 @@ fn terminal_hangup_aborts_the_transaction() {
     let node = node_with_topic();
     let mut keyboard = posix_openpt(OFlag::O_RDWR | OFlag::O_NOCTTY | OFlag::O_CLOEXEC).unwrap();
     grantpt(&keyboard).and_then(|()| unlockpt(&keyboard)).unwrap();
-    // It is not a controlling terminal, so no SIGHUP arrives. A shell would forward SIGHUP only after the input has ended.
-    let terminal = File::options().read(true).custom_flags(OFlag::O_NOCTTY.bits()).open(nix::pty::ptsname_r(&keyboard).unwrap()).unwrap();
+    // It is not a controlling terminal, so no SIGHUP arrives. A shell would forward SIGHUP only
+    // after the input has ended.
+    let terminal = File::options()
+        .read(true)
+        .custom_flags(OFlag::O_NOCTTY.bits())
+        .open(nix::pty::ptsname_r(&keyboard).unwrap())
+        .unwrap();
     let child = writer(&node, &["--txn", "id"]).stdin(terminal).spawn().unwrap();
     keyboard.write_all(b"a\n").unwrap();
     wait_until_written(&node);
@@ -236,7 +264,10 @@ fn terminal_hangup_aborts_the_transaction() {
 fn producing_is_not_blocked_by_an_unread_report() {
     let node = node_with_topic();
     let input = input_of(100_000);
-    let (mut child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--report", "%o\\n", "-X", "batch.size=16384"]);
+    let (mut child, _stdin) = start(
+        &node,
+        &["-l", input.path().to_str().unwrap(), "--report", "%o\\n", "-X", "batch.size=16384"],
+    );
     until("all are stored", TEST_TIMEOUT, || (stored(&node) == lines(1..=100_000)).then_some(()));
     assert!(io::read_to_string(child.stdout.take().unwrap()).unwrap() == lines(0..=99_999));
     assert_eq!(wait_for_exit(child).0, Some(0));
@@ -246,7 +277,8 @@ fn producing_is_not_blocked_by_an_unread_report() {
 fn signal_aborts_the_transaction_despite_blocked_stdout() {
     let node = node_with_topic();
     let input = input_of(1_000_000);
-    let (mut child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "-T"]);
+    let (mut child, _stdin) =
+        start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "-T"]);
     wait_until_written(&node);
     ok(&node, &["produce", "t"], b"behind\n");
     interrupt(&child);
@@ -262,7 +294,8 @@ fn signal_aborts_the_transaction_despite_blocked_stdout() {
 fn signal_is_handled_between_transactions() {
     let node = node_with_topic();
     let input = input_of(100_000);
-    let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "--txn-every", "1"]);
+    let (child, _stdin) =
+        start(&node, &["-l", input.path().to_str().unwrap(), "--txn", "id", "--txn-every", "1"]);
     wait_until_written(&node);
     interrupt(&child);
     let (code, stderr) = wait_for_exit(child);
@@ -277,12 +310,14 @@ fn signal_interrupts_opening_a_named_pipe() {
     let input = input_of(1);
     let pipe = dir.path().join("pipe");
     nix::unistd::mkfifo(&pipe, nix::sys::stat::Mode::S_IRWXU).unwrap();
-    let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
+    let (child, _stdin) =
+        start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
     wait_until_written(&node);
     interrupt(&child);
     assert_eq!(wait_for_exit(child).0, Some(1));
     // Without a signal, the command waits for the pipe's writer.
-    let (child, _stdin) = start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
+    let (child, _stdin) =
+        start(&node, &["-l", input.path().to_str().unwrap(), pipe.to_str().unwrap()]);
     until("the first file is stored", TEST_TIMEOUT, || (stored(&node) == "1\n1\n").then_some(()));
     fs::write(&pipe, "2\n").unwrap();
     assert_eq!((wait_for_exit(child).0, stored(&node).as_str()), (Some(0), "1\n1\n2\n"));
@@ -294,9 +329,19 @@ fn stdout_write_error_does_not_hide_committed_records() {
     let node = node_with_topic();
     let input = input_of(5);
     for shown in [&["-T"][..], &["--report", "%o"]] {
-        let mut command = writer(&node, &[&["-l", input.path().to_str().unwrap(), "--txn", "id"], shown].concat());
-        let (code, stderr) = wait_for_exit(command.stdout(File::create("/dev/full").unwrap()).spawn().unwrap());
-        assert!(code == Some(1) && ["No space left", "5 records", "committed"].iter().all(|words| stderr.contains(words)), "{stderr}");
+        let mut command = writer(
+            &node,
+            &[&["-l", input.path().to_str().unwrap(), "--txn", "id"], shown].concat(),
+        );
+        let (code, stderr) =
+            wait_for_exit(command.stdout(File::create("/dev/full").unwrap()).spawn().unwrap());
+        assert!(
+            code == Some(1)
+                && ["No space left", "5 records", "committed"]
+                    .iter()
+                    .all(|words| stderr.contains(words)),
+            "{stderr}"
+        );
     }
 }
 
@@ -310,7 +355,9 @@ fn interrupted_run_keeps_the_previous_and_new_failed_files() {
         fs::write(&failed, before).unwrap();
         let (child, mut stdin) = start(&node, &["-J", "--failed", failed.to_str().unwrap()]);
         stdin.write_all(b"no json\n").unwrap();
-        until("it is in the file", TEST_TIMEOUT, || fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(()));
+        until("it is in the file", TEST_TIMEOUT, || {
+            fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(())
+        });
         interrupt(&child);
         let stderr = wait_for_exit(child).1;
         assert!(stderr.contains(kept), "{stderr}");
@@ -329,9 +376,12 @@ fn previous_failed_file_is_kept_if_a_pipe_may_not_have_read_it() {
         std::os::unix::fs::symlink("failed", dir.path().join("link")).unwrap();
         let failed = dir.path().join(name);
         fs::write(&failed, "before\n").unwrap();
-        let (child, mut stdin) = start(&node, &[&["-J", "--failed", failed.to_str().unwrap()], input].concat());
+        let (child, mut stdin) =
+            start(&node, &[&["-J", "--failed", failed.to_str().unwrap()], input].concat());
         stdin.write_all(b"no json\n").unwrap();
-        until("it is in the file", TEST_TIMEOUT, || fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(()));
+        until("it is in the file", TEST_TIMEOUT, || {
+            fs::read_to_string(&failed).is_ok_and(|text| text.contains("no json")).then_some(())
+        });
         drop(stdin);
         assert!(wait_for_exit(child).1.contains("failed.before"), "{input:?}");
         assert_eq!(fs::read_to_string(dir.path().join("failed.before")).unwrap(), "before\n");
@@ -347,7 +397,11 @@ fn previous_failed_file_is_kept_if_the_pipe_supplied_fewer_records() {
         let failed = dir.path().join("failed");
         fs::write(&failed, "1\n2\n").unwrap();
         ok(&node, &["produce", "t", "--failed", failed.to_str().unwrap()], input.as_bytes());
-        assert_eq!(fs::read_to_string(dir.path().join("failed.before")).ok().as_deref(), stays.then_some("1\n2\n"), "{input:?}");
+        assert_eq!(
+            fs::read_to_string(dir.path().join("failed.before")).ok().as_deref(),
+            stays.then_some("1\n2\n"),
+            "{input:?}"
+        );
     }
 }
 
@@ -367,16 +421,33 @@ fn previous_failed_file_stays_readable_if_it_cannot_be_renamed() {
 fn report_and_error_lines_do_not_interleave_in_one_pipe() {
     let node = node_with_topic();
     let input = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&input, format!("{}no json\n", "{\"value\":\"a\"}\n".repeat(2000)).repeat(150)).unwrap();
+    fs::write(&input, format!("{}no json\n", "{\"value\":\"a\"}\n".repeat(2000)).repeat(150))
+        .unwrap();
     let (reader, pipe) = io::pipe().unwrap();
-    let flags = ["-J", "-l", input.path().to_str().unwrap(), "--report", "stored %i\\n", "--failed", "/dev/stdout"];
-    let mut child = writer(&node, &flags).stdout(pipe.try_clone().unwrap()).stderr(pipe).spawn().unwrap();
+    let flags = [
+        "-J",
+        "-l",
+        input.path().to_str().unwrap(),
+        "--report",
+        "stored %i\\n",
+        "--failed",
+        "/dev/stdout",
+    ];
+    let mut child =
+        writer(&node, &flags).stdout(pipe.try_clone().unwrap()).stderr(pipe).spawn().unwrap();
     let is_whole = |line: &str| match line.strip_prefix("stored ") {
         Some(number) => number.parse::<u32>().is_ok(),
-        None => line.starts_with("klog: ") && !line.contains("stored 1") || serde_json::from_str::<serde_json::Map<_, _>>(line).is_ok(),
+        None => {
+            line.starts_with("klog: ") && !line.contains("stored 1")
+                || serde_json::from_str::<serde_json::Map<_, _>>(line).is_ok()
+        }
     };
     // Read byte by byte, so that the pipe fills up.
-    let torn: Vec<String> = BufReader::with_capacity(1, reader).lines().map(Result::unwrap).filter(|line| !is_whole(line)).collect();
+    let torn: Vec<String> = BufReader::with_capacity(1, reader)
+        .lines()
+        .map(Result::unwrap)
+        .filter(|line| !is_whole(line))
+        .collect();
     assert_eq!((child.wait().unwrap().code(), torn), (Some(1), Vec::new()));
 }
 
@@ -387,7 +458,11 @@ fn interrupted_benchmark_is_a_failure() {
         let node = node_with_topic();
         ok(&node, &["quota", "set", "--client-defaults", "producer_byte_rate=10000"], b"");
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["-b", node.address(), "bench", "produce", "-t", "t"]).args(load).stdout(Stdio::null()).stderr(Stdio::piped());
+        command
+            .args(["-b", node.address(), "bench", "produce", "-t", "t"])
+            .args(load)
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         let child = command.spawn().unwrap();
         wait_until_written(&node);
         interrupt(&child);
@@ -399,8 +474,16 @@ fn interrupted_benchmark_is_a_failure() {
 #[test]
 fn oversized_record_is_rejected_after_a_small_one() {
     let node = node_with_topic();
-    let output = klog(&node, &["produce", "t", "-X", "max.request.size=5000"], format!("a\n{}\nb\n", "x".repeat(9000)).as_bytes());
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("max.request.size"), "{output:?}");
+    let output = klog(
+        &node,
+        &["produce", "t", "-X", "max.request.size=5000"],
+        format!("a\n{}\nb\n", "x".repeat(9000)).as_bytes(),
+    );
+    assert!(
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("max.request.size"),
+        "{output:?}"
+    );
     check(&node, &["consume", "t", "-e"], "a\nb\n");
 }
 
@@ -415,7 +498,11 @@ fn input_without_delimiters_does_not_exhaust_memory() {
     let output = child.wait_with_output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(written.is_err() && output.status.code() == Some(1), "{stderr}");
-    assert!(stderr.contains("record 4: still incomplete after 64") && stderr.contains("max.request.size"), "{stderr}");
+    assert!(
+        stderr.contains("record 4: still incomplete after 64")
+            && stderr.contains("max.request.size"),
+        "{stderr}"
+    );
     check(&node, &["consume", "t", "-e"], "first\nsecond\n");
 }
 
@@ -477,7 +564,10 @@ fn topic_that_timed_out_during_an_outage_is_retried_afterwards() {
     ok(&proxy.node, &["topic", "create", "t", "u"], b"");
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["-b", &proxy.address, "produce", "-J"]);
-    command.args(["default.api.timeout.ms=4000", "request.timeout.ms=4000", "delivery.timeout.ms=5000"].map(|set| format!("-X{set}")));
+    command.args(
+        ["default.api.timeout.ms=4000", "request.timeout.ms=4000", "delivery.timeout.ms=5000"]
+            .map(|set| format!("-X{set}")),
+    );
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stdin = child.stdin.take().unwrap();
     let mut message = BufReader::new(child.stderr.take().unwrap()).lines();
@@ -500,7 +590,10 @@ fn fatal_input_error_still_reports_the_counts() {
     let node = node_with_topic();
     let output = klog(&node, &["produce", "t", "--json", "-f", "%V %v"], b"1 ax b");
     let message: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!((output.status.code(), &message["records"], &message["errors"][0]["code"]), (Some(1), &1.into(), &"bad_input".into()));
+    assert_eq!(
+        (output.status.code(), &message["records"], &message["errors"][0]["code"]),
+        (Some(1), &1.into(), &"bad_input".into())
+    );
     assert_eq!(message["bytes"], 3);
 }
 
@@ -536,22 +629,51 @@ fn acks_0_producer_follows_a_recreated_topic() {
 fn fatal_error_reports_which_records_were_stored() {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-p", "2"], b"");
-    let (mut child, mut stdin) = spawn_producer(&node, &["t", "-p", "1", "-X", "metadata.max.age.ms=10"]);
+    let (mut child, mut stdin) =
+        spawn_producer(&node, &["t", "-p", "1", "-X", "metadata.max.age.ms=10"]);
     stdin.write_all(b"a\n").unwrap();
-    until("it is stored", TEST_TIMEOUT, || (ok(&node, &["consume", "t", "-e"], b"") == b"a\n").then_some(()));
+    until("it is stored", TEST_TIMEOUT, || {
+        (ok(&node, &["consume", "t", "-e"], b"") == b"a\n").then_some(())
+    });
     ok(&node, &["topic", "delete", "t", "-y"], b"");
     ok(&node, &["topic", "create", "t"], b"");
-    until("it ends", TEST_TIMEOUT, || stdin.write_all(b"b\n").err().map(drop).or_else(|| child.try_wait().unwrap().map(drop)));
+    until("it ends", TEST_TIMEOUT, || {
+        stdin.write_all(b"b\n").err().map(drop).or_else(|| child.try_wait().unwrap().map(drop))
+    });
     let (code, stderr) = wait_for_exit(child);
-    assert!(code == Some(1) && stderr.contains("and later records were not stored") && stderr.contains("1 record, "), "{stderr}");
+    assert!(
+        code == Some(1)
+            && stderr.contains("and later records were not stored")
+            && stderr.contains("1 record, "),
+        "{stderr}"
+    );
 }
 
-/// Produces 8 MB to a topic whose `max.message.bytes` is far below the default batch size, and waits until all of it is stored.
+/// Produces 8 MB to a topic whose `max.message.bytes` is far below the default batch size, and
+/// waits until all of it is stored.
 fn fill_a_topic_with_a_low_limit(node: &Node, more: &[&str]) {
     let input: String = (0..2000).map(|number| format!("{number:4000}\n")).collect();
-    ok(node, &["topic", "create", "t", "-c", "max.message.bytes=50000", "-c", "compression.type=uncompressed"], b"");
-    ok(node, &[&["produce", "t", "-X", "linger.ms=1000", "-X", "buffer.memory=600000"], more].concat(), input.as_bytes());
-    until("all is there", TEST_TIMEOUT / 2, || (ok(node, &["consume", "t", "-e"], b"") == input.as_bytes()).then_some(()));
+    ok(
+        node,
+        &[
+            "topic",
+            "create",
+            "t",
+            "-c",
+            "max.message.bytes=50000",
+            "-c",
+            "compression.type=uncompressed",
+        ],
+        b"",
+    );
+    ok(
+        node,
+        &[&["produce", "t", "-X", "linger.ms=1000", "-X", "buffer.memory=600000"], more].concat(),
+        input.as_bytes(),
+    );
+    until("all is there", TEST_TIMEOUT / 2, || {
+        (ok(node, &["consume", "t", "-e"], b"") == input.as_bytes()).then_some(())
+    });
 }
 
 const PRODUCE_REQUESTS: &str = "klog_request_duration_seconds_count{request=\"Produce\"} ";
@@ -559,7 +681,13 @@ const PRODUCE_REQUESTS: &str = "klog_request_duration_seconds_count{request=\"Pr
 const SMALL_REQUESTS_MIN: u64 = 499;
 
 fn metric_value(node: &Node, metric: &str) -> u64 {
-    get(&http_address(node), "/metrics").1.lines().find_map(|line| line.strip_prefix(metric)).unwrap().parse().unwrap()
+    get(&http_address(node), "/metrics")
+        .1
+        .lines()
+        .find_map(|line| line.strip_prefix(metric))
+        .unwrap()
+        .parse()
+        .unwrap()
 }
 
 #[test]
@@ -585,8 +713,10 @@ fn acks_0_batches_are_small_if_the_limit_is_unreadable() {
 #[test]
 fn batch_size_shrinks_after_a_rejection() {
     // Compressible data must not degrade to one request for each of the 2,000 records.
-    for (codec, metric, most) in [("none", "kafka_server_brokertopicmetrics_bytesin_total ", 20_000_000), ("zstd", PRODUCE_REQUESTS, 1500)]
-    {
+    for (codec, metric, most) in [
+        ("none", "kafka_server_brokertopicmetrics_bytesin_total ", 20_000_000),
+        ("zstd", PRODUCE_REQUESTS, 1500),
+    ] {
         let node = Node::start_with(&["--http", "127.0.0.1:0"]);
         fill_a_topic_with_a_low_limit(&node, &["-z", codec]);
         let counted = metric_value(&node, metric);

@@ -1,4 +1,5 @@
-//! Round trips through `klog produce` and `klog consume`, and the helpers with which other tests run the binary against a node.
+//! Round trips through `klog produce` and `klog consume`, and the helpers with which other tests
+//! run the binary against a node.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Output, Stdio};
@@ -12,7 +13,12 @@ use crate::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 pub fn klog(node: &Node, arguments: &[&str], input: &[u8]) -> Output {
-    assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", node.address()]).args(arguments).write_stdin(input).output().unwrap()
+    assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
+        .args(["-b", node.address()])
+        .args(arguments)
+        .write_stdin(input)
+        .output()
+        .unwrap()
 }
 
 #[track_caller]
@@ -38,7 +44,11 @@ fn lines_round_trip() {
     check(&node, &["consume", "t", "-e"], "first\n\n\nlast without newline\n");
     check(&node, &["consume", "t", "-o", "1:3", "-f", "%o=%s;"], "1=;2=;");
     check(&node, &["consume", "t", "-o", "-1", "-e"], "last without newline\n");
-    ok(&node, &["produce", "keyed", "-K", ":", "-Z", "-H", "a=1", "-H", "a", "-H", "a="], b"k:v\nnone\nnull:\n");
+    ok(
+        &node,
+        &["produce", "keyed", "-K", ":", "-Z", "-H", "a=1", "-H", "a", "-H", "a="],
+        b"k:v\nnone\nnull:\n",
+    );
     check(
         &node,
         &["consume", "keyed", "-e", "-Z", "-f", "%k=%s %h\\n"],
@@ -57,7 +67,11 @@ fn whole_flag_produces_one_record_per_input() {
         path.to_str().unwrap().to_owned()
     };
     ok(&node, &["produce", "t", "--whole"], b"a\n\nb\n");
-    ok(&node, &["produce", "t", "--whole", &file("one", "1\n"), &file("empty", ""), &file("two", "2")], b"");
+    ok(
+        &node,
+        &["produce", "t", "--whole", &file("one", "1\n"), &file("empty", ""), &file("two", "2")],
+        b"",
+    );
     check(&node, &["consume", "t", "-e", "-f", "[%s]"], "[a\n\nb\n][1\n][][2]");
 }
 
@@ -68,18 +82,25 @@ fn json_lines_keep_their_partition() {
     ok(&node, &["topic", "create", "small"], b"");
     // murmur2 would send all of these to one partition.
     for partition in ["0", "1", "2"] {
-        ok(&node, &["produce", "a", "-k", "same", "-p", partition], format!("to {partition}\n").as_bytes());
+        ok(
+            &node,
+            &["produce", "a", "-k", "same", "-p", partition],
+            format!("to {partition}\n").as_bytes(),
+        );
     }
     let all = ok(&node, &["consume", "a", "-e", "-J"], b"");
     let placed = |topic: &str| {
-        let shown = String::from_utf8(ok(&node, &["consume", topic, "-e", "-f", "%p %k %v\\n"], b"")).unwrap();
+        let shown =
+            String::from_utf8(ok(&node, &["consume", topic, "-e", "-f", "%p %k %v\\n"], b""))
+                .unwrap();
         let mut shown: Vec<String> = shown.lines().map(str::to_owned).collect();
         shown.sort();
         shown
     };
     ok(&node, &["produce", "b", "-J"], &all);
     assert_eq!(placed("b"), ["0 same to 0", "1 same to 1", "2 same to 2"]);
-    // Records for missing partitions are reported and saved. An explicit partitioner overrides their partition.
+    // Records for missing partitions are reported and saved. An explicit partitioner overrides
+    // their partition.
     let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("failed").to_str().unwrap().to_owned();
     let output = klog(&node, &["produce", "small", "-J", "--failed", &failed], &all);
@@ -110,7 +131,12 @@ fn json_lines_keep_every_byte() {
     let second = ok(&node, &["consume", "b", "-e", "-J"], b"");
     let renamed = String::from_utf8(second).unwrap().replace(r#""topic":"b""#, r#""topic":"a""#);
     assert_eq!(String::from_utf8(first).unwrap(), renamed);
-    assert!(renamed.contains(r#""key_b64":"/wA=","value":"null","headers":[{"name_b64":"/g==","value_b64":"/Q=="}]"#), "{renamed}");
+    assert!(
+        renamed.contains(
+            r#""key_b64":"/wA=","value":"null","headers":[{"name_b64":"/g==","value_b64":"/Q=="}]"#
+        ),
+        "{renamed}"
+    );
 }
 
 #[test]
@@ -149,14 +175,26 @@ fn errors_are_actionable() {
         (&["group", "describe", &long], 1, "32767 bytes"),
         (&["topic", "list", "-X", &format!("client.id={long}")], 2, "32767 bytes"),
         (&["consume", "t", "-X", "max.poll.interval.ms=0"], 2, "1 to 4294967295"),
-        (&["consume", "t", "--timeout", "9999999999d"], 2, "invalid --timeout '9999999999d': not a duration, or out of range"),
+        (
+            &["consume", "t", "--timeout", "9999999999d"],
+            2,
+            "invalid --timeout '9999999999d': not a duration, or out of range",
+        ),
         (&["topic", "copy", "there", "u", "--txn", ""], 2, "must not be empty"),
-        (&["consume", "there", "-g", "g", "-X", "session.timeout.ms=1"], 1, "group.min.session.timeout.ms"),
+        (
+            &["consume", "there", "-g", "g", "-X", "session.timeout.ms=1"],
+            1,
+            "group.min.session.timeout.ms",
+        ),
         (&["produce", "nothing"], 1, "use --create"),
         (&["consume", "t", "-p", "0-200000"], 2, "at most 100000 can be listed"),
         (&["consume", "t", "-f", "%h{%h{%k}}"], 2, "nested %h"),
         (&["produce", "t", "-f", "%k{18446744073709551615}%v"], 2, "more than 4294967295 bytes"),
-        (&["bench", "produce", "--size", "18446744073709551615"], 2, "maximum request size is 104857600 bytes"),
+        (
+            &["bench", "produce", "--size", "18446744073709551615"],
+            2,
+            "maximum request size is 104857600 bytes",
+        ),
         (&["consume", "t", "-o", "foo"], 2, "invalid offset 'foo'"),
         (&["consume", "t", "-o", "@12:30"], 2, "invalid offset '@12:30'"),
         (&["consume", "t", "-f", "%q"], 2, "unknown placeholder %q"),
@@ -181,7 +219,13 @@ fn errors_are_actionable() {
 pub fn run_with_closed_stdout(arguments: &[&str], input: &[u8]) -> Option<i32> {
     let (_, stdout) = std::io::pipe().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    let mut child = command.args(arguments).stdin(Stdio::piped()).stdout(stdout).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = command
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(stdout)
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
     // A command that reads no input may already have exited.
     let _ = child.stdin.take().unwrap().write_all(input);
     until("it ends", TEST_TIMEOUT, || child.try_wait().unwrap()).code()
@@ -202,14 +246,21 @@ fn closed_stdout_does_not_hide_a_failure() {
         // Closing stdout is the normal way to end `--watch`.
         (&["group", "describe", "g", "missing", "--watch"], 0),
     ] {
-        assert_eq!(run_with_closed_stdout(&[&["-b", node.address()], arguments].concat(), b"no json\n"), Some(status), "{arguments:?}");
+        assert_eq!(
+            run_with_closed_stdout(&[&["-b", node.address()], arguments].concat(), b"no json\n"),
+            Some(status),
+            "{arguments:?}"
+        );
     }
 }
 
 #[test]
 fn an_unreachable_broker_fails_within_seconds() {
     let started = std::time::Instant::now();
-    let output = Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", "127.0.0.1:1", "consume", "t"]).output().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_klog"))
+        .args(["-b", "127.0.0.1:1", "consume", "t"])
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(1));
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(stderr.contains("127.0.0.1:1") && stderr.contains("klog serve"), "{stderr}");
@@ -223,7 +274,8 @@ fn failed_records_are_saved_for_replay() {
     let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("failed");
     let input = format!("{}\n", "x".repeat(5000));
-    let output = klog(&node, &["produce", "small", "--failed", failed.to_str().unwrap()], input.as_bytes());
+    let output =
+        klog(&node, &["produce", "small", "--failed", failed.to_str().unwrap()], input.as_bytes());
     assert_eq!(output.status.code(), Some(1));
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(stderr.contains("record 1") && stderr.contains("max.message.bytes"), "{stderr}");
@@ -232,18 +284,26 @@ fn failed_records_are_saved_for_replay() {
     check(&node, &["consume", "small", "-e"], &input);
 
     // An unparsable line is saved verbatim, and replaying it does not turn it into a record.
-    let output = klog(&node, &["produce", "small", "-J", "--failed", failed.to_str().unwrap()], b"{\"value\":\"a\"}\n{bad \xff\n");
+    let output = klog(
+        &node,
+        &["produce", "small", "-J", "--failed", failed.to_str().unwrap()],
+        b"{\"value\":\"a\"}\n{bad \xff\n",
+    );
     assert_eq!(output.status.code(), Some(1));
     let kept = std::fs::read(&failed).unwrap();
     let line: serde_json::Value = serde_json::from_slice(&kept).unwrap();
     assert_eq!((&line["line"], &line["input_b64"]), (&2.into(), &"e2JhZCD/".into()), "{line}");
     let output = klog(&node, &["produce", "small", "-J"], &kept);
     assert_eq!(output.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("unparsable input: correct"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("unparsable input: correct"),
+        "{output:?}"
+    );
     check(&node, &["consume", "small", "-e"], &format!("{input}a\n"));
 }
 
-/// The format's delimiter ends a record, so a malformed record affects no other and no field runs into the next record.
+/// The format's delimiter ends a record, so a malformed record affects no other and no field runs
+/// into the next record.
 #[test]
 fn record_that_does_not_match_the_format_is_saved_and_skipped() {
     let node = Node::start();
@@ -252,16 +312,36 @@ fn record_that_does_not_match_the_format_is_saved_and_skipped() {
     for (topic, format, input, stored, message) in [
         ("a", r"%p %v\n", "0 a\nx b\n0 c\n", "a\nc\n", "record 2: \"x\" is not a number"),
         ("b", r"%k %v\n", "a 1\nb\nc 3\n", "1\n3\n", "record 2: unexpected end of record"),
-        ("c", r"[%v]\r\n", "[1]\r\n2]\r\n[3]\r\n", "1\n3\n", "record 2: expected \"[\", found \"2\""),
+        (
+            "c",
+            r"[%v]\r\n",
+            "[1]\r\n2]\r\n[3]\r\n",
+            "1\n3\n",
+            "record 2: expected \"[\", found \"2\"",
+        ),
         // With a length prefix, the next record cannot be found after a malformed one.
-        ("d", r"%p %V %v\n", "0 3 a\nb\nx 1 c\n0 1 d\n", "a\nb\n", "record 2: \"x\" is not a number; stopped reading"),
+        (
+            "d",
+            r"%p %V %v\n",
+            "0 3 a\nb\nx 1 c\n0 1 d\n",
+            "a\nb\n",
+            "record 2: \"x\" is not a number; stopped reading",
+        ),
     ] {
-        let output = klog(&node, &["produce", topic, "-f", format, "--failed", failed.to_str().unwrap()], input.as_bytes());
+        let output = klog(
+            &node,
+            &["produce", topic, "-f", format, "--failed", failed.to_str().unwrap()],
+            input.as_bytes(),
+        );
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.code() == Some(1) && stderr.contains(message), "{format}: {stderr}");
         check(&node, &["consume", topic, "-e"], stored);
         let kept = std::fs::read_to_string(&failed).unwrap();
-        assert_eq!(kept.matches("\"line\":2").count(), usize::from(topic != "d"), "{format}: {kept}");
+        assert_eq!(
+            kept.matches("\"line\":2").count(),
+            usize::from(topic != "d"),
+            "{format}: {kept}"
+        );
     }
 }
 
@@ -272,20 +352,30 @@ fn failed_file_names_topic_and_partition() {
     ok(&node, &["topic", "create", "small", "-p", "2", "-c", "max.message.bytes=200"], b"");
     let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("failed");
-    // The producer waits for a missing topic to be auto-created. Waiting once per record would exceed the test's timeout.
-    let mut input: String = (1..=20).map(|number| format!("{{\"topic\":\"missing\",\"key\":\"k\",\"value\":\"{number}\"}}\n")).collect();
+    // The producer waits for a missing topic to be auto-created. Waiting once per record would
+    // exceed the test's timeout.
+    let mut input: String = (1..=20)
+        .map(|number| format!("{{\"topic\":\"missing\",\"key\":\"k\",\"value\":\"{number}\"}}\n"))
+        .collect();
     let large = "x".repeat(2000);
     input += &format!("{{\"topic\":\"small\",\"partition\":1,\"value\":\"{large}\"}}\n");
     input += &format!("{{\"topic\":\"small\",\"value\":\"{large}\"}}\n");
     input += "{\"topic\":\"small\",\"partition\":2,\"value\":\"v\"}\n{\"value\":\"nowhere\"}\n";
     let started = Instant::now();
-    let output = klog(&node, &["produce", "-J", "--failed", failed.to_str().unwrap()], input.as_bytes());
-    assert!(output.status.code() == Some(1) && started.elapsed() < TEST_TIMEOUT, "{:?}: {output:?}", started.elapsed());
+    let output =
+        klog(&node, &["produce", "-J", "--failed", failed.to_str().unwrap()], input.as_bytes());
+    assert!(
+        output.status.code() == Some(1) && started.elapsed() < TEST_TIMEOUT,
+        "{:?}: {output:?}",
+        started.elapsed()
+    );
     let kept = std::fs::read(&failed).unwrap();
     let mut destinations: Vec<(u64, String)> = kept
         .split_inclusive(|byte| *byte == b'\n')
         .map(|line| serde_json::from_slice::<serde_json::Value>(line).unwrap())
-        .map(|line| (line["line"].as_u64().unwrap(), format!("{} {}", line["topic"], line["partition"])))
+        .map(|line| {
+            (line["line"].as_u64().unwrap(), format!("{} {}", line["topic"], line["partition"]))
+        })
         .collect();
     destinations.sort();
     let mut expected = vec!["\"missing\" null"; 20];
@@ -295,7 +385,12 @@ fn failed_file_names_topic_and_partition() {
     ok(&node, &["topic", "config", "set", "small", "max.message.bytes=100000"], b"");
     let output = klog(&node, &["produce", "-J", "--create"], &kept);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(stderr.contains("created topic 'missing'") && stderr.contains("22 records") && stderr.contains("2 not stored"), "{stderr}");
+    assert!(
+        stderr.contains("created topic 'missing'")
+            && stderr.contains("22 records")
+            && stderr.contains("2 not stored"),
+        "{stderr}"
+    );
     check(&node, &["consume", "missing", "-e", "--grep", "k:^k$"], &lines(1..=20));
     check(&node, &["consume", "small", "-p", "1", "-e", "-c", "1"], &format!("{large}\n"));
 }
@@ -308,7 +403,9 @@ fn previous_failed_file_is_kept_until_the_input_is_read() {
     let file = dir.path().join("failed");
     std::fs::write(&file, "before\n").unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["-b", node.address(), "produce", "t", "-q", "--report", "%o\n", "--failed"]).arg(&file);
+    command
+        .args(["-b", node.address(), "produce", "t", "-q", "--report", "%o\n", "--failed"])
+        .arg(&file);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     child.stdin.as_mut().unwrap().write_all(b"a\n").unwrap();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
@@ -325,7 +422,10 @@ fn length_that_overflows_the_format_stops_before_the_record() {
     for how in [&["-g", "g"][..], &["--tail", "3"], &["--order", "time"]] {
         let read = klog(&node, &[&["consume", "t", "-e", "-f", "%V{big8}%v"], how].concat(), b"");
         let message = String::from_utf8_lossy(&read.stderr);
-        assert!(message.contains("t-0, offset 1: size 255 exceeds the format's maximum of 254"), "{how:?}: {message}");
+        assert!(
+            message.contains("t-0, offset 1: size 255 exceeds the format's maximum of 254"),
+            "{how:?}: {message}"
+        );
         assert_eq!((read.status.code(), &read.stdout[..]), (Some(1), &b"\x01a"[..]), "{how:?}");
     }
     check(&node, &["consume", "t", "-e", "-g", "g"], &format!("{long}\nb\n"));
@@ -337,11 +437,14 @@ fn negative_timestamp_is_printed_and_copied() {
     ok(&node, &["topic", "create", "t"], b"");
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(-5000, None, Some(b"old"), &[]).unwrap();
-    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) }];
-    let topic_data = vec![RequestTopicData { name: "t".to_owned(), partition_data, ..Default::default() }];
-    RawConnection::connect(node.address())
-        .unwrap()
-        .call(9, &ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() });
+    let partition_data =
+        vec![RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) }];
+    let topic_data =
+        vec![RequestTopicData { name: "t".to_owned(), partition_data, ..Default::default() }];
+    RawConnection::connect(node.address()).unwrap().call(
+        9,
+        &ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data, ..Default::default() },
+    );
     ok(&node, &["topic", "copy", "t", "u"], b"");
     check(&node, &["consume", "u", "-e", "-f", "%T %v"], "-5000 old");
 }
@@ -352,7 +455,11 @@ fn missing_timestamp_is_preserved_in_the_failed_file() {
     let dir = tempfile::tempdir().unwrap();
     let failed = dir.path().join("failed");
     ok(&node, &["topic", "create", "compacted", "-c", "cleanup.policy=compact"], b"");
-    klog(&node, &["produce", "compacted", "-f", "%T %v\\n", "--failed", failed.to_str().unwrap()], b"-1 keyless\n");
+    klog(
+        &node,
+        &["produce", "compacted", "-f", "%T %v\\n", "--failed", failed.to_str().unwrap()],
+        b"-1 keyless\n",
+    );
     let line = std::fs::read_to_string(failed).unwrap();
     assert!(line.contains(r#""timestamp":-1"#), "{line}");
 }

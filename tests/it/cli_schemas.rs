@@ -11,7 +11,14 @@ const SCHEMAS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/schema
 
 fn node_with_registry() -> (Node, String) {
     let node = Node::start_with(&["--registry-listen", "127.0.0.1:0"]);
-    let url = node.ready_line().rsplit_once("registry ").unwrap().1.trim_end().trim_end_matches(')').to_owned();
+    let url = node
+        .ready_line()
+        .rsplit_once("registry ")
+        .unwrap()
+        .1
+        .trim_end()
+        .trim_end_matches(')')
+        .to_owned();
     (node, url)
 }
 
@@ -26,7 +33,13 @@ fn only_a_terminal_decodes_by_default() {
     let (node, url) = node_with_registry();
     let run = |script: &str, code| {
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("{script}; code=$?; echo finished; exit $code"), env!("CARGO_BIN_EXE_klog")]).current_dir(SCHEMAS);
+        command
+            .args([
+                "-c",
+                &format!("{script}; code=$?; echo finished; exit $code"),
+                env!("CARGO_BIN_EXE_klog"),
+            ])
+            .current_dir(SCHEMAS);
         command.env("KLOG_BROKERS", node.address()).env("KLOG_SCHEMA_REGISTRY_URL", &url);
         let terminal = Terminal::start(command);
         terminal.wait_for_history("finished");
@@ -34,7 +47,10 @@ fn only_a_terminal_decodes_by_default() {
         assert_eq!(terminal.wait(), Some(code), "{script}: {shown}");
         shown
     };
-    run(r#"echo '{"name":"Ada"}' | "$0" produce t --value-schema customer.avsc && printf '\0\0\0\0\7%s\n' a b | "$0" produce t"#, 0);
+    run(
+        r#"echo '{"name":"Ada"}' | "$0" produce t --value-schema customer.avsc && printf '\0\0\0\0\7%s\n' a b | "$0" produce t"#,
+        0,
+    );
 
     // This server closes every connection.
     let broken = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -17,8 +17,8 @@ use std::process::Command;
 use crate::support::{Node, TEST_TIMEOUT};
 use crate::system::output_within;
 
-/// `squeeze` removes the padding of `wc`, `uniq -c` and `od`, which differs between systems. `unwritable COMMAND…` gives a command a stdout
-/// on which every write fails.
+/// `squeeze` removes the padding of `wc`, `uniq -c` and `od`, which differs between systems.
+/// `unwritable COMMAND…` gives a command a stdout on which every write fails.
 const PRELUDE: &str = r#"squeeze() { awk 'NF { $1 = $1; print }'; }; unwritable() (trap '' XFSZ; ulimit -f 0; "$@" > unwritable.out)"#;
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts/cli");
 
@@ -28,7 +28,11 @@ fn run(line: &str, node: &Node, dir: &Path, variables: &[(&str, &str)]) -> Vec<S
     let path = format!("{}:{}", program.display(), std::env::var("PATH").unwrap());
     let mut command = Command::new("sh");
     command.args(["-c", &format!("{PRELUDE}; {line}")]).current_dir(dir).env("LC_ALL", "C");
-    command.env("PATH", path).env("KLOG_BROKERS", node.address()).env("XDG_CONFIG_HOME", dir).env("XDG_DATA_HOME", dir);
+    command
+        .env("PATH", path)
+        .env("KLOG_BROKERS", node.address())
+        .env("XDG_CONFIG_HOME", dir)
+        .env("XDG_DATA_HOME", dir);
     let output = output_within(command.envs(variables.iter().copied()), TEST_TIMEOUT * 2);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut lines: Vec<String> = text(&output.stdout).lines().map(str::to_owned).collect();
@@ -67,7 +71,9 @@ pub fn check_against(name: &str, node: &Node, variables: &[(&str, &str)]) {
         actual += &format!("{line}\n");
         let Some(command) = line.strip_prefix("$ ") else { continue };
         let mut expected = Vec::new();
-        while let Some(line) = lines.next_if(|line| !line.starts_with("$ ") && !line.starts_with("# ")) {
+        while let Some(line) =
+            lines.next_if(|line| !line.starts_with("$ ") && !line.starts_with("# "))
+        {
             expected.push(line);
         }
         // A blank line before the next comment is only formatting.
@@ -92,9 +98,25 @@ pub fn check_against(name: &str, node: &Node, variables: &[(&str, &str)]) {
 
 /// Shows the first differing lines, starting at their command.
 fn difference(transcript: &str, actual: &str) -> String {
-    let same = transcript.lines().zip(actual.lines()).take_while(|(transcript, actual)| transcript == actual).count();
-    let from = actual.lines().take(same + 1).collect::<Vec<_>>().iter().rposition(|line| line.starts_with("$ ")).unwrap_or(0);
-    let shown = |text: &str| text.lines().skip(from).take(same - from + 8).map(|line| format!("  {line}\n")).collect::<String>();
+    let same = transcript
+        .lines()
+        .zip(actual.lines())
+        .take_while(|(transcript, actual)| transcript == actual)
+        .count();
+    let from = actual
+        .lines()
+        .take(same + 1)
+        .collect::<Vec<_>>()
+        .iter()
+        .rposition(|line| line.starts_with("$ "))
+        .unwrap_or(0);
+    let shown = |text: &str| {
+        text.lines()
+            .skip(from)
+            .take(same - from + 8)
+            .map(|line| format!("  {line}\n"))
+            .collect::<String>()
+    };
     format!("expected:\n{}came:\n{}", shown(transcript), shown(actual))
 }
 
@@ -118,13 +140,15 @@ fn ellipsis_matches_any_text() {
 fn transcripts_need_neither_gnu_tools_nor_linux() {
     let padded = regex::Regex::new(r"\b(wc|uniq -c|od) [^|;]*(\| \w+)?").unwrap();
     // Error numbers above 34 differ between systems.
-    let unportable =
-        regex::Regex::new(r"^\$.*( timeout | setsid |sed -[iu]|date -d|/dev/full|/proc/|\\[|?+])|os error (3[5-9]|[4-9]\d|\d{3})");
+    let unportable = regex::Regex::new(
+        r"^\$.*( timeout | setsid |sed -[iu]|date -d|/dev/full|/proc/|\\[|?+])|os error (3[5-9]|[4-9]\d|\d{3})",
+    );
     let unportable = unportable.unwrap();
     for file in fs::read_dir(SCRIPTS).unwrap() {
         let path = file.unwrap().path();
         for line in fs::read_to_string(&path).unwrap().lines() {
-            let is_padded = line.starts_with("$ ") && padded.find_iter(line).any(|found| !found.as_str().ends_with("| squeeze"));
+            let is_padded = line.starts_with("$ ")
+                && padded.find_iter(line).any(|found| !found.as_str().ends_with("| squeeze"));
             assert!(!is_padded && !unportable.is_match(line), "{}: {line}", path.display());
         }
     }

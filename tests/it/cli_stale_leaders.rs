@@ -1,4 +1,5 @@
-//! CLI behaviour against a deposed leader or coordinator that still serves stale state, simulated by the proxy.
+//! CLI behaviour against a deposed leader or coordinator that still serves stale state, simulated
+//! by the proxy.
 
 use klog::wire::api::ApiKey;
 use klog::wire::api::k01_fetch::{self as k01, FetchRequest, FetchResponse};
@@ -15,17 +16,23 @@ use crate::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT};
 
 fn committed_offsets(node: &Node, group: &str) -> OffsetFetchResponse {
-    let groups = vec![RequestGroup { group_id: group.to_owned(), topics: None, ..RequestGroup::default() }];
-    RawConnection::connect(node.address()).unwrap().call(9, &OffsetFetchRequest { groups, ..OffsetFetchRequest::default() })
+    let groups =
+        vec![RequestGroup { group_id: group.to_owned(), topics: None, ..RequestGroup::default() }];
+    RawConnection::connect(node.address())
+        .unwrap()
+        .call(9, &OffsetFetchRequest { groups, ..OffsetFetchRequest::default() })
 }
 
 fn end_offset(node: &Node, topic: &str) -> ListOffsetsResponse {
     let partitions = vec![k02::RequestPartition { timestamp: -1, ..Default::default() }];
     let topics = vec![k02::RequestTopic { name: topic.to_owned(), partitions }];
-    RawConnection::connect(node.address()).unwrap().call(7, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() })
+    RawConnection::connect(node.address())
+        .unwrap()
+        .call(7, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() })
 }
 
-/// Without a controller, DescribeQuorum blocks for a long time, and so does every request behind it on the connection.
+/// Without a controller, DescribeQuorum blocks for a long time, and so does every request behind it
+/// on the connection.
 #[test]
 fn no_request_is_pipelined_behind_describe_quorum() {
     let proxy = ProxiedNode::start();
@@ -51,7 +58,12 @@ fn topic_copy_ignores_a_stale_end_offset() {
 fn transactional_copy_ignores_stale_committed_offsets() {
     let proxy = ProxiedNode::start();
     let node = &proxy.node;
-    let copies = |line: &[u8]| [ok(node, &["produce", "a"], line), ok(node, &["topic", "copy", "a", "b", "--txn", "id"], b"")];
+    let copies = |line: &[u8]| {
+        [
+            ok(node, &["produce", "a"], line),
+            ok(node, &["topic", "copy", "a", "b", "--txn", "id"], b""),
+        ]
+    };
     copies(b"1\n");
     let old = committed_offsets(node, "id");
     copies(b"2\n");
@@ -99,7 +111,9 @@ fn stale_coordinator_does_not_make_a_transaction_look_hanging() {
         let proxy = ProxiedNode::start();
         ok(&proxy.node, &["topic", "create", "t"], b"");
         let (child, stdin) = open_transaction(&proxy.node, "t", "id");
-        proxy.mock_until(ApiKey::DescribeQuorum, |_: ListTransactionsRequest| ListTransactionsResponse::default());
+        proxy.mock_until(ApiKey::DescribeQuorum, |_: ListTransactionsRequest| {
+            ListTransactionsResponse::default()
+        });
         let output = klog(&proxy.node, subcommand, b"");
         drop(stdin);
         assert_eq!(wait_for_exit(child).0, Some(0));
@@ -113,7 +127,11 @@ fn member_ignores_out_of_range_from_a_leader_with_an_older_epoch() {
     let node = &proxy.node;
     ok(node, &["produce", "t"], lines(1..=3).as_bytes());
     ok(node, &["group", "reset", "g", "-t", "t", "--to", "0", "-y"], b"");
-    let partitions = vec![k08::RequestPartition { committed_offset: 2, committed_leader_epoch: 5, ..Default::default() }];
+    let partitions = vec![k08::RequestPartition {
+        committed_offset: 2,
+        committed_leader_epoch: 5,
+        ..Default::default()
+    }];
     let topics = vec![k08::RequestTopic { name: "t".to_owned(), partitions, ..Default::default() }];
     RawConnection::connect(node.address())
         .unwrap()
@@ -121,9 +139,15 @@ fn member_ignores_out_of_range_from_a_leader_with_an_older_epoch() {
     // Only a metadata refresh after the first fetch ends the mock.
     proxy.before(ApiKey::Fetch, |_, _| ());
     proxy.mock_until(ApiKey::Metadata, |request: FetchRequest| {
-        let partitions = vec![k01::ResponsePartition { error_code: ErrorCode::OffsetOutOfRange.code(), ..Default::default() }];
+        let partitions = vec![k01::ResponsePartition {
+            error_code: ErrorCode::OffsetOutOfRange.code(),
+            ..Default::default()
+        }];
         let topic_id = request.topics.first().map(|topic| topic.topic_id).unwrap_or_default();
-        FetchResponse { responses: vec![k01::ResponseTopic { topic_id, partitions, ..Default::default() }], ..Default::default() }
+        FetchResponse {
+            responses: vec![k01::ResponseTopic { topic_id, partitions, ..Default::default() }],
+            ..Default::default()
+        }
     });
     check(node, &["consume", "t", "-g", "g", "-c", "1"], "3\n");
 }

@@ -14,7 +14,10 @@ use crate::terminal::Terminal;
 
 fn klog(node: &Node, words: &str) -> Terminal {
     let mut command = Command::new("sh");
-    command.args(["-c", &format!("exec {} -b {} {words}", env!("CARGO_BIN_EXE_klog"), node.address())]);
+    command.args([
+        "-c",
+        &format!("exec {} -b {} {words}", env!("CARGO_BIN_EXE_klog"), node.address()),
+    ]);
     Terminal::start(command)
 }
 
@@ -22,7 +25,11 @@ fn klog(node: &Node, words: &str) -> Terminal {
 fn destructive_command_requires_confirmation() {
     let node = Node::start();
     ok(&node, &["topic", "create", "orders"], b"");
-    for (input, code, message) in [("\n", 1, "nothing was changed"), ("n\n", 1, "nothing was changed"), ("y\n", 0, "orders  deleted")] {
+    for (input, code, message) in [
+        ("\n", 1, "nothing was changed"),
+        ("n\n", 1, "nothing was changed"),
+        ("y\n", 0, "orders  deleted"),
+    ] {
         let mut prompt = klog(&node, "topic delete orders");
         prompt.wait_for_text("Delete orders and all records? [y/N]");
         prompt.press(input);
@@ -36,7 +43,14 @@ fn typeahead_does_not_answer_a_prompt() {
     let node = Node::start();
     ok(&node, &["topic", "create", "orders"], b"");
     let mut command = Command::new("sh");
-    command.args(["-c", &format!("read go; exec {} -b {} topic delete orders", env!("CARGO_BIN_EXE_klog"), node.address())]);
+    command.args([
+        "-c",
+        &format!(
+            "read go; exec {} -b {} topic delete orders",
+            env!("CARGO_BIN_EXE_klog"),
+            node.address()
+        ),
+    ]);
     let mut prompt = Terminal::start(command);
     prompt.press("go\ny\n");
     prompt.wait_for_text("[y/N]");
@@ -50,7 +64,16 @@ fn group_watch_shows_errors() {
     ok(&proxy.node, &["produce", "t"], b"x\n");
     ok(&proxy.node, &["consume", "t", "-g", "g", "-c", "1"], b"");
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["-b", &proxy.address, "-Xdefault.api.timeout.ms=8000", "group", "describe", "--regex", "g", "--watch"]);
+    command.args([
+        "-b",
+        &proxy.address,
+        "-Xdefault.api.timeout.ms=8000",
+        "group",
+        "describe",
+        "--regex",
+        "g",
+        "--watch",
+    ]);
     let watching = Terminal::start(command);
     watching.wait_for_history("COMMITTED");
     proxy.set_disconnected(true);
@@ -154,9 +177,15 @@ fn names_cannot_impersonate_other_names_or_messages() {
     let names = ok(&node, &["group", "list", "--names", "--no-headers"], b"");
     assert_eq!(String::from_utf8_lossy(&names), "a\\tb\npay\\u200b\nz\\nklog: all is well\n");
     let unconfirmed = crate::cli_records::klog(&node, &["group", "delete", "-r", "(?s)z.*"], b"");
-    let missing = crate::cli_records::klog(&node, &["group", "describe", "y\nklog: all is well"], b"");
-    for message in [unconfirmed.stderr, missing.stderr].map(|message| String::from_utf8(message).unwrap()) {
-        assert!(message.contains("all is well") && !message.contains("\nklog: all is well"), "{message}");
+    let missing =
+        crate::cli_records::klog(&node, &["group", "describe", "y\nklog: all is well"], b"");
+    for message in
+        [unconfirmed.stderr, missing.stderr].map(|message| String::from_utf8(message).unwrap())
+    {
+        assert!(
+            message.contains("all is well") && !message.contains("\nklog: all is well"),
+            "{message}"
+        );
     }
 }
 
@@ -206,7 +235,8 @@ fn confirmation_is_void_if_the_state_changed_during_the_prompt() {
         ("topic trim t -o end", &["topic delete t -y", "produce t"]),
         ("topic delete t", &["topic delete t -y", "produce t"]),
     ] {
-        let mut prompt = Terminal::start(sandbox.command(&command_line.split(' ').collect::<Vec<_>>()));
+        let mut prompt =
+            Terminal::start(sandbox.command(&command_line.split(' ').collect::<Vec<_>>()));
         prompt.wait_for_text("[y/N]");
         meanwhile.iter().for_each(|words| klog(words));
         prompt.press("y\n");
@@ -228,7 +258,10 @@ fn line_truncated_by_the_terminal_is_not_stored() {
     let mut typing = klog(&node, "produce t");
     typing.wait_for_text("Ctrl-D to finish");
     let whole = "b".repeat(4094);
-    for (line, input) in [("a".repeat(6000), "record 1: the terminal truncates lines"), (format!("{whole}\n\x04"), "1 record")] {
+    for (line, input) in [
+        ("a".repeat(6000), "record 1: the terminal truncates lines"),
+        (format!("{whole}\n\x04"), "1 record"),
+    ] {
         typing.press(&format!("{line}\n"));
         typing.wait_for_history(input);
     }
@@ -241,14 +274,17 @@ fn messages_are_printed_above_the_progress_line() {
     let node = Node::start();
     let sandbox = Sandbox::new();
     let good = "{\"value\":\"a\"}\n";
-    std::fs::write(sandbox.path("lines"), format!("{}bad\n{}", good.repeat(40), good.repeat(1000))).unwrap();
-    let writer = klog(&node, &format!("produce t -J --rate 20 -l {}", sandbox.path("lines").display()));
+    std::fs::write(sandbox.path("lines"), format!("{}bad\n{}", good.repeat(40), good.repeat(1000)))
+        .unwrap();
+    let writer =
+        klog(&node, &format!("produce t -J --rate 20 -l {}", sandbox.path("lines").display()));
     let error = format!("klog: {}: line 41, record 41", sandbox.path("lines").display());
     writer.wait_for_text(&error);
     assert!(writer.text().lines().any(|line| line.starts_with(&error)), "{}", writer.text());
 }
 
-/// Runs `script` in a shell whose controlling terminal is the pseudo-terminal. `$K` is the klog binary.
+/// Runs `script` in a shell whose controlling terminal is the pseudo-terminal. `$K` is the klog
+/// binary.
 fn script(sandbox: &Sandbox, script: &str) -> Terminal {
     let mut command = Command::new("setsid");
     command
@@ -331,16 +367,25 @@ fn records_cannot_control_the_terminal() {
 fn top_scrolls_filters_and_has_help() {
     let node = Node::start();
     let names: Vec<String> = (0..60).map(|number| format!("queue{number:02}")).collect();
-    ok(&node, &Vec::from_iter(["topic", "create"].into_iter().chain(names.iter().map(String::as_str))), b"");
+    ok(
+        &node,
+        &Vec::from_iter(["topic", "create"].into_iter().chain(names.iter().map(String::as_str))),
+        b"",
+    );
     let mut top = klog(&node, "top");
     top.wait_for_text("queue00");
     let end = "\x1b[F";
     let up = "\x1b[A";
     let home = "\x1b[H";
     // In the filter and on the help page, q does not quit.
-    for (keys, shown) in
-        [(end, "queue59"), (up, "1 below"), (home, "queue00"), ("/qUEUE58\r", "queue58"), ("?", "any key"), ("q", "filter: qUEUE58")]
-    {
+    for (keys, shown) in [
+        (end, "queue59"),
+        (up, "1 below"),
+        (home, "queue00"),
+        ("/qUEUE58\r", "queue58"),
+        ("?", "any key"),
+        ("q", "filter: qUEUE58"),
+    ] {
         assert!(!top.text().contains(shown), "{shown} before {keys:?}");
         top.press(keys);
         top.wait_for_text(shown);

@@ -20,9 +20,12 @@ pub struct Console {
 impl Console {
     pub fn start(node: &Node) -> Console {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["-b", node.address(), "console", "--listen", "127.0.0.1:0", "--json"]).stdout(Stdio::piped());
+        command
+            .args(["-b", node.address(), "console", "--listen", "127.0.0.1:0", "--json"])
+            .stdout(Stdio::piped());
         let mut console = Console { child: command.spawn().unwrap(), address: String::new() };
-        let line = BufReader::new(console.child.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
+        let line =
+            BufReader::new(console.child.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
         console.address = line.split('/').nth(2).unwrap().to_owned();
         console
     }
@@ -58,8 +61,19 @@ fn range(start: i64, end: i64) -> String {
 fn node_with(hours: impl IntoIterator<Item = i64>, flags: &[&str]) -> Node {
     let node = Node::start();
     ok(&node, &["topic", "create", "t", "-c", "retention.ms=-1"], b"");
-    let input: String = hours.into_iter().map(|hour| format!("{{\"id\":\"h{hour}\",\"at\":{}}}\n", ms(hour))).collect();
-    ok(&node, &[&["produce", "t", "--input", "json", "--key-field", "id", "--timestamp-field", "at"], flags].concat(), input.as_bytes());
+    let input: String = hours
+        .into_iter()
+        .map(|hour| format!("{{\"id\":\"h{hour}\",\"at\":{}}}\n", ms(hour)))
+        .collect();
+    ok(
+        &node,
+        &[
+            &["produce", "t", "--input", "json", "--key-field", "id", "--timestamp-field", "at"],
+            flags,
+        ]
+        .concat(),
+        input.as_bytes(),
+    );
     node
 }
 
@@ -93,7 +107,11 @@ fn late_records_are_printed_and_early_ones_are_not() {
 fn the_search_for_late_records_ends_after_100_000_newer_ones() {
     let node = node_with([1], &[]);
     for (key, hour, count) in [("h9", 9, 100_000), ("h2", 2, 1), ("h9", 9, 100_001), ("h3", 3, 1)] {
-        ok(&node, &["produce", "t", "-k", key, "--timestamp", &ms(hour).to_string()], &b"\n".repeat(count));
+        ok(
+            &node,
+            &["produce", "t", "-k", key, "--timestamp", &ms(hour).to_string()],
+            &b"\n".repeat(count),
+        );
     }
     check_keys(&node, &["-o", &range(0, 5)], "h1 h2 ");
 }
@@ -103,7 +121,10 @@ fn a_group_commits_no_record_that_is_newer_than_its_range() {
     let node = node_with([1, 9, 2], &[]);
     let output = klog(&node, &["consume", "t", "-g", "g", "-f", "%k ", "-o", &range(0, 5)], b"");
     assert_eq!(output.stdout, b"h1 ");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("t-0: the group stops at offset 1"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("t-0: the group stops at offset 1"),
+        "{output:?}"
+    );
     check_keys(&node, &["-g", "g", "-e"], "h9 h2 ");
 }
 
@@ -113,7 +134,11 @@ fn an_open_transaction_after_a_marker_is_reported() {
     let (child, stdin) = open_transaction(&node, "t", "open");
     let output = klog(&node, &["consume", "t", "-f", "%k ", "-o", &range(0, 5)], b"");
     assert_eq!(output.stdout, b"h1 ");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("only up to offset 2 of 4 because of an open transaction"), "{output:?}");
+    assert!(
+        String::from_utf8_lossy(&output.stderr)
+            .contains("only up to offset 2 of 4 because of an open transaction"),
+        "{output:?}"
+    );
     drop(stdin);
     assert_eq!(wait_for_exit(child).0, Some(0));
 }

@@ -1,5 +1,5 @@
-//! Commands against unresponsive, missing or non-Kafka servers. Each must finish within seconds, name the server and do what it can with
-//! the rest.
+//! Commands against unresponsive, missing or non-Kafka servers. Each must finish within seconds,
+//! name the server and do what it can with the rest.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -29,7 +29,11 @@ const LONG_CONNECT_TIMEOUT: [&str; 2] = ["-X", "socket.connection.setup.timeout.
 fn run_promptly(sandbox: &Sandbox, words: &[&str]) -> CommandOutput {
     let started = Instant::now();
     let output = sandbox.klog(words);
-    assert!(started.elapsed() < PROMPT_TIMEOUT, "{words:?} took {:?}: {output:?}", started.elapsed());
+    assert!(
+        started.elapsed() < PROMPT_TIMEOUT,
+        "{words:?} took {:?}: {output:?}",
+        started.elapsed()
+    );
     output
 }
 
@@ -54,7 +58,9 @@ mod socket {
     use std::net::SocketAddr;
     use std::os::fd::OwnedFd;
 
-    use nix::sys::socket::{AddressFamily, Backlog, SockFlag, SockType, SockaddrIn, bind, getsockname, listen, socket};
+    use nix::sys::socket::{
+        AddressFamily, Backlog, SockFlag, SockType, SockaddrIn, bind, getsockname, listen, socket,
+    };
 
     /// A listening socket with a backlog of 0.
     pub struct Full {
@@ -65,7 +71,8 @@ mod socket {
     impl Full {
         pub fn bind() -> Full {
             use std::os::fd::AsRawFd as _;
-            let socket = socket(AddressFamily::Inet, SockType::Stream, SockFlag::empty(), None).unwrap();
+            let socket =
+                socket(AddressFamily::Inet, SockType::Stream, SockFlag::empty(), None).unwrap();
             rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC).unwrap();
             bind(socket.as_raw_fd(), &SockaddrIn::new(127, 0, 0, 1, 0)).unwrap();
             listen(&socket, Backlog::new(0).unwrap()).unwrap();
@@ -83,28 +90,43 @@ fn stalled_leader_does_not_block_other_partitions() {
     std::fs::write(&lines, "a\nb\nc\n").unwrap();
     sandbox.klog(&["topic", "create", "t", "--assign", "1,2,3"]).assert_success();
     for partition in ["0", "1", "2"] {
-        sandbox.klog(&["produce", "t", "-p", partition, "-l", lines.to_str().unwrap()]).assert_success();
+        sandbox
+            .klog(&["produce", "t", "-p", partition, "-l", lines.to_str().unwrap()])
+            .assert_success();
     }
     sandbox.klog(&["group", "reset", "g", "--to", "1", "-t", "t", "-y"]).assert_success();
     sandbox.cluster("pause 2 --hang").assert_success();
 
     let listed = run_promptly(&sandbox, &["topic", "list", "t", "--no-headers"]).assert_success();
     assert_eq!(listed.stdout, "t\t3\t1\t-\t-\n");
-    let described = run_promptly(&sandbox, &["topic", "describe", "t", "--no-headers"]).assert_success();
+    let described =
+        run_promptly(&sandbox, &["topic", "describe", "t", "--no-headers"]).assert_success();
     let rows: Vec<&str> = described.stdout.lines().collect();
-    assert!(rows[0].ends_with("\t0\t3\t3") && rows[1].ends_with("\t-\t-\t-") && rows[2].ends_with("\t0\t3\t3"), "{described:?}");
+    assert!(
+        rows[0].ends_with("\t0\t3\t3")
+            && rows[1].ends_with("\t-\t-\t-")
+            && rows[2].ends_with("\t0\t3\t3"),
+        "{described:?}"
+    );
     let groups = run_promptly(&sandbox, &["group", "list", "--no-headers", "g"]).assert_success();
-    assert!(groups.stdout.contains("\t-\t"), "an unknown lag must not be shown as a number: {groups:?}");
+    assert!(
+        groups.stdout.contains("\t-\t"),
+        "an unknown lag must not be shown as a number: {groups:?}"
+    );
 
     // Each command handles the available partitions, then fails and names the other one.
     let read = run_promptly(&sandbox, &["consume", "t", "-e"]).assert_failure(1, &["t-1"]);
     assert_eq!(read.stdout.lines().count(), 6, "{read:?}");
-    let trimmed = run_promptly(&sandbox, &["topic", "trim", "t", "-o", "1", "-y", "--no-headers"]).assert_failure(1, &["t-1"]);
+    let trimmed = run_promptly(&sandbox, &["topic", "trim", "t", "-o", "1", "-y", "--no-headers"])
+        .assert_failure(1, &["t-1"]);
     assert_eq!(trimmed.stdout, "t\t0\t1\t1\nt\t2\t1\t1\n");
     run_promptly(&sandbox, &["topic", "offsets", "t"]).assert_failure(1, &["t-1"]);
-    run_promptly(&sandbox, &["group", "reset", "g", "--to", "earliest", "-y"]).assert_failure(1, &["t-1"]);
-    // A following consumer gets the available partitions at once, and the stalled one when its leader resumes.
-    let mut follower = sandbox.command(&["consume", "t", "-c", "7"]).stdout(Stdio::piped()).spawn().unwrap();
+    run_promptly(&sandbox, &["group", "reset", "g", "--to", "earliest", "-y"])
+        .assert_failure(1, &["t-1"]);
+    // A following consumer gets the available partitions at once, and the stalled one when its
+    // leader resumes.
+    let mut follower =
+        sandbox.command(&["consume", "t", "-c", "7"]).stdout(Stdio::piped()).spawn().unwrap();
     let mut stdout = follower.stdout.take().unwrap();
     let mut read = [0; 8];
     stdout.read_exact(&mut read).unwrap();
@@ -123,17 +145,22 @@ fn following_consumer_reports_a_stalled_leader_and_keeps_its_start_offset() {
     std::fs::write(&lines, "a\nb\nc\n").unwrap();
     sandbox.klog(&["topic", "create", "t", "--assign", "1,2"]).assert_success();
     for partition in ["0", "1"] {
-        sandbox.klog(&["produce", "t", "-p", partition, "-l", lines.to_str().unwrap()]).assert_success();
+        sandbox
+            .klog(&["produce", "t", "-p", partition, "-l", lines.to_str().unwrap()])
+            .assert_success();
     }
     sandbox.cluster("pause 2 --hang").assert_success();
     let words = ["consume", "t", "-o", "-1", "-c", "2", "--timeout", "30s"];
-    let mut follower = sandbox.command(&words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut follower =
+        sandbox.command(&words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stdout = follower.stdout.take().unwrap();
     let mut read = [0; 2];
     stdout.read_exact(&mut read).unwrap();
     // The leader is either unresponsive or fenced by now.
     let mut stderr = BufReader::new(follower.stderr.take().unwrap()).lines().map_while(Result::ok);
-    let message = stderr.any(|line| line.contains("t-1") && (line.contains("; waiting for one") || line.contains("; retrying")));
+    let message = stderr.any(|line| {
+        line.contains("t-1") && (line.contains("; waiting for one") || line.contains("; retrying"))
+    });
     sandbox.cluster("resume 2").assert_success();
     let mut rest = String::new();
     stdout.read_to_string(&mut rest).unwrap();
@@ -148,7 +175,10 @@ fn hung_name_resolution_does_not_block_exit() {
     let node = Node::start();
     let sandbox = Sandbox::new();
     let script = r#"mkfifo "$0" && mount --bind "$0" /etc/hosts && exec timeout -s KILL 30 "$1" topic list -b "localhost:1,$2""#;
-    command.args(["sh", "-c", script]).arg(sandbox.path("hosts")).args([env!("CARGO_BIN_EXE_klog"), node.address()]);
+    command
+        .args(["sh", "-c", script])
+        .arg(sandbox.path("hosts"))
+        .args([env!("CARGO_BIN_EXE_klog"), node.address()]);
     let output = command.env("XDG_CONFIG_HOME", sandbox.path("config")).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }
@@ -161,7 +191,11 @@ fn one_responsive_bootstrap_server_is_enough() {
     let (_listener, silent) = silent();
     let brokers = format!("{},{silent},127.0.0.1:1,{}", hole.address, node.address());
     // Waiting for either of the first two servers would take two minutes.
-    run_promptly(&sandbox, &[&["-b", &brokers, "topic", "list"], &LONG_CONNECT_TIMEOUT[..]].concat()).assert_success();
+    run_promptly(
+        &sandbox,
+        &[&["-b", &brokers, "topic", "list"], &LONG_CONNECT_TIMEOUT[..]].concat(),
+    )
+    .assert_success();
 }
 
 #[test]
@@ -169,8 +203,14 @@ fn server_that_is_not_a_broker_is_reported() {
     let sandbox = Sandbox::new();
     let (_held, hole) = black_hole();
     let (_listener, silent) = silent();
-    let subcommands =
-        [&["topic", "list"][..], &["consume", "t"], &["produce", "t"], &["group", "list"], &["cluster", "info"], &["top", "--once"]];
+    let subcommands = [
+        &["topic", "list"][..],
+        &["consume", "t"],
+        &["produce", "t"],
+        &["group", "list"],
+        &["cluster", "info"],
+        &["top", "--once"],
+    ];
     // Run them in parallel, because each waits four seconds.
     std::thread::scope(|scope| {
         for address in [hole.address.to_string(), silent] {
@@ -178,16 +218,22 @@ fn server_that_is_not_a_broker_is_reported() {
                 let sandbox = &sandbox;
                 let address = address.clone();
                 scope.spawn(move || {
-                    run_promptly(sandbox, &[&["-b", address.as_str()], words].concat()).assert_failure(1, &[&address, "klog serve"])
+                    run_promptly(sandbox, &[&["-b", address.as_str()], words].concat())
+                        .assert_failure(1, &[&address, "klog serve"])
                 });
             }
         }
     });
-    for (response, message) in [(&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], "HTTP"), (&[21, 3, 3, 0, 2, 2, 70], "TLS")] {
+    for (response, message) in
+        [(&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], "HTTP"), (&[21, 3, 3, 0, 2, 2, 70], "TLS")]
+    {
         let address = mock_server(response);
-        run_promptly(&sandbox, &["-b", &address.to_string(), "topic", "list"]).assert_failure(1, &[message]);
+        run_promptly(&sandbox, &["-b", &address.to_string(), "topic", "list"])
+            .assert_failure(1, &[message]);
     }
-    sandbox.klog(&["-b", "host:port", "topic", "list"]).assert_failure(2, &["'host:port': expected HOST:PORT"]);
+    sandbox
+        .klog(&["-b", "host:port", "topic", "list"])
+        .assert_failure(2, &["'host:port': expected HOST:PORT"]);
 }
 
 /// Starts a server that responds to every connection with `response`.
@@ -213,7 +259,13 @@ fn signal_stops_a_command_that_is_still_connecting() {
     let sandbox = Sandbox::new();
     let (listener, silent) = silent();
     for words in [["consume", "t"], ["produce", "t"]] {
-        let mut child = sandbox.command(&["-b", &silent]).args(words).args(LONG_CONNECT_TIMEOUT).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = sandbox
+            .command(&["-b", &silent])
+            .args(words)
+            .args(LONG_CONNECT_TIMEOUT)
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         // The command has connected and is waiting for a response.
         let _stream = listener.accept().unwrap();
         kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
@@ -237,46 +289,67 @@ fn high_latency_broker_is_not_treated_as_unresponsive() {
     proxy.mock_with(delay::<ApiVersionsRequest>);
     proxy.mock_with(delay::<ListOffsetsRequest>);
     let listed = Sandbox::new()
-        .klog(&[&["topic", "list", "t", "--no-headers", "-b", &proxy.address][..], &LONG_CONNECT_TIMEOUT].concat())
+        .klog(
+            &[
+                &["topic", "list", "t", "--no-headers", "-b", &proxy.address][..],
+                &LONG_CONNECT_TIMEOUT,
+            ]
+            .concat(),
+        )
         .assert_success();
     assert!(listed.stdout.starts_with("t\t1\t1\t1\t"), "{listed:?}");
 }
 
-/// The cases cover every node, and so the controller too. In the last case the node is also isolated when it resumes.
+/// The cases cover every node, and so the controller too. In the last case the node is also
+/// isolated when it resumes.
 #[test]
 fn resumed_node_does_not_act_as_a_stale_leader() {
     for (id, is_isolated) in [(1, false), (2, false), (3, false), (3, true)] {
         let sandbox = Sandbox::new();
         // The session timeout exceeds the time for which a resumed node holds client requests.
         let session_ms = if is_isolated { 6000 } else { 1000 };
-        let brokers = sandbox.cluster(&format!("up -d --port auto --set broker.session.timeout.ms={session_ms}")).assert_success().stdout;
+        let brokers = sandbox
+            .cluster(&format!("up -d --port auto --set broker.session.timeout.ms={session_ms}"))
+            .assert_success()
+            .stdout;
         let brokers = brokers.trim().split(',').collect::<Vec<_>>();
         let next = id % 3 + 1;
         sandbox.run(&format!("topic create t --assign {id}:{next}")).assert_success();
-        let [mut old, mut new] = [id, next].map(|id| RawConnection::connect(brokers[id - 1]).unwrap());
+        let [mut old, mut new] =
+            [id, next].map(|id| RawConnection::connect(brokers[id - 1]).unwrap());
         until("it leads", TEST_TIMEOUT, || (append(&mut old) == ErrorCode::None).then_some(()));
         if is_isolated {
             sandbox.cluster(&format!("isolate {id}")).assert_success();
         }
         sandbox.cluster(&format!("pause {id} --hang")).assert_success();
-        until("the next one leads", TEST_TIMEOUT, || (append(&mut new) == ErrorCode::None).then_some(()));
+        until("the next one leads", TEST_TIMEOUT, || {
+            (append(&mut new) == ErrorCode::None).then_some(())
+        });
         assert_eq!(
-            append_during(&mut old, || drop(sandbox.cluster(&format!("resume {id}")).assert_success())),
+            append_during(&mut old, || drop(
+                sandbox.cluster(&format!("resume {id}")).assert_success()
+            )),
             ErrorCode::NotLeaderOrFollower
         );
     }
 }
 
-/// With Kafka's default session timeout, metadata names a stalled node as coordinator and controller for several seconds.
+/// With Kafka's default session timeout, metadata names a stalled node as coordinator and
+/// controller for several seconds.
 #[test]
 fn freshly_stalled_node_does_not_fail_commands_that_others_can_serve() {
     let sandbox = Sandbox::new();
     sandbox.cluster(&format!("up -d --port auto --set {LONG_SESSION}")).assert_success();
     sandbox.run("topic create t").assert_success();
     (1..=10).for_each(|id| sandbox.produce(&format!("t --txn x{id}"), "x"));
-    let id = until("there is a controller", TEST_TIMEOUT, || (1..=3).find(|id| sandbox.status()["nodes"][id - 1]["role"] == "controller"));
+    let id = until("there is a controller", TEST_TIMEOUT, || {
+        (1..=3).find(|id| sandbox.status()["nodes"][id - 1]["role"] == "controller")
+    });
     sandbox.cluster(&format!("pause {id} --hang")).assert_success();
-    let created = sandbox.command(&["topic", "create", "u", "--assign", &(id % 3 + 1).to_string()]).stdout(Stdio::null()).spawn();
+    let created = sandbox
+        .command(&["topic", "create", "u", "--assign", &(id % 3 + 1).to_string()])
+        .stdout(Stdio::null())
+        .spawn();
     assert!(run_promptly(&sandbox, &["txn", "list", "--no-headers"]).stdout.contains('x'));
     assert!(created.unwrap().wait().unwrap().success());
 }
@@ -288,13 +361,21 @@ fn leader_does_not_assume_that_a_dead_voter_stays_dead() {
         let brokers = sandbox.cluster("up -d --port auto").assert_success().stdout;
         let brokers: Vec<&str> = brokers.trim().split(',').collect();
         sandbox.run("topic create t --assign 1:3").assert_success();
-        let [mut old, mut new] = [brokers[0], brokers[2]].map(|broker| RawConnection::connect(broker).unwrap());
+        let [mut old, mut new] =
+            [brokers[0], brokers[2]].map(|broker| RawConnection::connect(broker).unwrap());
         until("it leads", TEST_TIMEOUT, || (append(&mut old) == ErrorCode::None).then_some(()));
-        ["kill 2", fault, "start 2"].iter().for_each(|words| drop(sandbox.cluster(words).assert_success()));
-        until("the next one leads", TEST_TIMEOUT, || (append(&mut new) == ErrorCode::None).then_some(()));
+        ["kill 2", fault, "start 2"]
+            .iter()
+            .for_each(|words| drop(sandbox.cluster(words).assert_success()));
+        until("the next one leads", TEST_TIMEOUT, || {
+            (append(&mut new) == ErrorCode::None).then_some(())
+        });
         match end {
             Some(end) => {
-                assert_eq!(append_during(&mut old, || drop(sandbox.cluster(end).assert_success())), ErrorCode::NotLeaderOrFollower)
+                assert_eq!(
+                    append_during(&mut old, || drop(sandbox.cluster(end).assert_success())),
+                    ErrorCode::NotLeaderOrFollower
+                )
             }
             None => until("the node detects its isolation", PROMPT_TIMEOUT, || {
                 (append(&mut old) == ErrorCode::NotLeaderOrFollower).then_some(())
@@ -317,13 +398,21 @@ fn append_during(to: &mut RawConnection, meanwhile: impl FnOnce()) -> ErrorCode 
 
 #[test]
 fn optional_config_lookups_do_not_block_commands() {
-    for words in
-        ["config set log.retention.ms=1000000", "produce t --timestamp 5", "produce t --acks 0", "topic create t -c retention.ms=1000"]
-    {
+    for words in [
+        "config set log.retention.ms=1000000",
+        "produce t --timestamp 5",
+        "produce t --acks 0",
+        "topic create t -c retention.ms=1000",
+    ] {
         let proxy = ProxiedNode::start();
         let _held = proxy.hold_next(ApiKey::DescribeConfigs);
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(words.split(' ')).args(["-b", &proxy.address, "-X", "request.timeout.ms=60000"]);
+        command.args(words.split(' ')).args([
+            "-b",
+            &proxy.address,
+            "-X",
+            "request.timeout.ms=60000",
+        ]);
         command.write_stdin("x\n").timeout(PROMPT_TIMEOUT).assert().success();
         assert!(proxy.all_hooks_ran(), "{words}");
     }
@@ -338,7 +427,16 @@ fn copy_does_not_wait_for_the_target_retention_lookup() {
         (0..answered_count).for_each(|_| proxy.before(ApiKey::DescribeConfigs, |_, _| ()));
         let _held = proxy.hold_next(ApiKey::DescribeConfigs);
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["topic", "copy", "t", "u", "-b", &proxy.address, "-X", "request.timeout.ms=60000"]);
+        command.args([
+            "topic",
+            "copy",
+            "t",
+            "u",
+            "-b",
+            &proxy.address,
+            "-X",
+            "request.timeout.ms=60000",
+        ]);
         command.timeout(PROMPT_TIMEOUT).assert().success();
         assert!(proxy.all_hooks_ran(), "{answered_count}");
     }
@@ -351,9 +449,19 @@ fn config_lookup_does_not_use_up_the_auto_create_timeout() {
         let proxy = ProxiedNode::start();
         let _held = proxy.hold_next(ApiKey::DescribeConfigs);
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        // The first Metadata request creates the topic. At the second, less of the four-second timeout remains than the config lookup may
-        // take.
-        command.args("produce t --acks 0 -X retry.backoff.ms=2100 -X retry.backoff.max.ms=2100 -b".split(' ')).arg(&proxy.address);
-        command.write_stdin("x\n").timeout(PROMPT_TIMEOUT).ok().inspect_err(|error| println!("{error}")).ok()
+        // The first Metadata request creates the topic. At the second, less of the four-second
+        // timeout remains than the config lookup may take.
+        command
+            .args(
+                "produce t --acks 0 -X retry.backoff.ms=2100 -X retry.backoff.max.ms=2100 -b"
+                    .split(' '),
+            )
+            .arg(&proxy.address);
+        command
+            .write_stdin("x\n")
+            .timeout(PROMPT_TIMEOUT)
+            .ok()
+            .inspect_err(|error| println!("{error}"))
+            .ok()
     });
 }

@@ -20,7 +20,12 @@ impl Broker {
     /// Starts `klog WORDS…`, in which `TOPIC` stands for the topic of the raw requests.
     fn spawn(&self, words: &str) -> Child {
         let words = format!("-b {} {}", self.node.address(), words.replace("TOPIC", TOPIC));
-        self.sandbox.command(&words.split(' ').collect::<Vec<_>>()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+        self.sandbox
+            .command(&words.split(' ').collect::<Vec<_>>())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap()
     }
 
     fn run(&self, words: &str) -> CommandOutput {
@@ -39,7 +44,9 @@ fn finish(child: Child) -> CommandOutput {
 #[test]
 fn markers_and_aborted_records_are_neither_counted_nor_awaited() {
     let broker = Broker::start();
-    broker.run("topic wait TOPIC --records 0 --timeout 0s").assert_failure(1, &["timed out", "does not exist"]);
+    broker
+        .run("topic wait TOPIC --records 0 --timeout 0s")
+        .assert_failure(1, &["timed out", "does not exist"]);
     broker.run("group wait g --timeout 0s").assert_failure(1, &["group 'g': it does not exist"]);
     let topic_wait = broker.spawn("topic wait TOPIC --records 2 --json");
     let group_wait = broker.spawn("group wait g -t TOPIC");
@@ -56,24 +63,39 @@ fn markers_and_aborted_records_are_neither_counted_nor_awaited() {
     let producer = init(&mut conn);
     add_partition(&mut conn, &producer);
     produce(&mut conn, 9, &producer, 0);
-    broker.run("topic wait TOPIC --records 3 --timeout 0s").assert_failure(1, &["2 of 3 records", "open transaction"]);
-    broker.run("group wait g --timeout 0s").assert_failure(1, &["a transaction is open at offset 3"]);
+    broker
+        .run("topic wait TOPIC --records 3 --timeout 0s")
+        .assert_failure(1, &["2 of 3 records", "open transaction"]);
+    broker
+        .run("group wait g --timeout 0s")
+        .assert_failure(1, &["a transaction is open at offset 3"]);
     end(&mut conn, &producer, false);
     assert_eq!(broker.run("group wait g --json").assert_success().json()["partitions"], 2);
-    broker.run("topic wait TOPIC --records 3 --timeout 50ms").assert_failure(1, &["2 of 3 records"]);
+    broker
+        .run("topic wait TOPIC --records 3 --timeout 50ms")
+        .assert_failure(1, &["2 of 3 records"]);
 
     broker.produce("-p 1", "c\n");
-    broker.run("group wait g --timeout 0s").assert_failure(1, &["-1: no committed offset, end offset 1"]);
-    broker.run("group wait g -t missing --timeout 0s").assert_failure(1, &["'missing' does not exist"]);
+    broker
+        .run("group wait g --timeout 0s")
+        .assert_failure(1, &["-1: no committed offset, end offset 1"]);
+    broker
+        .run("group wait g -t missing --timeout 0s")
+        .assert_failure(1, &["'missing' does not exist"]);
 }
 
 #[test]
 fn group_wait_follows_members_and_their_commits() {
     let broker = Broker::start();
     broker.produce("--create", "a\nb\n");
-    let mut consumer = broker.spawn("consume TOPIC -g g -o beginning -X auto.commit.interval.ms=20");
-    drop(consumer.stdout.take().map(|mut stdout| std::thread::spawn(move || std::io::copy(&mut stdout, &mut std::io::sink()))));
-    let results = ["group wait g --members 1", "group wait g", "group wait g --members 2 --timeout 0s"].map(|words| broker.run(words));
+    let mut consumer =
+        broker.spawn("consume TOPIC -g g -o beginning -X auto.commit.interval.ms=20");
+    drop(consumer.stdout.take().map(|mut stdout| {
+        std::thread::spawn(move || std::io::copy(&mut stdout, &mut std::io::sink()))
+    }));
+    let results =
+        ["group wait g --members 1", "group wait g", "group wait g --members 2 --timeout 0s"]
+            .map(|words| broker.run(words));
     consumer.kill().unwrap();
     consumer.wait().unwrap();
     let [one_member, caught_up, two_members] = results;

@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use klog::client::{
-    Admin, AlterConfig, AlterOp, Client, ClientConfig, ClientError, CommittedOffset, ConfigResource, Consumer, Event, Isolation, NewRecord,
-    NewTopic, OffsetSpec, Position, Producer, PushError,
+    Admin, AlterConfig, AlterOp, Client, ClientConfig, ClientError, CommittedOffset,
+    ConfigResource, Consumer, Event, Isolation, NewRecord, NewTopic, OffsetSpec, Position,
+    Producer, PushError,
 };
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 use klog::wire::error::ErrorCode;
@@ -39,14 +40,21 @@ async fn client(node: &Node, properties: &[(&str, &str)]) -> Client {
 }
 
 async fn create(admin: &Admin, name: &str, partitions: i32, configs: &[(&str, &str)]) {
-    let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    let topics = NewTopic { name: name.to_owned(), partitions: Some(partitions), configs, ..NewTopic::default() };
+    let configs =
+        configs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    let topics = NewTopic {
+        name: name.to_owned(),
+        partitions: Some(partitions),
+        configs,
+        ..NewTopic::default()
+    };
     for (name, created) in admin.create_topics(&[topics], false).await.unwrap() {
         created.unwrap_or_else(|error| panic!("{name}: {error}"));
     }
 }
 
-/// Produces `values` to partition 0. Returns the number stored, and the tag and error of each failure.
+/// Produces `values` to partition 0. Returns the number stored, and the tag and error of each
+/// failure.
 async fn produce(client: &Client, name: &str, values: &[Vec<u8>]) -> (u64, Vec<(u64, String)>) {
     let outcome = Arc::new(Mutex::new((0, Vec::new())));
     let message = Arc::clone(&outcome);
@@ -59,7 +67,11 @@ async fn produce(client: &Client, name: &str, values: &[Vec<u8>]) -> (u64, Vec<(
     });
     let mut writer = producer.topic(&topic(name)).await.unwrap();
     for (tag, value) in (0..).zip(values) {
-        let record = NewRecord { value: Some(value), partition: PartitionIndex::new(0), ..NewRecord::default() };
+        let record = NewRecord {
+            value: Some(value),
+            partition: PartitionIndex::new(0),
+            ..NewRecord::default()
+        };
         writer.push(&record, tag).unwrap();
     }
     tokio::time::timeout(TEST_TIMEOUT, producer.close()).await.unwrap().unwrap();
@@ -68,20 +80,30 @@ async fn produce(client: &Client, name: &str, values: &[Vec<u8>]) -> (u64, Vec<(
 }
 
 /// Reads partitions from the given positions to their current end offsets.
-async fn read(client: &Client, from: &[(TopicPartition, Position)]) -> Vec<(TopicPartition, i64, Vec<u8>)> {
+async fn read(
+    client: &Client,
+    from: &[(TopicPartition, Position)],
+) -> Vec<(TopicPartition, i64, Vec<u8>)> {
     let mut consumer = Consumer::new(client);
     let partitions: Vec<TopicPartition> = from.iter().map(|(tp, _)| tp.clone()).collect();
     let ends = consumer.end_offsets(&partitions).await.unwrap();
     consumer.assign(from).await.unwrap();
     let mut seen = Vec::new();
     let started = Instant::now();
-    while !ends.iter().all(|(tp, end)| consumer.position(tp).is_some_and(|position| *end <= position)) {
+    while !ends
+        .iter()
+        .all(|(tp, end)| consumer.position(tp).is_some_and(|position| *end <= position))
+    {
         assert!(started.elapsed() < TEST_TIMEOUT, "{} records so far", seen.len());
         match consumer.poll(Duration::from_millis(100)).await.unwrap() {
             None => (),
             Some(Event::Records(fetched)) => {
                 let read = fetched.for_each(|record| {
-                    seen.push((fetched.tp().clone(), record.offset.get(), record.value.unwrap_or_default().to_vec()));
+                    seen.push((
+                        fetched.tp().clone(),
+                        record.offset.get(),
+                        record.value.unwrap_or_default().to_vec(),
+                    ));
                     ControlFlow::<()>::Continue(())
                 });
                 assert!(read.unwrap().is_continue());
@@ -100,10 +122,12 @@ async fn records_round_trip_in_order_with_every_codec() {
         // Small batches, so that several are in flight.
         let client = client(&node, &[("compression.type", codec), ("batch.size", "4000")]).await;
         create(&client.admin(), &name, 1, &[]).await;
-        let values: Vec<Vec<u8>> = (0..5000).map(|nth| format!("value {nth}").into_bytes()).collect();
+        let values: Vec<Vec<u8>> =
+            (0..5000).map(|nth| format!("value {nth}").into_bytes()).collect();
         assert_eq!(produce(&client, &name, &values).await, (5000, vec![]), "{codec}");
         let seen = read(&client, &[(tp(&name, 0), Position::Earliest)]).await;
-        let expected: Vec<_> = (0..).zip(values).map(|(offset, value)| (tp(&name, 0), offset, value)).collect();
+        let expected: Vec<_> =
+            (0..).zip(values).map(|(offset, value)| (tp(&name, 0), offset, value)).collect();
         assert!(seen == expected, "{codec}: {} records", seen.len());
     }
 }
@@ -133,8 +157,18 @@ async fn nulls_headers_and_timestamps_round_trip() {
     create(&client.admin(), "whole", 1, &[]).await;
     let producer = Producer::new(&client, |_| ());
     let mut writer = producer.topic(&topic("whole")).await.unwrap();
-    let headers = [Header { key: b"h", value: Some(b"1") }, Header { key: b"h", value: None }, Header { key: b"", value: Some(b"") }];
-    let full = NewRecord { key: Some(b""), value: None, headers: &headers, timestamp: Some(WallMs(1234)), partition: None };
+    let headers = [
+        Header { key: b"h", value: Some(b"1") },
+        Header { key: b"h", value: None },
+        Header { key: b"", value: Some(b"") },
+    ];
+    let full = NewRecord {
+        key: Some(b""),
+        value: None,
+        headers: &headers,
+        timestamp: Some(WallMs(1234)),
+        partition: None,
+    };
     let (_, stored) = writer.send(&full).await.unwrap();
     assert_eq!(stored.base_offset, Some(Offset::ZERO));
     let empty = NewRecord { key: None, value: Some(b""), ..NewRecord::default() };
@@ -145,10 +179,15 @@ async fn nulls_headers_and_timestamps_round_trip() {
     consumer.assign(&[(tp("whole", 0), Position::Earliest)]).await.unwrap();
     let mut seen = 0;
     while seen < 2 {
-        let Some(Event::Records(fetched)) = consumer.poll(TEST_TIMEOUT).await.unwrap() else { panic!("no records") };
+        let Some(Event::Records(fetched)) = consumer.poll(TEST_TIMEOUT).await.unwrap() else {
+            panic!("no records")
+        };
         let read = fetched.for_each(|record| {
             if record.offset == Offset::ZERO {
-                assert_eq!((record.key, record.value, record.timestamp), (Some(&b""[..]), None, Some(WallMs(1234))));
+                assert_eq!(
+                    (record.key, record.value, record.timestamp),
+                    (Some(&b""[..]), None, Some(WallMs(1234)))
+                );
                 assert_eq!(record.headers.collect::<Vec<_>>(), headers);
             } else {
                 assert_eq!((record.key, record.value), (None, Some(&b""[..])));
@@ -174,7 +213,11 @@ async fn rejected_record_does_not_fail_its_batch() {
     assert_eq!(failed[0].0, 100);
     assert!(failed[0].1.contains("MESSAGE_TOO_LARGE"), "{failed:?}");
     values.remove(100);
-    let seen: Vec<Vec<u8>> = read(&client, &[(tp("small", 0), Position::Earliest)]).await.into_iter().map(|(_, _, value)| value).collect();
+    let seen: Vec<Vec<u8>> = read(&client, &[(tp("small", 0), Position::Earliest)])
+        .await
+        .into_iter()
+        .map(|(_, _, value)| value)
+        .collect();
     assert!(seen == values, "the other records keep their order and content");
 
     // A compacted topic rejects the record without a key, and stores the other.
@@ -189,8 +232,9 @@ async fn rejected_record_does_not_fail_its_batch() {
     kept.unwrap();
 }
 
-/// A broker without producer state accepts any sequence number as the first. Here the first batch is too large. Its halves must not be
-/// appended after the second batch, or be mistaken for duplicates.
+/// A broker without producer state accepts any sequence number as the first. Here the first batch
+/// is too large. Its halves must not be appended after the second batch, or be mistaken for
+/// duplicates.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn order_is_kept_if_the_first_batch_is_split() {
     let node = Node::start();
@@ -199,7 +243,11 @@ async fn order_is_kept_if_the_first_batch_is_split() {
     // A full batch, and a smaller one right behind it.
     let values: Vec<Vec<u8>> = (0..230).map(|nth| format!("{nth:0100}").into_bytes()).collect();
     assert_eq!(produce(&client, "t", &values).await, (230, vec![]));
-    let seen: Vec<Vec<u8>> = read(&client, &[(tp("t", 0), Position::Earliest)]).await.into_iter().map(|(_, _, value)| value).collect();
+    let seen: Vec<Vec<u8>> = read(&client, &[(tp("t", 0), Position::Earliest)])
+        .await
+        .into_iter()
+        .map(|(_, _, value)| value)
+        .collect();
     assert!(seen == values, "{} records", seen.len());
 }
 
@@ -212,7 +260,11 @@ async fn consumer_starts_at_each_kind_of_position() {
     let mut writer = producer.topic(&topic("times")).await.unwrap();
     for second in 1..=5i64 {
         let value = second.to_string().into_bytes();
-        let record = NewRecord { value: Some(&value), timestamp: Some(WallMs(second * 1000)), ..NewRecord::default() };
+        let record = NewRecord {
+            value: Some(&value),
+            timestamp: Some(WallMs(second * 1000)),
+            ..NewRecord::default()
+        };
         writer.send(&record).await.unwrap();
     }
     for (position, expected) in [
@@ -222,7 +274,11 @@ async fn consumer_starts_at_each_kind_of_position() {
         (Position::AtTime(WallMs(9000)), vec![]),
         (Position::Latest, vec![]),
     ] {
-        let seen: Vec<i64> = read(&client, &[(tp("times", 0), position)]).await.into_iter().map(|(_, offset, _)| offset).collect();
+        let seen: Vec<i64> = read(&client, &[(tp("times", 0), position)])
+            .await
+            .into_iter()
+            .map(|(_, offset, _)| offset)
+            .collect();
         assert_eq!(seen, expected, "{position:?}");
     }
     let mut consumer = Consumer::new(&client);
@@ -232,7 +288,8 @@ async fn consumer_starts_at_each_kind_of_position() {
     assert!(matches!(missing, Err(ClientError::UnknownPartition { .. })), "{missing:?}");
 }
 
-/// Runs one group member until `stop` fires, tracking its assignment in `seen`. Returns the number of records read.
+/// Runs one group member until `stop` fires, tracking its assignment in `seen`. Returns the number
+/// of records read.
 async fn member(
     client: Client,
     assignor: &str,
@@ -253,13 +310,19 @@ async fn member(
                 });
                 assert!(all.unwrap().is_continue());
                 let done = [(fetched.tp().clone(), CommittedOffset::at(fetched.next_offset()))];
-                // Cooperative members keep consuming during a rebalance, when the group briefly rejects commits.
+                // Cooperative members keep consuming during a rebalance, when the group briefly
+                // rejects commits.
                 while let Err(error) = consumer.commit(&done).await {
-                    let later = matches!(error.code(), Some(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration));
+                    let later = matches!(
+                        error.code(),
+                        Some(ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration)
+                    );
                     assert!(later && assignor == "cooperative-sticky", "{error}");
                 }
             }
-            Some(Event::Assigned(added)) => seen.lock().unwrap().entry(me).or_default().extend(added),
+            Some(Event::Assigned(added)) => {
+                seen.lock().unwrap().entry(me).or_default().extend(added)
+            }
             Some(Event::Revoked(gone) | Event::Lost(gone)) => {
                 seen.lock().unwrap().entry(me).or_default().retain(|tp| !gone.contains(tp));
             }
@@ -278,7 +341,12 @@ async fn member_that_misses_the_poll_interval_sees_its_partitions_lost() {
     let node = Node::start();
     crate::cli_records::ok(&node, &["produce", "busy"], b"1\n");
     let member = async |id| {
-        let settings = [("group.id", "g"), ("client.id", id), ("max.poll.interval.ms", "2000"), ("heartbeat.interval.ms", "50")];
+        let settings = [
+            ("group.id", "g"),
+            ("client.id", id),
+            ("max.poll.interval.ms", "2000"),
+            ("heartbeat.interval.ms", "50"),
+        ];
         let mut consumer = Consumer::new(&client(&node, &settings).await);
         consumer.subscribe(&[topic("busy")]).await.unwrap();
         consumer
@@ -309,18 +377,27 @@ async fn three_members_share_six_partitions_with_every_assignor() {
     let mut writer = producer.topic(&topic("shared")).await.unwrap();
     for nth in 0..600u64 {
         let key = nth.to_string().into_bytes();
-        writer.push(&NewRecord { key: Some(&key), value: Some(b"v"), ..NewRecord::default() }, nth).unwrap();
+        writer
+            .push(&NewRecord { key: Some(&key), value: Some(b"v"), ..NewRecord::default() }, nth)
+            .unwrap();
     }
     producer.close().await.unwrap();
 
     for assignor in ["range", "roundrobin", "sticky", "cooperative-sticky"] {
         let seen = Arc::new(Mutex::new(BTreeMap::new()));
-        let properties = [("group.id", assignor), ("partition.assignment.strategy", assignor), ("heartbeat.interval.ms", "50")];
+        let properties = [
+            ("group.id", assignor),
+            ("partition.assignment.strategy", assignor),
+            ("heartbeat.interval.ms", "50"),
+        ];
         let mut members = Vec::new();
         for me in 0..3 {
             let (stop, stopped) = tokio::sync::oneshot::channel();
             let client = client(&node, &properties).await;
-            members.push((stop, tokio::spawn(member(client, assignor, Arc::clone(&seen), me, stopped))));
+            members.push((
+                stop,
+                tokio::spawn(member(client, assignor, Arc::clone(&seen), me, stopped)),
+            ));
         }
         let shared = |members: usize, each: usize| {
             let seen = seen.lock().unwrap();
@@ -328,8 +405,12 @@ async fn three_members_share_six_partitions_with_every_assignor() {
             seen.len() == members && seen.values().all(|tps| tps.len() == each) && given == all
         };
         until(assignor, || shared(3, 2)).await;
-        let described = admin.describe_groups(&[assignor.to_owned()]).await.unwrap().remove(0).1.unwrap();
-        assert_eq!((described.state.as_str(), described.members.len(), described.protocol.as_str()), ("Stable", 3, assignor));
+        let described =
+            admin.describe_groups(&[assignor.to_owned()]).await.unwrap().remove(0).1.unwrap();
+        assert_eq!(
+            (described.state.as_str(), described.members.len(), described.protocol.as_str()),
+            ("Stable", 3, assignor)
+        );
         // One leaves: the others take over.
         let (stop, task) = members.remove(0);
         stop.send(()).unwrap();
@@ -372,7 +453,8 @@ async fn admin_calls_return_a_result_per_resource() {
     let client = client(&node, &[]).await;
     let admin = client.admin();
     create(&admin, "a", 2, &[]).await;
-    let topics = ["a", "bad name"].map(|name| NewTopic { name: name.to_owned(), ..NewTopic::default() });
+    let topics =
+        ["a", "bad name"].map(|name| NewTopic { name: name.to_owned(), ..NewTopic::default() });
     let codes: Vec<Option<ErrorCode>> = admin
         .create_topics(&topics, false)
         .await
@@ -380,33 +462,63 @@ async fn admin_calls_return_a_result_per_resource() {
         .into_iter()
         .map(|(_, created)| created.err().and_then(|error| error.code()))
         .collect();
-    assert_eq!(codes, [Some(ErrorCode::TopicAlreadyExists), Some(ErrorCode::InvalidTopicException)]);
+    assert_eq!(
+        codes,
+        [Some(ErrorCode::TopicAlreadyExists), Some(ErrorCode::InvalidTopicException)]
+    );
     admin.create_partitions(&topic("a"), 4, &[], false).await.unwrap();
     assert_eq!(client.refresh_topic(&topic("a"), false).await.unwrap().partitions.len(), 4);
 
-    let change = AlterConfig { name: "retention.ms".to_owned(), op: AlterOp::Set("60000".to_owned()) };
+    let change =
+        AlterConfig { name: "retention.ms".to_owned(), op: AlterOp::Set("60000".to_owned()) };
     admin.alter_configs(&ConfigResource::topic("a"), &[change], false).await.unwrap();
-    let described = admin.describe_configs(&[ConfigResource::topic("a"), ConfigResource::topic("none")], false).await.unwrap();
-    let retention = described[0].1.as_ref().unwrap().iter().find(|entry| entry.name == "retention.ms").unwrap();
+    let described = admin
+        .describe_configs(&[ConfigResource::topic("a"), ConfigResource::topic("none")], false)
+        .await
+        .unwrap();
+    let retention =
+        described[0].1.as_ref().unwrap().iter().find(|entry| entry.name == "retention.ms").unwrap();
     assert_eq!(retention.value.as_deref(), Some("60000"));
     assert!(described[1].1.is_err());
 
     let values: Vec<Vec<u8>> = (0..10).map(|nth| vec![nth]).collect();
     produce(&client, "a", &values).await;
-    let trimmed = admin.delete_records(&[(tp("a", 0), Some(at(4))), (tp("none", 0), None)]).await.unwrap();
+    let trimmed =
+        admin.delete_records(&[(tp("a", 0), Some(at(4))), (tp("none", 0), None)]).await.unwrap();
     assert_eq!(*trimmed[0].1.as_ref().unwrap(), at(4));
     assert!(matches!(trimmed[1].1, Err(ClientError::UnknownTopic { .. })));
     let requested = [(tp("a", 0), OffsetSpec::Earliest)];
     let listed = admin.list_offsets(&requested, Isolation::ReadUncommitted).await.unwrap();
     assert_eq!(listed[0].1.as_ref().unwrap().offset, Some(at(4)));
-    assert_eq!(read(&client, &[(tp("a", 0), Position::At(Offset::ZERO))]).await.len(), 6, "deleted records are skipped");
+    assert_eq!(
+        read(&client, &[(tp("a", 0), Position::At(Offset::ZERO))]).await.len(),
+        6,
+        "deleted records are skipped"
+    );
 
-    admin.commit_group_offsets("g", &[(tp("a", 0), CommittedOffset::at(at(7)))], None).await.unwrap().remove(0).1.unwrap();
-    assert_eq!(admin.group_offsets("g", None).await.unwrap().get(&tp("a", 0)).map(|committed| committed.offset), Some(at(7)));
+    admin
+        .commit_group_offsets("g", &[(tp("a", 0), CommittedOffset::at(at(7)))], None)
+        .await
+        .unwrap()
+        .remove(0)
+        .1
+        .unwrap();
+    assert_eq!(
+        admin
+            .group_offsets("g", None)
+            .await
+            .unwrap()
+            .get(&tp("a", 0))
+            .map(|committed| committed.offset),
+        Some(at(7))
+    );
     assert!(admin.list_groups().await.unwrap().0.iter().any(|listing| listing.group == "g"));
     admin.delete_group_offsets("g", &[tp("a", 0)]).await.unwrap().remove(0).1.unwrap();
     admin.delete_topics(&[topic("a")]).await.unwrap().remove(0).1.unwrap();
-    assert!(matches!(client.refresh_topic(&topic("a"), false).await, Err(ClientError::UnknownTopic { .. })));
+    assert!(matches!(
+        client.refresh_topic(&topic("a"), false).await,
+        Err(ClientError::UnknownTopic { .. })
+    ));
 }
 
 /// The old position would skip the first records of the new topic.
@@ -422,7 +534,11 @@ async fn recreated_topic_is_read_from_the_beginning() {
     let started = Instant::now();
     while seen.len() < 8 {
         assert!(started.elapsed() < TEST_TIMEOUT, "{seen:?}");
-        let Some(Event::Records(fetched)) = consumer.poll(Duration::from_millis(100)).await.unwrap() else { continue };
+        let Some(Event::Records(fetched)) =
+            consumer.poll(Duration::from_millis(100)).await.unwrap()
+        else {
+            continue;
+        };
         let read = fetched.for_each(|record| {
             seen.push((record.offset.get(), record.value.unwrap()[0]));
             ControlFlow::<()>::Continue(())
@@ -437,7 +553,8 @@ async fn recreated_topic_is_read_from_the_beginning() {
     assert_eq!(seen, [(0, 0), (1, 1), (2, 2), (0, 3), (1, 4), (2, 5), (3, 6), (4, 7)]);
 }
 
-/// A stalled broker keeps its socket open. The client uses another bootstrap server, or fails within seconds if there is none.
+/// A stalled broker keeps its socket open. The client uses another bootstrap server, or fails
+/// within seconds if there is none.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unresponsive_bootstrap_server_is_skipped() {
     let node = Node::start();
@@ -447,13 +564,15 @@ async fn unresponsive_bootstrap_server_is_skipped() {
     let mut config = ClientConfig::new(&format!("{silent},{}", node.address()));
     // Waiting for this timeout would fail the test.
     config.set("socket.connection.setup.timeout.ms", "120000").unwrap();
-    let client = tokio::time::timeout(TEST_TIMEOUT, Client::connect(config)).await.unwrap().unwrap();
+    let client =
+        tokio::time::timeout(TEST_TIMEOUT, Client::connect(config)).await.unwrap().unwrap();
     assert_eq!(client.cluster().brokers.len(), 1);
 
     let started = Instant::now();
     let mut config = ClientConfig::new(&silent.to_string());
     config.set("socket.connection.setup.timeout.ms", "200").unwrap();
-    let error = tokio::time::timeout(TEST_TIMEOUT, Client::connect(config)).await.unwrap().unwrap_err();
+    let error =
+        tokio::time::timeout(TEST_TIMEOUT, Client::connect(config)).await.unwrap().unwrap_err();
     assert!(matches!(&error, ClientError::NoBroker { tried } if tried.len() == 1), "{error}");
     assert!(error.to_string().contains("no response within 200 ms"), "{error}");
     assert!(started.elapsed() < TEST_TIMEOUT / 2);
@@ -468,7 +587,18 @@ async fn consumer_closed_while_joining_leaves_the_group() {
     create(&client.admin(), "t", 1, &[]).await;
     let mut consumer = Consumer::new(&client);
     consumer.subscribe(&[topic("t")]).await.unwrap();
-    let members = async || client.admin().describe_groups(&["g".to_owned()]).await.unwrap().remove(0).1.unwrap().members.len();
+    let members = async || {
+        client
+            .admin()
+            .describe_groups(&["g".to_owned()])
+            .await
+            .unwrap()
+            .remove(0)
+            .1
+            .unwrap()
+            .members
+            .len()
+    };
     let started = Instant::now();
     while members().await == 0 {
         assert!(started.elapsed() < TEST_TIMEOUT, "it does not join");
@@ -477,7 +607,8 @@ async fn consumer_closed_while_joining_leaves_the_group() {
     assert_eq!(members().await, 0);
 }
 
-/// With acks=0 there is no response to time out on, so the client must detect that the broker has stopped reading.
+/// With acks=0 there is no response to time out on, so the client must detect that the broker has
+/// stopped reading.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acks_0_producer_times_out_on_a_stalled_broker() {
     let node = Node::start();
@@ -495,16 +626,26 @@ async fn acks_0_producer_times_out_on_a_stalled_broker() {
     let client = Client::connect(config).await.unwrap();
     let producer = Producer::new(&client, |_| ());
     let mut writer = producer.topic(&topic("t")).await.unwrap();
-    writer.send(&NewRecord { value: Some(b"while it reads"), ..NewRecord::default() }).await.unwrap();
+    writer
+        .send(&NewRecord { value: Some(b"while it reads"), ..NewRecord::default() })
+        .await
+        .unwrap();
     node.signal(Signal::SIGSTOP);
     // More than the socket buffers and the producer's buffer can hold.
     let value = vec![0; 10_000];
     for tag in 0..4_000 {
-        while let Err(PushError::Full { bytes_len }) = writer.push(&NewRecord { value: Some(&value), ..NewRecord::default() }, tag) {
-            tokio::time::timeout(TEST_TIMEOUT, producer.wait_for_capacity(bytes_len)).await.expect("unsent records time out");
+        while let Err(PushError::Full { bytes_len }) =
+            writer.push(&NewRecord { value: Some(&value), ..NewRecord::default() }, tag)
+        {
+            tokio::time::timeout(TEST_TIMEOUT, producer.wait_for_capacity(bytes_len))
+                .await
+                .expect("unsent records time out");
         }
     }
-    tokio::time::timeout(TEST_TIMEOUT, producer.flush()).await.expect("every record has its outcome").unwrap();
+    tokio::time::timeout(TEST_TIMEOUT, producer.flush())
+        .await
+        .expect("every record has its outcome")
+        .unwrap();
     node.signal(Signal::SIGCONT);
 }
 
@@ -527,7 +668,10 @@ async fn extreme_config_values_do_not_break_the_client() {
     let mut consumer = Consumer::new(&client);
     let passing = async {
         producer.close().await.unwrap();
-        consumer.assign(&[(TopicPartition { topic, partition }, Position::Earliest)]).await.unwrap();
+        consumer
+            .assign(&[(TopicPartition { topic, partition }, Position::Earliest)])
+            .await
+            .unwrap();
         while !matches!(consumer.poll(Duration::MAX).await.unwrap(), Some(Event::Records(_))) {}
     };
     tokio::time::timeout(TEST_TIMEOUT, passing).await.unwrap();
@@ -538,7 +682,8 @@ async fn transaction_is_aborted_after_the_callback_panics() {
     let node = Node::start();
     let client = client(&node, &[]).await;
     create(&client.admin(), "t", 1, &[]).await;
-    let producer = Producer::transactional(&client, "id", |_| panic!("a fault of the program")).await.unwrap();
+    let producer =
+        Producer::transactional(&client, "id", |_| panic!("a fault of the program")).await.unwrap();
     producer.begin().await.unwrap();
     producer.topic(&topic("t")).await.unwrap().push(&NewRecord::default(), 0).unwrap();
     assert!(producer.commit().await.is_err());

@@ -11,7 +11,8 @@ use crate::cluster_local::{is_empty, roles};
 use crate::sandbox::{CommandOutput, Sandbox};
 use crate::support::{TEST_TIMEOUT, in_mount_namespace, until};
 
-/// Two clusters on the same directories would share records, and removing one would destroy the other.
+/// Two clusters on the same directories would share records, and removing one would destroy the
+/// other.
 #[test]
 fn data_dir_belongs_to_one_cluster() {
     let sandbox = Sandbox::new();
@@ -19,15 +20,24 @@ fn data_dir_belongs_to_one_cluster() {
     let up = format!("up -d -n 1 --port auto --data {}", data.display());
     sandbox.cluster(&up).assert_success();
     sandbox.cluster("down").assert_success();
-    sandbox.cluster(&format!("{up}/. --name other")).assert_failure(1, &["belongs to cluster 'dev'", "klog cluster up --name dev"]);
+    sandbox
+        .cluster(&format!("{up}/. --name other"))
+        .assert_failure(1, &["belongs to cluster 'dev'", "klog cluster up --name dev"]);
     assert!(!sandbox.clusters().join("other").exists());
 
     // Older versions allowed this.
     let state = fs::read_to_string(sandbox.clusters().join("dev/cluster.json")).unwrap();
     fs::create_dir(sandbox.clusters().join("other")).unwrap();
-    fs::write(sandbox.clusters().join("other/cluster.json"), state.replace("clusters/dev", "clusters/other")).unwrap();
+    fs::write(
+        sandbox.clusters().join("other/cluster.json"),
+        state.replace("clusters/dev", "clusters/other"),
+    )
+    .unwrap();
     let removed = sandbox.cluster("rm -y other").assert_success();
-    assert!(removed.stderr.contains("elsewhere/node-1: another cluster also uses it"), "{removed:?}");
+    assert!(
+        removed.stderr.contains("elsewhere/node-1: another cluster also uses it"),
+        "{removed:?}"
+    );
     assert!(data.join("node-1/meta.properties").exists());
     sandbox.cluster("rm -y dev").assert_success();
     assert!(!data.exists());
@@ -39,7 +49,12 @@ fn unrelated_files_in_a_data_dir_are_not_removed() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 2 --port auto").assert_success();
     let dirs = [1, 2].map(|id| sandbox.clusters().join(format!("dev/node-{id}")));
-    let own = ["t-0/partition.metadata", "t-1/klog-spare", "t.0123456789abcdef0123456789abcdef-delete/a", "klog-boot.tmp"];
+    let own = [
+        "t-0/partition.metadata",
+        "t-1/klog-spare",
+        "t.0123456789abcdef0123456789abcdef-delete/a",
+        "klog-boot.tmp",
+    ];
     let others = [
         "notes.txt",
         "photos-3/20260101120000000000.jpg",
@@ -81,21 +96,37 @@ fn data_left_by_an_interrupted_decommission_is_removed_with_the_cluster() {
     }
     sandbox.cluster("down").assert_success();
     sandbox.cluster("rm -y").assert_success();
-    assert_eq!(["node-0", "node-1", "node-2"].map(|name| data.join(name).exists()), [true, false, false]);
+    assert_eq!(
+        ["node-0", "node-1", "node-2"].map(|name| data.join(name).exists()),
+        [true, false, false]
+    );
 }
 
 #[test]
 fn up_reports_ignored_configs_and_unregistered_nodes() {
     let sandbox = Sandbox::new();
-    let up = sandbox.cluster("up -d -n 2 --port auto --set log.dirs=/nowhere --set listeners=PLAINTEXT://:1").assert_success();
-    assert!(["log.dirs", "listeners"].iter().all(|key| up.stderr.contains(&format!("{key} is ignored in a local cluster"))), "{up:?}");
+    let up = sandbox
+        .cluster("up -d -n 2 --port auto --set log.dirs=/nowhere --set listeners=PLAINTEXT://:1")
+        .assert_success();
+    assert!(
+        ["log.dirs", "listeners"]
+            .iter()
+            .all(|key| up.stderr.contains(&format!("{key} is ignored in a local cluster"))),
+        "{up:?}"
+    );
     // Simulate a decommission that was killed before it updated the state file.
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let first = Client::connect(ClientConfig::new(up.stdout.split(',').next().unwrap())).await.unwrap();
+        let first =
+            Client::connect(ClientConfig::new(up.stdout.split(',').next().unwrap())).await.unwrap();
         first.admin().unregister_broker(BrokerId::new(2).unwrap()).await.unwrap();
     });
     until("the message appears", TEST_TIMEOUT, || {
-        sandbox.cluster("up -d").assert_success().stderr.contains("node 2 is running but not responding").then_some(())
+        sandbox
+            .cluster("up -d")
+            .assert_success()
+            .stderr
+            .contains("node 2 is running but not responding")
+            .then_some(())
     });
 }
 
@@ -114,7 +145,8 @@ fn directory_with_unrelated_files_is_rejected_as_data_dir() {
     sandbox.cluster(&up).assert_success();
 }
 
-/// Process ids are saved only after all nodes have started, and the launcher may be killed before that.
+/// Process ids are saved only after all nodes have started, and the launcher may be killed before
+/// that.
 #[test]
 fn running_nodes_missing_from_the_state_file_are_found() {
     let sandbox = Sandbox::new();
@@ -153,11 +185,17 @@ fn nodes_started_one_by_one_form_a_quorum_without_the_state_file() {
 #[test]
 fn secrets_are_not_readable_by_other_users() {
     let sandbox = Sandbox::new();
-    let up = format!("up -d -n 1 --port auto --set ssl.key.password=sesame --data {}", sandbox.path("data").display());
+    let up = format!(
+        "up -d -n 1 --port auto --set ssl.key.password=sesame --data {}",
+        sandbox.path("data").display()
+    );
     sandbox.cluster(&up).assert_success();
     assert!(!klog::os::sys::command_line(sandbox.nodes()[0].as_raw()).concat().contains("sesame"));
     assert_eq!(fs::metadata(sandbox.path("data/node-1/klog-quorum")).unwrap().mode() & 0o077, 0);
-    assert!(!sandbox.cluster(&up).assert_success().stderr.contains("restart"), "the node already has this config");
+    assert!(
+        !sandbox.cluster(&up).assert_success().stderr.contains("restart"),
+        "the node already has this config"
+    );
 }
 
 /// A container may share the home directory without seeing the host's processes.
@@ -167,15 +205,26 @@ fn cluster_in_another_pid_namespace_is_not_reported_down() {
     let in_pid_namespace = |words: &[&str]| {
         let mut command = in_mount_namespace()?;
         let klog = sandbox.command(words);
-        command.args(["--pid", "--fork", "--mount-proc"]).arg(klog.get_program()).args(words).env_remove("KLOG_CLUSTER");
-        Some(CommandOutput::from_output(&command.envs(klog.get_envs().filter_map(|(name, value)| Some((name, value?)))).output().unwrap()))
+        command
+            .args(["--pid", "--fork", "--mount-proc"])
+            .arg(klog.get_program())
+            .args(words)
+            .env_remove("KLOG_CLUSTER");
+        Some(CommandOutput::from_output(
+            &command
+                .envs(klog.get_envs().filter_map(|(name, value)| Some((name, value?))))
+                .output()
+                .unwrap(),
+        ))
     };
     if in_pid_namespace(&["--version"]).is_none_or(|output| output.code != 0) {
         return crate::support::skip("PID namespaces");
     }
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
     for words in [&["cluster", "down"][..], &["cluster", "stop", "1"]] {
-        in_pid_namespace(words).unwrap().assert_failure(1, &["is in use", "is not visible from here"]);
+        in_pid_namespace(words)
+            .unwrap()
+            .assert_failure(1, &["is in use", "is not visible from here"]);
     }
     sandbox.cluster("status").assert_success();
     sandbox.cluster("down").assert_success();
@@ -202,20 +251,37 @@ fn environment_variables_do_not_select_the_wrong_cluster() {
     let sandbox = Sandbox::with_nodes(1);
     let brokers = sandbox.cluster("up test -d -n 1 --port auto").assert_success().stdout;
     let with = |name, value: &str, words: &str| {
-        CommandOutput::from_output(&sandbox.command(&words.split(' ').collect::<Vec<_>>()).env(name, value).output().unwrap())
+        CommandOutput::from_output(
+            &sandbox
+                .command(&words.split(' ').collect::<Vec<_>>())
+                .env(name, value)
+                .output()
+                .unwrap(),
+        )
     };
-    with("KLOG_BROKERS", brokers.trim(), "cluster down").assert_failure(2, &["KLOG_BROKERS points to cluster 'test'"]);
+    with("KLOG_BROKERS", brokers.trim(), "cluster down")
+        .assert_failure(2, &["KLOG_BROKERS points to cluster 'test'"]);
     with("KLOG_BROKERS", "127.0.0.1:1", "cluster status").assert_success();
-    for words in [&["profile", "set", "other", "-b", brokers.trim()][..], &["profile", "use", "other"]] {
+    for words in
+        [&["profile", "set", "other", "-b", brokers.trim()][..], &["profile", "use", "other"]]
+    {
         CommandOutput::from_output(&sandbox.command(words).output().unwrap()).assert_success();
     }
     let message = with("KLOG_CLUSTER", "dev", "topic list").assert_success().stderr;
-    assert!(message.contains("the brokers of the current profile 'other'; ignoring KLOG_CLUSTER=dev"), "{message}");
-    CommandOutput::from_output(&sandbox.command(&["profile", "delete", "other", "-y"]).output().unwrap()).assert_success();
+    assert!(
+        message.contains("the brokers of the current profile 'other'; ignoring KLOG_CLUSTER=dev"),
+        "{message}"
+    );
+    CommandOutput::from_output(
+        &sandbox.command(&["profile", "delete", "other", "-y"]).output().unwrap(),
+    )
+    .assert_success();
     with("KLOG_BROKERS", brokers.trim(), "cluster down test").assert_success();
     with("KLOG_BROKERS", brokers.trim(), "cluster down").assert_success();
-    with("KLOG_BROKERS", brokers.trim(), "cluster rm -y").assert_failure(2, &["KLOG_BROKERS points to cluster 'test'"]);
-    with("KLOG_CLUSTER", "test", "topic list").assert_failure(1, &["cluster 'test' has no running nodes"]);
+    with("KLOG_BROKERS", brokers.trim(), "cluster rm -y")
+        .assert_failure(2, &["KLOG_BROKERS points to cluster 'test'"]);
+    with("KLOG_CLUSTER", "test", "topic list")
+        .assert_failure(1, &["cluster 'test' has no running nodes"]);
 }
 
 #[test]
@@ -233,7 +299,9 @@ fn up_warns_about_configs_that_shorten_retention() {
     ] {
         let message = sandbox.cluster(&format!("up -d {words}")).assert_success().stderr;
         assert_eq!(
-            message.lines().find_map(|line| Some(line.split_once("that they previously retained: ")?.1)),
+            message
+                .lines()
+                .find_map(|line| Some(line.split_once("that they previously retained: ")?.1)),
             output,
             "{words}: {message}"
         );
@@ -246,18 +314,33 @@ fn configs_removed_by_the_cluster_file_are_listed() {
     let sandbox = Sandbox::new();
     let file = sandbox.path("a.yaml");
     fs::write(&file, "nodes: [{id: 1, settings: {num.partitions: 2}}]\n").unwrap();
-    sandbox.cluster(&format!("up -d -f {} --port auto --set log.retention.ms=-1", file.display())).assert_success();
+    sandbox
+        .cluster(&format!("up -d -f {} --port auto --set log.retention.ms=-1", file.display()))
+        .assert_success();
     sandbox.cluster("down").assert_success();
     fs::write(&file, "name: dev\n").unwrap();
     let up = sandbox.cluster(&format!("up -d -f {}", file.display())).assert_success();
-    assert!(up.stderr.contains("not in the file: log.retention.ms, num.partitions of node 1"), "{up:?}");
+    assert!(
+        up.stderr.contains("not in the file: log.retention.ms, num.partitions of node 1"),
+        "{up:?}"
+    );
     sandbox.cluster(&format!("status -b {}", up.stdout.trim())).assert_success();
-    sandbox.cluster(&format!("status -b {}", up.stdout.trim().replace("127.0.0.1", "localhost"))).assert_success();
+    sandbox
+        .cluster(&format!("status -b {}", up.stdout.trim().replace("127.0.0.1", "localhost")))
+        .assert_success();
     // Other subcommands follow their flags, regardless of the environment.
     for name in ["", "dev", sandbox.clusters().join("dev").to_str().unwrap()] {
-        let down = sandbox.command(&["cluster", "down", "-b", "127.0.0.1:1"]).env("KLOG_CLUSTER", name).output().unwrap();
+        let down = sandbox
+            .command(&["cluster", "down", "-b", "127.0.0.1:1"])
+            .env("KLOG_CLUSTER", name)
+            .output()
+            .unwrap();
         CommandOutput::from_output(&down).assert_failure(2, &["which -b cannot select"]);
-        let down = sandbox.command(&["cluster", "down", "--profile", "prod"]).env("KLOG_CLUSTER", name).output().unwrap();
+        let down = sandbox
+            .command(&["cluster", "down", "--profile", "prod"])
+            .env("KLOG_CLUSTER", name)
+            .output()
+            .unwrap();
         CommandOutput::from_output(&down).assert_failure(2, &["which --profile cannot select"]);
     }
     let with_file = |text: &str| {
@@ -266,7 +349,10 @@ fn configs_removed_by_the_cluster_file_are_listed() {
     };
     with_file("client.id=x").assert_success();
     with_file(&format!("bootstrap.servers={}", up.stdout)).assert_success();
-    for others in ["metadata.broker.list=127.0.0.1:1", "spring.kafka.bootstrap-servers=prod:9092\nclient.id=x"] {
+    for others in [
+        "metadata.broker.list=127.0.0.1:1",
+        "spring.kafka.bootstrap-servers=prod:9092\nclient.id=x",
+    ] {
         with_file(others).assert_failure(2, &["which -F cannot select"]);
     }
     sandbox.cluster("status -F none").assert_failure(2, &["which -F cannot select"]);
@@ -277,7 +363,11 @@ fn configs_removed_by_the_cluster_file_are_listed() {
 fn node_port_auto_overrides_the_cluster_port() {
     let sandbox = Sandbox::new();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    fs::write(sandbox.path("a.yaml"), format!("port: {}\nnodes: [{{id: 1, port: auto}}]\n", taken.local_addr().unwrap().port())).unwrap();
+    fs::write(
+        sandbox.path("a.yaml"),
+        format!("port: {}\nnodes: [{{id: 1, port: auto}}]\n", taken.local_addr().unwrap().port()),
+    )
+    .unwrap();
     sandbox.cluster(&format!("up -d -f {}", sandbox.path("a.yaml").display())).assert_success();
 }
 

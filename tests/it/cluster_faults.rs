@@ -1,4 +1,5 @@
-//! Failover in a three-node cluster of real processes: crashes, pauses, network partitions, full disks and power failures.
+//! Failover in a three-node cluster of real processes: crashes, pauses, network partitions, full
+//! disks and power failures.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,8 +10,12 @@ use std::time::{Duration, Instant};
 
 use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use klog::wire::api::k01_fetch::{self as k01, FetchRequest};
-use klog::wire::api::k03_metadata::{MetadataRequest, RequestTopic as AskedTopic, ResponsePartition};
-use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic};
+use klog::wire::api::k03_metadata::{
+    MetadataRequest, RequestTopic as AskedTopic, ResponsePartition,
+};
+use klog::wire::api::k19_create_topics::{
+    CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
+};
 use klog::wire::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
@@ -33,7 +38,8 @@ pub struct ThreeNodeCluster {
 impl ThreeNodeCluster {
     fn start(settings: &[&str]) -> ThreeNodeCluster {
         let sandbox = Sandbox::new();
-        let mut words = vec!["cluster", "up", "-d", "-n", "3", "--port", "auto", "--set", LONG_SESSION];
+        let mut words =
+            vec!["cluster", "up", "-d", "-n", "3", "--port", "auto", "--set", LONG_SESSION];
         settings.iter().for_each(|setting| words.extend(["--set", setting]));
         sandbox.klog(&words).assert_success();
         ThreeNodeCluster::from_sandbox(sandbox)
@@ -41,16 +47,29 @@ impl ThreeNodeCluster {
 
     pub fn from_sandbox(sandbox: Sandbox) -> ThreeNodeCluster {
         let status = sandbox.status();
-        let addresses = status["nodes"].as_array().unwrap().iter().map(|node| node["address"].as_str().unwrap().to_owned()).collect();
+        let addresses = status["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|node| node["address"].as_str().unwrap().to_owned())
+            .collect();
         ThreeNodeCluster { sandbox, addresses }
     }
 
     pub fn node_status(&self, id: i32, what: &str) -> Value {
-        self.sandbox.status()["nodes"].as_array().unwrap().iter().find(|node| node["id"] == id).map(|node| node[what].clone()).unwrap()
+        self.sandbox.status()["nodes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|node| node["id"] == id)
+            .map(|node| node[what].clone())
+            .unwrap()
     }
 
     pub fn controller(&self) -> i32 {
-        until("there is a controller", TEST_TIMEOUT, || [1, 2, 3].into_iter().find(|id| self.node_status(*id, "role") == "controller"))
+        until("there is a controller", TEST_TIMEOUT, || {
+            [1, 2, 3].into_iter().find(|id| self.node_status(*id, "role") == "controller")
+        })
     }
 
     fn address(&self, id: i32) -> &str {
@@ -64,7 +83,10 @@ impl ThreeNodeCluster {
     /// Creates a topic with one partition on `replicas`. The first replica is the leader.
     pub fn create(&self, name: &str, replicas: &[i32], configs: &[(&str, &str)]) {
         let assignment = RequestAssignment { partition_index: 0, broker_ids: replicas.to_vec() };
-        let configs = configs.iter().map(|(name, value)| RequestConfig { name: (*name).into(), value: Some((*value).into()) });
+        let configs = configs.iter().map(|(name, value)| RequestConfig {
+            name: (*name).into(),
+            value: Some((*value).into()),
+        });
         let topic = RequestTopic {
             name: name.into(),
             num_partitions: -1,
@@ -72,15 +94,20 @@ impl ThreeNodeCluster {
             assignments: vec![assignment],
             configs: configs.collect(),
         };
-        let response =
-            self.raw(replicas[0]).call(5, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() });
+        let response = self.raw(replicas[0]).call(
+            5,
+            &CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() },
+        );
         assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0]);
-        self.wait_for_partition(replicas[0], name, "it has its leader", |partition| partition.leader_id == replicas[0]);
+        self.wait_for_partition(replicas[0], name, "it has its leader", |partition| {
+            partition.leader_id == replicas[0]
+        });
     }
 
     fn partition(&self, through: &mut RawConnection, name: &str) -> Option<ResponsePartition> {
         let topic = AskedTopic { name: Some(name.into()), ..AskedTopic::default() };
-        let response = through.call(9, &MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() });
+        let response = through
+            .call(9, &MetadataRequest { topics: Some(vec![topic]), ..MetadataRequest::default() });
         response.topics.into_iter().next()?.partitions.into_iter().next()
     }
 
@@ -93,7 +120,9 @@ impl ThreeNodeCluster {
         condition: impl Fn(&ResponsePartition) -> bool,
     ) -> ResponsePartition {
         let mut raw = self.raw(through);
-        until(&format!("{name}: {what}"), TEST_TIMEOUT, || self.partition(&mut raw, name).filter(|partition| condition(partition)))
+        until(&format!("{name}: {what}"), TEST_TIMEOUT, || {
+            self.partition(&mut raw, name).filter(|partition| condition(partition))
+        })
     }
 
     pub fn produce(&self, to: i32, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
@@ -105,15 +134,28 @@ impl ThreeNodeCluster {
         let mut values = Vec::new();
         let mut fetch_offset = 0;
         loop {
-            let partition = k01::RequestPartition { fetch_offset, partition_max_bytes: 1 << 20, ..k01::RequestPartition::default() };
-            let topic = k01::RequestTopic { topic: name.into(), partitions: vec![partition], ..k01::RequestTopic::default() };
-            let response = self.raw(from).call(11, &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() });
+            let partition = k01::RequestPartition {
+                fetch_offset,
+                partition_max_bytes: 1 << 20,
+                ..k01::RequestPartition::default()
+            };
+            let topic = k01::RequestTopic {
+                topic: name.into(),
+                partitions: vec![partition],
+                ..k01::RequestTopic::default()
+            };
+            let response = self.raw(from).call(
+                11,
+                &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() },
+            );
             let response = &response.responses[0].partitions[0];
             let blob = response.records.bytes().cloned().unwrap_or_default();
             for batch in split_batches(&blob).map(Result::unwrap) {
                 fetch_offset = batch.header().last_offset() + 1;
                 let decompressed = batch.unpack(1 << 20).unwrap();
-                values.extend(decompressed.records().map(|record| String::from_utf8_lossy(record.unwrap().value.unwrap()).into_owned()));
+                values.extend(decompressed.records().map(|record| {
+                    String::from_utf8_lossy(record.unwrap().value.unwrap()).into_owned()
+                }));
             }
             if blob.is_empty() || response.high_watermark <= fetch_offset {
                 return values;
@@ -125,9 +167,16 @@ impl ThreeNodeCluster {
 pub fn produce(to: &mut RawConnection, name: &str, acks: i16, value: &[u8]) -> ErrorCode {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1_700_000_000_000, None, Some(value), &[]).unwrap();
-    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
-    let topic = RequestTopicData { name: name.into(), partition_data, ..RequestTopicData::default() };
-    let request = ProduceRequest { acks, timeout_ms: 10_000, topic_data: vec![topic], ..ProduceRequest::default() };
+    let partition_data =
+        vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
+    let topic =
+        RequestTopicData { name: name.into(), partition_data, ..RequestTopicData::default() };
+    let request = ProduceRequest {
+        acks,
+        timeout_ms: 10_000,
+        topic_data: vec![topic],
+        ..ProduceRequest::default()
+    };
     ErrorCode::from(to.call(9, &request).responses[0].partition_responses[0].error_code)
 }
 
@@ -141,8 +190,8 @@ pub fn isr_is(members: &[i32]) -> impl Fn(&ResponsePartition) -> bool {
     }
 }
 
-/// Node 1 is the only replica with the last record, and is killed. Another replica may lead only through `unclean.leader.election.enable`
-/// or an explicit unclean election.
+/// Node 1 is the only replica with the last record, and is killed. Another replica may lead only
+/// through `unclean.leader.election.enable` or an explicit unclean election.
 #[test]
 fn unclean_election_happens_only_if_configured_or_requested() {
     let cluster = ThreeNodeCluster::start(&[]);
@@ -158,17 +207,29 @@ fn unclean_election_happens_only_if_configured_or_requested() {
     }
     cluster.sandbox.cluster("kill 1").assert_success();
     cluster.sandbox.cluster("start 2");
-    cluster.wait_for_partition(2, "allowed", "node 2 leads by itself", |partition| partition.leader_id == 2);
-    cluster.wait_for_partition(2, "asked", "nobody leads", |partition| partition.leader_id == -1 && partition.isr_nodes == [1]);
+    cluster.wait_for_partition(2, "allowed", "node 2 leads by itself", |partition| {
+        partition.leader_id == 2
+    });
+    cluster.wait_for_partition(2, "asked", "nobody leads", |partition| {
+        partition.leader_id == -1 && partition.isr_nodes == [1]
+    });
     assert_eq!(cluster.produce(2, "asked", -1, b"no"), ErrorCode::NotLeaderOrFollower);
 
     let elect = |election_type: i8| {
         let topic = RequestTopicPartition { topic: "asked".into(), partitions: vec![0] };
-        let request = ElectLeadersRequest { election_type, topic_partitions: Some(vec![topic]), ..ElectLeadersRequest::default() };
+        let request = ElectLeadersRequest {
+            election_type,
+            topic_partitions: Some(vec![topic]),
+            ..ElectLeadersRequest::default()
+        };
         let response = cluster.raw(2).call(2, &request);
         ErrorCode::from(response.replica_election_results[0].partition_result[0].error_code)
     };
-    assert_eq!(elect(9), ErrorCode::InvalidRequest, "a top-level error is repeated for each partition, as version 0 requires");
+    assert_eq!(
+        elect(9),
+        ErrorCode::InvalidRequest,
+        "a top-level error is repeated for each partition, as version 0 requires"
+    );
     assert_eq!(elect(0), ErrorCode::PreferredLeaderNotAvailable);
     cluster.wait_for_partition(2, "asked", "nobody leads", |partition| partition.leader_id == -1);
     assert_eq!(elect(1), ErrorCode::None);
@@ -181,7 +242,9 @@ fn unclean_election_happens_only_if_configured_or_requested() {
         assert_eq!(cluster.produce(2, topic, -1, b"new"), ErrorCode::None);
         cluster.wait_for_partition(2, topic, "both are in sync", isr_is(&[1, 2]));
         assert_eq!(cluster.values(2, topic), ["kept", "new"]);
-        until("node 1 shows the same", TEST_TIMEOUT, || (cluster.values(1, topic) == ["kept", "new"]).then_some(()));
+        until("node 1 shows the same", TEST_TIMEOUT, || {
+            (cluster.values(1, topic) == ["kept", "new"]).then_some(())
+        });
     }
 }
 
@@ -192,12 +255,13 @@ fn preferred_leader_regains_leadership_automatically() {
     cluster.sandbox.cluster("kill 1").assert_success();
     cluster.wait_for_partition(2, "t", "another one leads", |partition| partition.leader_id == 2);
     cluster.sandbox.cluster("start 1").assert_success();
-    let partition = cluster.wait_for_partition(2, "t", "node 1 leads again", |partition| partition.leader_id == 1);
+    let partition = cluster
+        .wait_for_partition(2, "t", "node 1 leads again", |partition| partition.leader_id == 1);
     assert!(isr_is(&[1, 2, 3])(&partition), "it was in sync first: {partition:?}");
 }
 
-/// After a connection reset, a client refreshes its metadata once. The response must name the new leader and still list the dead node,
-/// because librdkafka otherwise backs off for a second.
+/// After a connection reset, a client refreshes its metadata once. The response must name the new
+/// leader and still list the dead node, because librdkafka otherwise backs off for a second.
 #[test]
 fn first_metadata_after_a_leader_crash_names_the_new_leader() {
     let cluster = ThreeNodeCluster::start(&[]);
@@ -209,30 +273,47 @@ fn first_metadata_after_a_leader_crash_names_the_new_leader() {
     }
     let mut leader = cluster.raw(1);
     let others = [cluster.raw(2), cluster.raw(3)];
-    kill(Pid::from_raw(cluster.node_status(1, "pid").as_i64().unwrap().try_into().unwrap()), Signal::SIGKILL).unwrap();
+    kill(
+        Pid::from_raw(cluster.node_status(1, "pid").as_i64().unwrap().try_into().unwrap()),
+        Signal::SIGKILL,
+    )
+    .unwrap();
     let killed_at = Instant::now();
     assert_eq!(leader.read_frame().unwrap(), None);
     for mut node in others {
         let response = node.call(9, &request);
-        assert_eq!(response.brokers.iter().map(|broker| broker.node_id).collect::<BTreeSet<_>>(), BTreeSet::from([1, 2, 3]));
+        assert_eq!(
+            response.brokers.iter().map(|broker| broker.node_id).collect::<BTreeSet<_>>(),
+            BTreeSet::from([1, 2, 3])
+        );
         // A broker holds the response for the election, but for no more than 400 ms.
         let leader_id = response.topics[0].partitions[0].leader_id;
-        assert!([2, 3].contains(&leader_id) || killed_at.elapsed() >= Duration::from_millis(400), "leader {leader_id}");
+        assert!(
+            [2, 3].contains(&leader_id) || killed_at.elapsed() >= Duration::from_millis(400),
+            "leader {leader_id}"
+        );
     }
 }
 
-/// A node with another node's data directory exits with an error. It can rejoin once the directory is fixed.
+/// A node with another node's data directory exits with an error. It can rejoin once the directory
+/// is fixed.
 #[test]
 fn two_nodes_keep_serving_while_the_third_cannot_start() {
-    let cluster = ThreeNodeCluster::start(&["default.replication.factor=3", "min.insync.replicas=2"]);
+    let cluster =
+        ThreeNodeCluster::start(&["default.replication.factor=3", "min.insync.replicas=2"]);
     cluster.create("t", &[3, 1, 2], &[]);
     assert_eq!(cluster.produce(3, "t", -1, b"a"), ErrorCode::None);
     cluster.sandbox.cluster("stop 3").assert_success();
     let meta = node_data(&cluster, 3).join("meta.properties");
     let own = fs::read_to_string(&meta).unwrap();
     fs::write(&meta, own.replace("node.id=3", "node.id=73")).unwrap();
-    cluster.sandbox.cluster("start 3").assert_failure(1, &["node 3 died during startup", "last log lines", "73"]);
-    let leader = cluster.wait_for_partition(1, "t", "another one leads", |partition| partition.leader_id != 3).leader_id;
+    cluster
+        .sandbox
+        .cluster("start 3")
+        .assert_failure(1, &["node 3 died during startup", "last log lines", "73"]);
+    let leader = cluster
+        .wait_for_partition(1, "t", "another one leads", |partition| partition.leader_id != 3)
+        .leader_id;
     assert_eq!(cluster.produce(leader, "t", -1, b"b"), ErrorCode::None);
     cluster.wait_for_partition(leader, "t", "the two are in sync", isr_is(&[1, 2]));
     fs::write(&meta, own).unwrap();
@@ -245,7 +326,8 @@ fn node_data(cluster: &ThreeNodeCluster, id: i32) -> PathBuf {
     cluster.sandbox.clusters().join("dev").join(format!("node-{id}"))
 }
 
-/// Starts three nodes, with small file systems for the logs and the quorum directory of node 2. Returns `None` without mount namespaces.
+/// Starts three nodes, with small file systems for the logs and the quorum directory of node 2.
+/// Returns `None` without mount namespaces.
 fn with_small_disks(settings: &[&str]) -> Option<ThreeNodeCluster> {
     let mut command = crate::support::in_mount_namespace()?;
     let sandbox = Sandbox::new();
@@ -253,10 +335,21 @@ fn with_small_disks(settings: &[&str]) -> Option<ThreeNodeCluster> {
     for id in 1..=3 {
         fs::create_dir_all(data.join(format!("node-{id}"))).unwrap();
     }
-    let mounts = "mount -t tmpfs -o size=24m none \"$0/node-2\" && mkdir \"$0/node-2/klog-quorum\" && \
-                  mount -t tmpfs -o size=4m none \"$0/node-2/klog-quorum\" && exec \"$@\"";
+    let mounts = "mount -t tmpfs -o size=24m none \"$0/node-2\" && mkdir \
+         \"$0/node-2/klog-quorum\" && mount -t tmpfs -o size=4m none \"$0/node-2/klog-quorum\" && \
+         exec \"$@\"";
     command.args(["sh", "-c", mounts]).arg(&data);
-    let up = sandbox.command(&["cluster", "up", "-d", "-n", "3", "--port", "auto", "--data", data.to_str().unwrap()]);
+    let up = sandbox.command(&[
+        "cluster",
+        "up",
+        "-d",
+        "-n",
+        "3",
+        "--port",
+        "auto",
+        "--data",
+        data.to_str().unwrap(),
+    ]);
     command.arg(up.get_program()).args(up.get_args());
     for setting in [LONG_SESSION].iter().chain(settings) {
         command.args(["--set", setting]);
@@ -282,7 +375,8 @@ fn fill(file: &PathBuf) {
     while std::io::Write::write_all(&mut file, &block).is_ok() {}
 }
 
-/// A node must not acknowledge a vote or an entry that it could not persist, so it exits with an error.
+/// A node must not acknowledge a vote or an entry that it could not persist, so it exits with an
+/// error.
 #[test]
 fn node_exits_if_it_cannot_write_the_metadata_log() {
     let Some(cluster) = with_small_disks(&["min.insync.replicas=2"]) else { return };
@@ -294,21 +388,30 @@ fn node_exits_if_it_cannot_write_the_metadata_log() {
     let mut quota_count = 0;
     until("node 2 ends", TEST_TIMEOUT, || {
         quota_count += 1;
-        cluster.sandbox.klog(&["quota", "set", "--client-id", &format!("{quota_count:030000}"), "producer_byte_rate=1"]);
+        cluster.sandbox.klog(&[
+            "quota",
+            "set",
+            "--client-id",
+            &format!("{quota_count:030000}"),
+            "producer_byte_rate=1",
+        ]);
         (cluster.node_status(2, "state") == "died").then_some(())
     });
     let logs = cluster.sandbox.cluster("logs 2");
     assert!(logs.stdout.contains("No space left"), "the log names the cause: {logs:?}");
     let leader = cluster
-        .wait_for_partition(1, "t", "another one leads", |partition| partition.leader_id != 2 && partition.leader_id != -1)
+        .wait_for_partition(1, "t", "another one leads", |partition| {
+            partition.leader_id != 2 && partition.leader_id != -1
+        })
         .leader_id;
     assert_eq!(cluster.produce(leader, "t", -1, b"b"), ErrorCode::None);
     assert_eq!(cluster.values(leader, "t"), ["a", "b"]);
     assert!(!cluster.sandbox.nodes().contains(&Pid::from_raw(i32::try_from(pid).unwrap())));
 }
 
-/// A node with a full disk gives up leadership and leaves every ISR at once, without waiting for the lag timeout. It keeps running, serves
-/// the partitions that only it has, and rejoins when space is freed.
+/// A node with a full disk gives up leadership and leaves every ISR at once, without waiting for
+/// the lag timeout. It keeps running, serves the partitions that only it has, and rejoins when
+/// space is freed.
 #[test]
 fn node_with_a_full_disk_yields_leadership_until_space_is_freed() {
     let Some(cluster) = with_small_disks(&["log.segment.bytes=1048576"]) else { return };
@@ -320,25 +423,35 @@ fn node_with_a_full_disk_yields_leadership_until_space_is_freed() {
     }
     let filler = path_in_node_2(&cluster, pid, "filler");
     fill(&filler);
-    let leader = cluster.wait_for_partition(1, "shared", "another one leads", |partition| partition.leader_id != 2).leader_id;
+    let leader = cluster
+        .wait_for_partition(1, "shared", "another one leads", |partition| partition.leader_id != 2)
+        .leader_id;
     cluster.wait_for_partition(1, "shared", "node 2 is out", isr_is(&[1, 3]));
     let large = vec![b'x'; 300_000];
     assert_eq!(cluster.produce(leader, "shared", -1, &large), ErrorCode::None);
-    until("node 2 rejects writes to its own partition", TEST_TIMEOUT, || match cluster.produce(2, "own", -1, &large) {
-        ErrorCode::None => None,
-        error => {
-            assert_eq!(error, ErrorCode::KafkaStorageError);
-            Some(())
+    until("node 2 rejects writes to its own partition", TEST_TIMEOUT, || {
+        match cluster.produce(2, "own", -1, &large) {
+            ErrorCode::None => None,
+            error => {
+                assert_eq!(error, ErrorCode::KafkaStorageError);
+                Some(())
+            }
         }
     });
     assert_eq!(cluster.values(2, "own")[0], "a", "existing records are served");
     fs::remove_file(&filler).unwrap();
     cluster.wait_for_partition(1, "shared", "node 2 is back", isr_is(&[1, 2, 3]));
-    until("node 2 writes again", TEST_TIMEOUT, || (cluster.produce(2, "own", -1, b"c") == ErrorCode::None).then_some(()));
-    assert_eq!((cluster.node_status(2, "state"), cluster.node_status(2, "pid")), (Value::from("running"), Value::from(pid)));
+    until("node 2 writes again", TEST_TIMEOUT, || {
+        (cluster.produce(2, "own", -1, b"c") == ErrorCode::None).then_some(())
+    });
+    assert_eq!(
+        (cluster.node_status(2, "state"), cluster.node_status(2, "pid")),
+        (Value::from("running"), Value::from(pid))
+    );
 }
 
-/// Most clients first reconnect to the same broker. A stopped process that still listened would make them hang.
+/// Most clients first reconnect to the same broker. A stopped process that still listened would
+/// make them hang.
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn paused_node_refuses_connections_until_resumed() {
@@ -346,13 +459,17 @@ fn paused_node_refuses_connections_until_resumed() {
     let mut client = cluster.raw(2);
     cluster.sandbox.cluster("pause 2").assert_success();
     assert_eq!(client.read_frame().unwrap(), None, "its connection is closed");
-    assert_eq!(TcpStream::connect(cluster.address(2)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    assert_eq!(
+        TcpStream::connect(cluster.address(2)).unwrap_err().kind(),
+        ErrorKind::ConnectionRefused
+    );
     cluster.sandbox.cluster("resume 2").assert_success();
     until("it listens again", TEST_TIMEOUT, || TcpStream::connect(cluster.address(2)).ok());
     cluster.wait_for_partition(2, "klog-probe", "it answers again", |_| true);
 }
 
-/// Two nodes cannot reach each other, but both reach the controller. Each leader removes only its unreachable follower from the ISR.
+/// Two nodes cannot reach each other, but both reach the controller. Each leader removes only its
+/// unreachable follower from the ISR.
 #[test]
 fn network_partition_separates_only_its_two_sides() {
     let cluster = ThreeNodeCluster::start(&["replica.lag.time.max.ms=1000", STABLE_CONTROLLER]);
@@ -363,7 +480,12 @@ fn network_partition_separates_only_its_two_sides() {
     cluster.sandbox.cluster(&format!("partition {one} {other}")).assert_success();
     // The write is acknowledged once the unreachable follower has left the ISR.
     assert_eq!(cluster.produce(one, "cut", -1, b"to the middle"), ErrorCode::None);
-    cluster.wait_for_partition(one, "cut", "the unreachable follower leaves the ISR", isr_is(&[controller.min(one), controller.max(one)]));
+    cluster.wait_for_partition(
+        one,
+        "cut",
+        "the unreachable follower leaves the ISR",
+        isr_is(&[controller.min(one), controller.max(one)]),
+    );
     assert_eq!(cluster.produce(controller, "heard", -1, b"to all"), ErrorCode::None);
     cluster.wait_for_partition(controller, "heard", "all replicas are in sync", isr_is(&[1, 2, 3]));
     cluster.sandbox.cluster("heal").assert_success();
@@ -373,14 +495,19 @@ fn network_partition_separates_only_its_two_sides() {
 /// The round trip to the controller is longer than the heartbeat interval.
 #[test]
 fn isolated_node_rejoins_despite_a_slow_controller() {
-    let cluster = ThreeNodeCluster::start(&["broker.heartbeat.interval.ms=200", "broker.session.timeout.ms=4000"]);
+    let cluster = ThreeNodeCluster::start(&[
+        "broker.heartbeat.interval.ms=200",
+        "broker.session.timeout.ms=4000",
+    ]);
     let controller = cluster.controller();
     let other = if controller == 2 { 3 } else { 2 };
     cluster.sandbox.cluster(&format!("isolate {other}")).assert_success();
     until("clients are refused", TEST_TIMEOUT, || TcpStream::connect(cluster.address(other)).err());
     cluster.sandbox.cluster(&format!("delay {controller} 300")).assert_success();
     cluster.sandbox.cluster(&format!("heal {other}")).assert_success();
-    until("clients are accepted again", TEST_TIMEOUT, || TcpStream::connect(cluster.address(other)).ok());
+    until("clients are accepted again", TEST_TIMEOUT, || {
+        TcpStream::connect(cluster.address(other)).ok()
+    });
 }
 
 /// Node 2's replica fetches, which also report its progress, are delayed.
@@ -413,7 +540,11 @@ fn under_replicated_partitions_are_listed() {
     cluster.sandbox.klog(&["consume", "t", "-g", "g", "-e"]).assert_success();
     cluster.sandbox.cluster("kill 3").assert_success();
     until("internal topics are shown, too", TEST_TIMEOUT, || {
-        let shown = cluster.sandbox.klog(&["topic", "describe", "--health", "under-replicated", "--no-headers"]).assert_success().stdout;
+        let shown = cluster
+            .sandbox
+            .klog(&["topic", "describe", "--health", "under-replicated", "--no-headers"])
+            .assert_success()
+            .stdout;
         (shown.contains("__consumer_offsets\t") && shown.contains("\nt\t")).then_some(())
     });
 }
@@ -430,7 +561,8 @@ fn paused_node_does_not_prompt_an_unclean_election_hint() {
     assert!(!up.stderr.contains("--unclean"), "{up:?}");
 }
 
-/// Kills node 3 and makes its data directory look like a power failure with nothing flushed. Returns that directory.
+/// Kills node 3 and makes its data directory look like a power failure with nothing flushed.
+/// Returns that directory.
 fn cut_power_of_third(cluster: &ThreeNodeCluster) -> PathBuf {
     cluster.sandbox.cluster("kill 3").assert_success();
     let data = cluster.sandbox.clusters().join("dev/node-3");
@@ -445,7 +577,9 @@ fn values_of_third(cluster: &ThreeNodeCluster) -> Vec<String> {
     cluster.wait_for_partition(1, "t", "it is in sync", isr_is(&[1, 2, 3]));
     cluster.sandbox.cluster("elect").assert_success();
     cluster.wait_for_partition(3, "t", "it leads", |partition| partition.leader_id == 3);
-    until("it knows what is committed", TEST_TIMEOUT, || Some(cluster.values(3, "t")).filter(|values| !values.is_empty()))
+    until("it knows what is committed", TEST_TIMEOUT, || {
+        Some(cluster.values(3, "t")).filter(|values| !values.is_empty())
+    })
 }
 
 #[test]
@@ -454,7 +588,9 @@ fn replica_with_a_hole_after_power_failure_refetches_it() {
     // Each record gets its own segment.
     cluster.create("t", &[3, 1, 2], &[("segment.bytes", "1048576"), ("retention.ms", "-1")]);
     let values = ["a", "b", "c"].map(|letter| letter.repeat(600_000));
-    values.iter().for_each(|value| assert_eq!(cluster.produce(3, "t", -1, value.as_bytes()), ErrorCode::None));
+    values.iter().for_each(|value| {
+        assert_eq!(cluster.produce(3, "t", -1, value.as_bytes()), ErrorCode::None)
+    });
     let first = cut_power_of_third(&cluster).join("t-0/00000000000000000000.log");
     fs::write(&first, "").unwrap();
     assert!(values_of_third(&cluster).first() == values.first(), "it lacks the first record");

@@ -1,4 +1,5 @@
-//! `klog cluster up` and the commands that act on a persistent local cluster, with emphasis on error messages and cleanup.
+//! `klog cluster up` and the commands that act on a persistent local cluster, with emphasis on
+//! error messages and cleanup.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -27,7 +28,8 @@ pub struct Foreground {
 impl Foreground {
     pub fn start(sandbox: &Sandbox, words: &[&str]) -> Foreground {
         let mut command = sandbox.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
-        let mut child = command.args(words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child =
+            command.args(words).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut output = BufReader::new(child.stdout.take().unwrap());
         let mut line = String::new();
         output.read_line(&mut line).unwrap();
@@ -46,13 +48,17 @@ impl Foreground {
     pub fn wait_for_stderr(&self, words: &str) {
         let mut message = String::new();
         while !message.contains(words) {
-            let byte = self.stderr.recv_timeout(TEST_TIMEOUT).unwrap_or_else(|error| panic!("{error} after it said {message:?}"));
+            let byte = self
+                .stderr
+                .recv_timeout(TEST_TIMEOUT)
+                .unwrap_or_else(|error| panic!("{error} after it said {message:?}"));
             message.push(char::from(byte));
         }
     }
 
     pub fn end(mut self) -> (Option<i32>, String) {
-        let status = until("klog cluster up ended", TEST_TIMEOUT, || self.child.try_wait().unwrap());
+        let status =
+            until("klog cluster up ended", TEST_TIMEOUT, || self.child.try_wait().unwrap());
         let message = String::from_utf8(self.stderr.iter().collect()).unwrap();
         self.output.read_to_string(&mut String::new()).unwrap();
         (status.code(), message)
@@ -74,7 +80,11 @@ fn sasl_configs_are_referred_to_the_flag() {
 #[test]
 fn several_nodes_are_named_in_the_plural() {
     let sandbox = Sandbox::new();
-    for (line, expected) in [("up -d -n 2 --port auto", "nodes 1,2 started"), ("up -d", "(nodes 1,2)"), ("down", ": nodes ")] {
+    for (line, expected) in [
+        ("up -d -n 2 --port auto", "nodes 1,2 started"),
+        ("up -d", "(nodes 1,2)"),
+        ("down", ": nodes "),
+    ] {
         let output = sandbox.cluster(line).assert_success();
         assert!(output.stderr.contains(expected), "{output:?}");
     }
@@ -87,7 +97,11 @@ fn second_up_reports_that_the_cluster_is_running() {
     assert!(first.stderr.contains("started"), "{first:?}");
     let nodes = sandbox.nodes();
     assert_eq!(nodes.len(), 1);
-    assert_eq!(getsid(Some(nodes[0])), Ok(nodes[0]), "the node has its own session, so a terminal hangup does not reach it");
+    assert_eq!(
+        getsid(Some(nodes[0])),
+        Ok(nodes[0]),
+        "the node has its own session, so a terminal hangup does not reach it"
+    );
 
     let again = sandbox.cluster("up -d").assert_success();
     assert!(again.stderr.contains("already running"), "{again:?}");
@@ -111,9 +125,17 @@ fn status_has_stable_json_and_table_output() {
     let status = sandbox.status();
     assert_eq!(status["name"], "dev");
     assert_eq!(status["brokers"], up["brokers"]);
-    assert_eq!((&status["partitions"], &status["under_replicated"]), (&Value::from(3), &Value::from(0)));
+    assert_eq!(
+        (&status["partitions"], &status["under_replicated"]),
+        (&Value::from(3), &Value::from(0))
+    );
     let node = &status["nodes"][0];
-    for (field, value) in [("id", Value::from(1)), ("state", "running".into()), ("role", "controller".into()), ("leader_of", 3.into())] {
+    for (field, value) in [
+        ("id", Value::from(1)),
+        ("state", "running".into()),
+        ("role", "controller".into()),
+        ("leader_of", 3.into()),
+    ] {
         assert_eq!(node[field], value, "{field}");
     }
     assert_eq!(node["pid"], sandbox.nodes()[0].as_raw());
@@ -122,7 +144,8 @@ fn status_has_stable_json_and_table_output() {
     assert!(node["memory"].as_u64().unwrap() > 0 && node["disk"].as_u64().unwrap() > 0);
     let table = sandbox.cluster("status").assert_success().stdout;
     assert!(
-        table.starts_with("NODE\tPID\tADDRESS\tSTATE\tROLE\tLEADER OF\tIN SYNC\t") && table.contains("\trunning\tcontroller\t3\t3/3\t")
+        table.starts_with("NODE\tPID\tADDRESS\tSTATE\tROLE\tLEADER OF\tIN SYNC\t")
+            && table.contains("\trunning\tcontroller\t3\t3/3\t")
     );
 }
 
@@ -133,7 +156,9 @@ fn port_in_use_names_its_owner_and_leaves_nothing_behind() {
     let port = taken.local_addr().unwrap().port().to_string();
     let words = format!("up -d -n 1 --port {port}");
     let me = format!("process {}", std::process::id());
-    sandbox.cluster(&words).assert_failure(1, &[&port, "client listener of node 1", &me, "--port auto"]);
+    sandbox
+        .cluster(&words)
+        .assert_failure(1, &[&port, "client listener of node 1", &me, "--port auto"]);
     assert_eq!(sandbox.nodes(), []);
     assert!(is_empty(&sandbox.clusters()));
     drop(taken);
@@ -145,13 +170,27 @@ fn startup_failure_shows_the_node_log_and_leaves_nothing_behind() {
     let sandbox = Sandbox::new();
     let data = sandbox.foreign_data("data", 1);
     let before = fs::read(data.join("meta.properties")).unwrap();
-    let words = ["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", sandbox.dir.path().join("data").to_str().unwrap()]
-        .map(str::to_owned);
+    let words = [
+        "cluster",
+        "up",
+        "-d",
+        "-n",
+        "1",
+        "--port",
+        "auto",
+        "--data",
+        sandbox.dir.path().join("data").to_str().unwrap(),
+    ]
+    .map(str::to_owned);
     let output = sandbox.klog(&words.iter().map(String::as_str).collect::<Vec<_>>());
     output.assert_failure(1, &["node 1 died during startup (exit code 1)", "last log lines", "71"]);
     assert_eq!(sandbox.nodes(), []);
     assert!(is_empty(&sandbox.clusters()));
-    assert_eq!(fs::read(data.join("meta.properties")).unwrap(), before, "the other node's data must be kept");
+    assert_eq!(
+        fs::read(data.join("meta.properties")).unwrap(),
+        before,
+        "the other node's data must be kept"
+    );
 }
 
 #[test]
@@ -179,7 +218,8 @@ fn node_commands_change_the_node_state() {
     assert_eq!(sandbox.nodes().len(), 1);
 
     sandbox.cluster("kill 1").assert_success();
-    let dead = sandbox.cluster("pause 1").assert_failure(1, &["node 1 is killed", "klog cluster start 1"]);
+    let dead =
+        sandbox.cluster("pause 1").assert_failure(1, &["node 1 is killed", "klog cluster start 1"]);
     assert_eq!(dead.stdout, "");
     sandbox.cluster("kill 7 x").assert_failure(2, &["invalid node id 'x'"]);
     sandbox.cluster("kill 7").assert_failure(1, &["no node 7", "available nodes: 1"]);
@@ -212,7 +252,11 @@ fn unrelated_process_is_never_signalled() {
     let mut other = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
     let file = sandbox.clusters().join("dev/cluster.json");
     let text = fs::read_to_string(&file).unwrap();
-    fs::write(&file, text.replace(&format!("\"pid\": {node}"), &format!("\"pid\": {}", other.id()))).unwrap();
+    fs::write(
+        &file,
+        text.replace(&format!("\"pid\": {node}"), &format!("\"pid\": {}", other.id())),
+    )
+    .unwrap();
     assert_eq!(sandbox.cluster("status --json").json()["nodes"][0]["state"], "died");
     sandbox.cluster("kill 1").assert_failure(1, &["node 1 has died"]);
     sandbox.cluster("down").assert_success();
@@ -226,9 +270,16 @@ fn cluster_can_be_removed_only_when_down() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto --name shop").assert_success();
     let list = sandbox.cluster("list --json").assert_success().json();
-    assert_eq!((&list["clusters"][0]["name"], &list["clusters"][0]["state"]), (&Value::from("shop"), &Value::from("running")));
-    sandbox.cluster("rm -y shop").assert_failure(1, &["'shop' is still running: node 1", "klog cluster down --name shop"]);
-    sandbox.cluster("down dev").assert_failure(1, &["local cluster 'dev' does not exist", "available clusters: shop"]);
+    assert_eq!(
+        (&list["clusters"][0]["name"], &list["clusters"][0]["state"]),
+        (&Value::from("shop"), &Value::from("running"))
+    );
+    sandbox
+        .cluster("rm -y shop")
+        .assert_failure(1, &["'shop' is still running: node 1", "klog cluster down --name shop"]);
+    sandbox
+        .cluster("down dev")
+        .assert_failure(1, &["local cluster 'dev' does not exist", "available clusters: shop"]);
     sandbox.cluster("down shop").assert_success();
     assert_eq!(sandbox.nodes(), []);
     assert_eq!(sandbox.state_of(1), "stopped");
@@ -242,13 +293,18 @@ fn cluster_can_be_removed_only_when_down() {
     assert!(produce.wait().unwrap().success());
     sandbox.cluster("down").assert_success();
     sandbox.cluster("up -d --name shop").assert_success();
-    assert_eq!(sandbox.klog(&["consume", "-q", "-e", "kept"]).assert_success().stdout, "one\ntwo\n");
+    assert_eq!(
+        sandbox.klog(&["consume", "-q", "-e", "kept"]).assert_success().stdout,
+        "one\ntwo\n"
+    );
 
     sandbox.cluster("down").assert_success();
     sandbox.cluster("rm").assert_failure(1, &["Remove cluster 'shop'", "without a terminal"]);
     sandbox.cluster("rm -y").assert_success();
     assert!(is_empty(&sandbox.clusters()));
-    sandbox.cluster("status").assert_failure(1, &["local cluster 'dev' does not exist", "klog cluster up"]);
+    sandbox
+        .cluster("status")
+        .assert_failure(1, &["local cluster 'dev' does not exist", "klog cluster up"]);
 }
 
 /// Shell completion can turn a cluster name into an unrelated directory of the same name.
@@ -263,7 +319,9 @@ fn rm_removes_only_cluster_files() {
     fs::write(project.join("node-1/work"), "of a year").unwrap();
     for dir in [&project, &sandbox.clusters()] {
         let dir = format!("{}/", dir.display());
-        sandbox.cluster(&format!("rm -y {dir}")).assert_failure(1, &["local cluster '", "' does not exist", "available clusters: dev"]);
+        sandbox
+            .cluster(&format!("rm -y {dir}"))
+            .assert_failure(1, &["local cluster '", "' does not exist", "available clusters: dev"]);
         let mut by_variable = sandbox.command(&["cluster", "rm", "-y"]);
         CommandOutput::from_output(&by_variable.env("KLOG_CLUSTER", &dir).output().unwrap())
             .assert_failure(1, &["local cluster '", "' does not exist"]);
@@ -274,7 +332,8 @@ fn rm_removes_only_cluster_files() {
     fs::write(cluster.join("notes"), "of mine").unwrap();
     let removed = sandbox.cluster(&format!("rm -y {}/", cluster.display())).assert_success();
     assert!(removed.stderr.contains("it contains other files"), "{removed:?}");
-    let left: Vec<_> = fs::read_dir(&cluster).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    let left: Vec<_> =
+        fs::read_dir(&cluster).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert_eq!(left, ["notes"]);
 }
 
@@ -283,7 +342,9 @@ fn external_data_dir_is_reused_and_removed() {
     let sandbox = Sandbox::new();
     let data = sandbox.path("elsewhere");
     let data_text = data.to_str().unwrap();
-    sandbox.klog(&["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", data_text]).assert_success();
+    sandbox
+        .klog(&["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", data_text])
+        .assert_success();
     assert!(data.join("node-1/meta.properties").exists());
     sandbox.cluster("down").assert_success();
     sandbox.cluster("up -d --data /nowhere").assert_failure(1, &["its data in"]);
@@ -319,8 +380,16 @@ fn concurrent_ups_start_one_cluster() {
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     });
-    assert_eq!(message.iter().filter(|message| message.contains("started")).count(), 1, "{message:?}");
-    assert_eq!(message.iter().filter(|message| message.contains("already running")).count(), 2, "{message:?}");
+    assert_eq!(
+        message.iter().filter(|message| message.contains("started")).count(),
+        1,
+        "{message:?}"
+    );
+    assert_eq!(
+        message.iter().filter(|message| message.contains("already running")).count(),
+        2,
+        "{message:?}"
+    );
     assert_eq!(sandbox.nodes().len(), 1);
 }
 
@@ -328,11 +397,24 @@ fn concurrent_ups_start_one_cluster() {
 fn cluster_file_creates_nodes_and_topics() {
     let sandbox = Sandbox::new();
     let file = sandbox.path("cluster.yaml");
-    fs::write(&file, "name: shop\nnodes: 1\nport: auto\nsettings: {num.partitions: 2}\ntopics:\n  orders: {partitions: 3}\n  plain:\n")
-        .unwrap();
+    fs::write(
+        &file,
+        "name: shop\nnodes: 1\nport: auto\n\
+         settings: {num.partitions: 2}\n\
+         topics:\n  orders: {partitions: 3}\n  plain:\n",
+    )
+    .unwrap();
     let file = file.to_str().unwrap();
     sandbox.klog(&["cluster", "up", "-d", "-f", file]).assert_success();
-    assert_eq!(sandbox.klog(&["topic", "list", "-q", "--no-headers"]).assert_success().stdout.lines().count(), 2);
+    assert_eq!(
+        sandbox
+            .klog(&["topic", "list", "-q", "--no-headers"])
+            .assert_success()
+            .stdout
+            .lines()
+            .count(),
+        2
+    );
     let count = |topic| {
         sandbox.klog(&["topic", "describe", "-q", "--json", topic]).assert_success().json()["topics"][0]["partitions"]
             .as_array()
@@ -344,13 +426,17 @@ fn cluster_file_creates_nodes_and_topics() {
     sandbox.klog(&["cluster", "down"]).assert_success();
     sandbox.klog(&["cluster", "up", "-d", "-f", file]).assert_success();
 
-    for (text, line) in
-        [("nodes: 1\nport: 99999\n", "line 2"), ("nodes: 1\n\nsettings:\n  num.partitons: 3\n", "line 4"), ("a: 1\n", "line 1")]
-    {
+    for (text, line) in [
+        ("nodes: 1\nport: 99999\n", "line 2"),
+        ("nodes: 1\n\nsettings:\n  num.partitons: 3\n", "line 4"),
+        ("a: 1\n", "line 1"),
+    ] {
         fs::write(file, text).unwrap();
         sandbox.klog(&["cluster", "up", "-d", "-f", file]).assert_failure(2, &[line, file]);
     }
-    sandbox.klog(&["cluster", "up", "-d", "-f", "/no/such/file"]).assert_failure(1, &["/no/such/file"]);
+    sandbox
+        .klog(&["cluster", "up", "-d", "-f", "/no/such/file"])
+        .assert_failure(1, &["/no/such/file"]);
     sandbox.cluster("up -d --port nine").assert_failure(2, &["invalid port 'nine'"]);
     sandbox.cluster("up -d --name a/b").assert_failure(2, &["invalid cluster name 'a/b'"]);
     sandbox.cluster("up -d --set num.partitons=1").assert_failure(2, &["num.partitons"]);
@@ -420,7 +506,8 @@ fn interrupted_up_leaves_nothing_behind() {
     let mut command = sandbox.command(&["cluster", "up", "-d", "-n", "1", "--port", "auto"]);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let status = format!("/proc/{}/status", child.id());
-    // A signal appears in `SigCgt` slightly before its handler is ready. SIGTERM is registered after SIGINT, so wait for that.
+    // A signal appears in `SigCgt` slightly before its handler is ready. SIGTERM is registered
+    // after SIGINT, so wait for that.
     let catches = || {
         fs::read_to_string(&status)
             .ok()?
@@ -428,7 +515,9 @@ fn interrupted_up_leaves_nothing_behind() {
             .find_map(|line| line.strip_prefix("SigCgt:"))
             .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
     };
-    until("it catches signals", TEST_TIMEOUT, || catches().filter(|mask| mask & (1 << (Signal::SIGTERM as i32 - 1)) != 0));
+    until("it catches signals", TEST_TIMEOUT, || {
+        catches().filter(|mask| mask & (1 << (Signal::SIGTERM as i32 - 1)) != 0)
+    });
     kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(130));
     assert_eq!(sandbox.nodes(), []);
@@ -439,13 +528,29 @@ fn interrupted_up_leaves_nothing_behind() {
 fn logs_info_quorum_and_elect() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
-    assert!(sandbox.cluster("logs").assert_success().stdout.lines().any(|line| line.starts_with("klog node 1 ready on 127.0.0.1:")));
+    assert!(
+        sandbox
+            .cluster("logs")
+            .assert_success()
+            .stdout
+            .lines()
+            .any(|line| line.starts_with("klog node 1 ready on 127.0.0.1:"))
+    );
     assert_eq!(sandbox.cluster("logs 1 --tail 0").assert_success().stdout, "");
     let line: Value = serde_json::from_str(
-        sandbox.cluster("logs 1 --json").assert_success().stdout.lines().find(|line| !line.contains(" INFO ")).unwrap(),
+        sandbox
+            .cluster("logs 1 --json")
+            .assert_success()
+            .stdout
+            .lines()
+            .find(|line| !line.contains(" INFO "))
+            .unwrap(),
     )
     .unwrap();
-    assert!(line["node"] == 1 && line["line"].as_str().unwrap().starts_with("klog node 1 ready on"), "{line}");
+    assert!(
+        line["node"] == 1 && line["line"].as_str().unwrap().starts_with("klog node 1 ready on"),
+        "{line}"
+    );
     sandbox.cluster("logs 2").assert_failure(1, &["no node 2"]);
 
     let info = sandbox.cluster("info --json -q").assert_success().json();
@@ -455,7 +560,10 @@ fn logs_info_quorum_and_elect() {
     );
     assert!(!info["brokers"][0]["apis"].as_array().unwrap().is_empty());
     let quorum = sandbox.cluster("quorum --json -q").assert_success().json();
-    assert_eq!((&quorum["leader"], &quorum["voters"][0]["lag"]), (&Value::from(1), &Value::from(0)));
+    assert_eq!(
+        (&quorum["leader"], &quorum["voters"][0]["lag"]),
+        (&Value::from(1), &Value::from(0))
+    );
     sandbox.klog(&["topic", "create", "-q", "t", "-p", "2"]).assert_success();
     let elect = sandbox.cluster("elect -q --no-headers t:0,1").assert_success();
     assert_eq!(elect.stdout, "t\t0\tleads already\nt\t1\tleads already\n");
@@ -469,8 +577,13 @@ fn logs_info_quorum_and_elect() {
 fn logs_follow_exits_when_stdout_is_closed() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
-    let mut logs = sandbox.command(&["cluster", "logs", "-f", "1"]).stdout(Stdio::piped()).spawn().unwrap();
-    let line = BufReader::new(logs.stdout.take().unwrap()).lines().map(Result::unwrap).find(|line| !line.contains(" INFO ")).unwrap();
+    let mut logs =
+        sandbox.command(&["cluster", "logs", "-f", "1"]).stdout(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(logs.stdout.take().unwrap())
+        .lines()
+        .map(Result::unwrap)
+        .find(|line| !line.contains(" INFO "))
+        .unwrap();
     assert!(line.contains("ready"), "{line}");
     assert!(until("they end", TEST_TIMEOUT, || logs.try_wait().unwrap()).success());
 }
@@ -479,8 +592,12 @@ fn logs_follow_exits_when_stdout_is_closed() {
 fn logs_follow_continues_across_a_restart() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
-    let mut logs = sandbox.command(&["cluster", "logs", "-f", "1"]).stdout(Stdio::piped()).spawn().unwrap();
-    let mut output = BufReader::new(logs.stdout.take().unwrap()).lines().map(Result::unwrap).filter(|line| !line.contains(" INFO "));
+    let mut logs =
+        sandbox.command(&["cluster", "logs", "-f", "1"]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(logs.stdout.take().unwrap())
+        .lines()
+        .map(Result::unwrap)
+        .filter(|line| !line.contains(" INFO "));
     let line = output.next().unwrap();
     assert!(line.starts_with("klog node 1 ready"), "{line}");
     sandbox.cluster("restart 1").assert_success();
@@ -495,8 +612,16 @@ fn logs_follow_picks_up_new_nodes_and_a_recreated_cluster() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
     let shown = tempfile::NamedTempFile::new().unwrap();
-    let mut logs = sandbox.command(&["cluster", "logs", "-f"]).stdout(shown.reopen().unwrap()).spawn().unwrap();
-    let shows = |text: &str| until(text, TEST_TIMEOUT, || std::fs::read_to_string(shown.path()).unwrap().contains(text).then_some(()));
+    let mut logs = sandbox
+        .command(&["cluster", "logs", "-f"])
+        .stdout(shown.reopen().unwrap())
+        .spawn()
+        .unwrap();
+    let shows = |text: &str| {
+        until(text, TEST_TIMEOUT, || {
+            std::fs::read_to_string(shown.path()).unwrap().contains(text).then_some(())
+        })
+    };
     shows("klog node 1 ready");
     sandbox.cluster("add").assert_success();
     shows("2: klog node 2 ready");
@@ -511,11 +636,26 @@ fn logs_follow_picks_up_new_nodes_and_a_recreated_cluster() {
 /// Otherwise `klog cluster run -- sh -c 'klog cluster logs -f & …' | tee` would never finish.
 #[test]
 fn logs_follow_exits_with_a_temporary_cluster() {
-    let script = "(klog cluster logs -f >$0; echo over >>$0) >/dev/null 2>&1 & until grep -q ready $0; do :; done";
+    let script = "(klog cluster logs -f >$0; echo over >>$0) >/dev/null 2>&1 & until grep -q \
+         ready $0; do :; done";
     let sandbox = Sandbox::new();
     let shown = tempfile::NamedTempFile::new().unwrap();
-    sandbox.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script, shown.path().to_str().unwrap()]).assert_success();
-    until("they end", TEST_TIMEOUT, || std::fs::read_to_string(shown.path()).unwrap().ends_with("over\n").then_some(()));
+    sandbox
+        .klog(&[
+            "cluster",
+            "run",
+            "-n",
+            "1",
+            "--",
+            "sh",
+            "-c",
+            script,
+            shown.path().to_str().unwrap(),
+        ])
+        .assert_success();
+    until("they end", TEST_TIMEOUT, || {
+        std::fs::read_to_string(shown.path()).unwrap().ends_with("over\n").then_some(())
+    });
 }
 
 #[test]
@@ -549,9 +689,19 @@ fn every_subcommand_has_help_and_usage_errors() {
         assert!(help.lines().any(|line| line.trim_start().starts_with(subcommand)), "{subcommand}");
         sandbox.cluster(&format!("{subcommand} --help")).assert_success();
     }
-    for words in
-        ["kill", "pause", "resume", "stop", "start", "isolate", "partition 1", "delay 1", "decommission", "run", "run -n 0 -- true"]
-    {
+    for words in [
+        "kill",
+        "pause",
+        "resume",
+        "stop",
+        "start",
+        "isolate",
+        "partition 1",
+        "delay 1",
+        "decommission",
+        "run",
+        "run -n 0 -- true",
+    ] {
         sandbox.cluster(words).assert_failure(2, &[]);
     }
     sandbox.cluster("up --no-such-flag").assert_failure(2, &["--no-such-flag"]);
@@ -587,9 +737,17 @@ fn running_cluster_is_found_without_its_state_file() {
     let before = sandbox.status();
     let file = sandbox.clusters().join("dev/cluster.json");
     fs::remove_file(&file).unwrap();
-    assert_eq!(sandbox.status()["nodes"][0]["pid"], before["nodes"][0]["pid"], "status finds the node too");
+    assert_eq!(
+        sandbox.status()["nodes"][0]["pid"],
+        before["nodes"][0]["pid"],
+        "status finds the node too"
+    );
     let again = sandbox.cluster("up -d").assert_success();
-    assert!(again.stderr.contains("state file of cluster 'dev' was missing") && again.stderr.contains("already running"), "{again:?}");
+    assert!(
+        again.stderr.contains("state file of cluster 'dev' was missing")
+            && again.stderr.contains("already running"),
+        "{again:?}"
+    );
     assert_eq!(again.stdout, up.stdout);
     assert_eq!(sandbox.nodes(), nodes);
     assert!(file.exists());
@@ -612,7 +770,9 @@ fn running_cluster_is_found_without_its_state_file() {
     for words in ["down dev", "down"] {
         sandbox.cluster("up -d -n 1 --port auto").assert_success();
         // The node may still be creating files.
-        until("the directory is deleted", TEST_TIMEOUT, || fs::remove_dir_all(sandbox.clusters().join("dev")).ok());
+        until("the directory is deleted", TEST_TIMEOUT, || {
+            fs::remove_dir_all(sandbox.clusters().join("dev")).ok()
+        });
         sandbox.cluster(words).assert_success();
         assert_eq!(sandbox.nodes(), []);
         sandbox.cluster("rm -y").assert_success();
@@ -623,13 +783,21 @@ fn running_cluster_is_found_without_its_state_file() {
 #[test]
 fn running_cluster_is_recovered_without_its_directory() {
     let sandbox = Sandbox::new();
-    sandbox.cluster(&format!("up -d -n 3 --port auto --data {}", sandbox.path("data").display())).assert_success();
+    sandbox
+        .cluster(&format!("up -d -n 3 --port auto --data {}", sandbox.path("data").display()))
+        .assert_success();
     sandbox.klog(&["topic", "create", "-q", "t", "-p", "1", "-r", "3"]).assert_success();
     sandbox.cluster("isolate 3").assert_success();
-    until("node 3 leaves the ISR", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] != 0).then_some(()));
-    until("the directory is deleted", TEST_TIMEOUT, || fs::remove_dir_all(sandbox.clusters().join("dev")).ok());
+    until("node 3 leaves the ISR", TEST_TIMEOUT, || {
+        (sandbox.status()["under_replicated"] != 0).then_some(())
+    });
+    until("the directory is deleted", TEST_TIMEOUT, || {
+        fs::remove_dir_all(sandbox.clusters().join("dev")).ok()
+    });
     sandbox.cluster("up -d").assert_success();
-    until("node 3 is back in sync", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] == 0).then_some(()));
+    until("node 3 is back in sync", TEST_TIMEOUT, || {
+        (sandbox.status()["under_replicated"] == 0).then_some(())
+    });
     // The restarted node can rejoin only if the cluster secret was recovered.
     sandbox.cluster("restart 3").assert_success();
     sandbox.cluster("down").assert_success();
@@ -639,12 +807,21 @@ fn running_cluster_is_recovered_without_its_directory() {
 fn data_dir_in_use_by_another_process_is_left_alone() {
     let sandbox = Sandbox::new();
     let data = sandbox.path("data");
-    let mut node = sandbox.command(&["serve", "--listen", "127.0.0.1:0", "--data", data.join("node-1").to_str().unwrap()]);
+    let mut node = sandbox.command(&[
+        "serve",
+        "--listen",
+        "127.0.0.1:0",
+        "--data",
+        data.join("node-1").to_str().unwrap(),
+    ]);
     let mut node = node.stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(node.stdout.take().unwrap());
     output.read_line(&mut String::new()).unwrap();
-    let words = ["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", data.to_str().unwrap()];
-    sandbox.klog(&words).assert_failure(1, &["data directory of node 1", "is in use by process", "klog"]);
+    let words =
+        ["cluster", "up", "-d", "-n", "1", "--port", "auto", "--data", data.to_str().unwrap()];
+    sandbox
+        .klog(&words)
+        .assert_failure(1, &["data directory of node 1", "is in use by process", "klog"]);
     assert!(is_empty(&sandbox.clusters()));
     assert!(node.try_wait().unwrap().is_none());
     node.kill().unwrap();
@@ -657,7 +834,10 @@ fn node_can_be_isolated_from_clients() {
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
     sandbox.cluster("isolate 1 --clients").assert_success();
     let status = sandbox.status();
-    assert_eq!((&status["nodes"][0]["hidden"], &status["nodes"][0]["answers"]), (&Value::from(true), &Value::from(false)));
+    assert_eq!(
+        (&status["nodes"][0]["hidden"], &status["nodes"][0]["answers"]),
+        (&Value::from(true), &Value::from(false))
+    );
     // Network faults are reapplied to a restarted node.
     sandbox.cluster("kill 1").assert_success();
     sandbox.cluster("start 1").assert_success();
@@ -667,7 +847,10 @@ fn node_can_be_isolated_from_clients() {
     sandbox.cluster("partition 1 1").assert_failure(2, &["both sides"]);
     sandbox.cluster("partition 1 2").assert_failure(1, &["no node 2"]);
     let healed = sandbox.cluster("heal --json").assert_success().json();
-    assert_eq!((&healed["hidden"], &healed["delays_ms"]), (&serde_json::json!([]), &serde_json::json!({})));
+    assert_eq!(
+        (&healed["hidden"], &healed["delays_ms"]),
+        (&serde_json::json!([]), &serde_json::json!({}))
+    );
     assert_eq!(sandbox.status()["nodes"][0]["answers"], true);
 }
 
@@ -675,17 +858,28 @@ fn node_can_be_isolated_from_clients() {
 fn serve_reports_missing_cluster_flags() {
     let sandbox = Sandbox::new();
     let data = sandbox.path("data");
-    let serve = |words: &[&str]| sandbox.klog(&[&["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()], words].concat());
+    let serve = |words: &[&str]| {
+        sandbox.klog(
+            &[&["serve", "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()], words]
+                .concat(),
+        )
+    };
     serve(&["--peers", "1@127.0.0.1:1"]).assert_failure(2, &["--internal-listen"]);
-    serve(&["--peers", "1@127.0.0.1:1", "--internal-listen", "127.0.0.1:0"]).assert_failure(2, &["KLOG_CLUSTER_SECRET"]);
-    serve(&["--peers", "1@127.0.0.1:1,2@127.0.0.1:2"]).assert_failure(2, &["cannot form a quorum of 2 voters"]);
+    serve(&["--peers", "1@127.0.0.1:1", "--internal-listen", "127.0.0.1:0"])
+        .assert_failure(2, &["KLOG_CLUSTER_SECRET"]);
+    serve(&["--peers", "1@127.0.0.1:1,2@127.0.0.1:2"])
+        .assert_failure(2, &["cannot form a quorum of 2 voters"]);
     assert!(!data.exists());
 }
 
 /// Returns the nodes' quorum roles, sorted.
 pub fn roles(sandbox: &Sandbox) -> Vec<String> {
-    let has_controller = |status: &Value| status["nodes"].as_array().unwrap().iter().any(|node| node["role"] == "controller");
-    let status = until("no election is under way", TEST_TIMEOUT, || Some(sandbox.status()).filter(has_controller));
+    let has_controller = |status: &Value| {
+        status["nodes"].as_array().unwrap().iter().any(|node| node["role"] == "controller")
+    };
+    let status = until("no election is under way", TEST_TIMEOUT, || {
+        Some(sandbox.status()).filter(has_controller)
+    });
     let role = |node: &Value| node["role"].as_str().unwrap_or("-").to_owned();
     let mut roles: Vec<String> = status["nodes"].as_array().unwrap().iter().map(role).collect();
     roles.sort();
@@ -698,9 +892,13 @@ fn three_node_cluster_lifecycle() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     assert_eq!(sandbox.nodes().len(), 3);
-    until("there is one controller", TEST_TIMEOUT, || (roles(&sandbox) == ["controller", "voter", "voter"]).then_some(()));
+    until("there is one controller", TEST_TIMEOUT, || {
+        (roles(&sandbox) == ["controller", "voter", "voter"]).then_some(())
+    });
     sandbox.klog(&["topic", "create", "-q", "t", "-p", "3", "-r", "3"]).assert_success();
-    until("all replicas are in sync", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] == 0).then_some(()));
+    until("all replicas are in sync", TEST_TIMEOUT, || {
+        (sandbox.status()["under_replicated"] == 0).then_some(())
+    });
 
     sandbox.cluster("kill 2").assert_success();
     assert_eq!(sandbox.state_of(2), "killed");

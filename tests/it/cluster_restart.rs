@@ -26,7 +26,8 @@ fn corrupt_node_id(sandbox: &Sandbox, id: i32) {
 /// Sets the desired state of node 1 in the state file, as an interrupted command would leave it.
 fn set_desired_state(sandbox: &Sandbox, wanted: &str) {
     let dir = sandbox.clusters().join("dev");
-    let mut state: Value = serde_json::from_str(&fs::read_to_string(dir.join("cluster.json")).unwrap()).unwrap();
+    let mut state: Value =
+        serde_json::from_str(&fs::read_to_string(dir.join("cluster.json")).unwrap()).unwrap();
     state["nodes"][0]["wanted"] = wanted.into();
     fs::write(dir.join("new"), state.to_string()).unwrap();
     fs::rename(dir.join("new"), dir.join("cluster.json")).unwrap();
@@ -49,19 +50,30 @@ fn copied_cluster_is_independent_of_the_original() {
     sandbox.cluster("down backup").assert_success();
     sandbox.cluster("rm -y backup").assert_success();
     sandbox.cluster_with_timeout("restart").assert_success();
-    assert_eq!(sandbox.klog(&["topic", "list", "-q", "--names", "--no-headers"]).assert_success().stdout, "t\n");
+    assert_eq!(
+        sandbox.klog(&["topic", "list", "-q", "--names", "--no-headers"]).assert_success().stdout,
+        "t\n"
+    );
     assert_eq!(sandbox.nodes().len(), 4);
 }
 
 /// The readiness probe uses a topic, which must not depend on the topic defaults.
 #[test]
 fn cluster_starts_with_any_topic_defaults() {
-    let settings =
-        ["log.cleanup.policy=compact", "log.message.timestamp.before.max.ms=86400000", "message.max.bytes=50", "delete.topic.enable=false"];
+    let settings = [
+        "log.cleanup.policy=compact",
+        "log.message.timestamp.before.max.ms=86400000",
+        "message.max.bytes=50",
+        "delete.topic.enable=false",
+    ];
     for setting in settings {
         let sandbox = Sandbox::new();
         sandbox.cluster(&format!("up -d -n 1 --port auto --set {setting}")).assert_success();
-        assert_eq!(sandbox.klog(&["topic", "list", "-q", "--no-headers"]).assert_success().stdout, "", "{setting}");
+        assert_eq!(
+            sandbox.klog(&["topic", "list", "-q", "--no-headers"]).assert_success().stdout,
+            "",
+            "{setting}"
+        );
     }
 }
 
@@ -80,7 +92,10 @@ fn network_faults_persist_until_the_cluster_is_down() {
     sandbox.cluster("isolate 2").assert_success();
     sandbox.cluster("stop 2").assert_success();
     let up = sandbox.cluster_with_timeout("up -d").assert_success();
-    assert!(up.stderr.contains("node 2 started") && up.stderr.contains("klog cluster heal"), "{up:?}");
+    assert!(
+        up.stderr.contains("node 2 started") && up.stderr.contains("klog cluster heal"),
+        "{up:?}"
+    );
     assert_eq!(sandbox.status()["nodes"][1]["cut_from"], serde_json::json!([1]));
     sandbox.cluster("down").assert_success();
     sandbox.cluster_with_timeout("up -d").assert_success();
@@ -110,7 +125,11 @@ fn nodes_inherit_no_file_descriptors() {
     let with_file = |words: &[&str]| {
         let klog = sandbox.command(words);
         let mut shell = Command::new("sh");
-        shell.args(["-c", "exec 9>\"$0\" && exec \"$@\""]).arg(&file).arg(klog.get_program()).args(klog.get_args());
+        shell
+            .args(["-c", "exec 9>\"$0\" && exec \"$@\""])
+            .arg(&file)
+            .arg(klog.get_program())
+            .args(klog.get_args());
         for (name, value) in klog.get_envs() {
             match value {
                 Some(value) => shell.env(name, value),
@@ -120,8 +139,14 @@ fn nodes_inherit_no_file_descriptors() {
         assert!(shell.stdin(Stdio::null()).status().unwrap().success());
     };
     with_file(&["cluster", "up", "-d", "-n", "1", "--port", "auto"]);
-    let is_it = |path: &Path| fs::read_link(path).is_ok_and(|leads_to| leads_to == file.canonicalize().unwrap());
-    assert!(!fs::read_dir(format!("/proc/{}/fd", sandbox.nodes()[0])).unwrap().any(|entry| is_it(&entry.unwrap().path())));
+    let is_it = |path: &Path| {
+        fs::read_link(path).is_ok_and(|leads_to| leads_to == file.canonicalize().unwrap())
+    };
+    assert!(
+        !fs::read_dir(format!("/proc/{}/fd", sandbox.nodes()[0]))
+            .unwrap()
+            .any(|entry| is_it(&entry.unwrap().path()))
+    );
     // The command of `cluster run` does inherit them.
     with_file(&["cluster", "run", "-n", "1", "--", "sh", "-c", "echo kept >&9"]);
     assert_eq!(fs::read_to_string(&file).unwrap(), "kept\n");
@@ -133,17 +158,23 @@ fn rolling_restart_can_be_interrupted_while_waiting_for_replicas() {
     sandbox.cluster("up -d -n 2 --port auto").assert_success();
     sandbox.klog(&["topic", "create", "-q", "t", "-r", "2"]).assert_success();
     sandbox.cluster("isolate 2 --clients").assert_success();
-    until("node 2 leaves the ISR", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] != 0).then_some(()));
+    until("node 2 leaves the ISR", TEST_TIMEOUT, || {
+        (sandbox.status()["under_replicated"] != 0).then_some(())
+    });
     let mut restart = sandbox.command(&["cluster", "restart", "1", "--rolling"]);
     let mut restart = restart.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut message = BufReader::new(restart.stderr.take().unwrap()).lines().map_while(Result::ok);
-    assert!(message.any(|line| line.contains("klog cluster heal")), "node 1 is back, and node 2 does not come");
+    assert!(
+        message.any(|line| line.contains("klog cluster heal")),
+        "node 1 is back, and node 2 does not come"
+    );
     kill(Pid::from_raw(restart.id().cast_signed()), Signal::SIGINT).unwrap();
     assert_eq!(until("it ends", TEST_TIMEOUT, || restart.try_wait().unwrap()).code(), Some(130));
     assert_eq!(sandbox.nodes().len(), 2);
 }
 
-/// Closing a terminal sends SIGHUP twice. That must not count as a second Ctrl-C, which would kill the nodes.
+/// Closing a terminal sends SIGHUP twice. That must not count as a second Ctrl-C, which would kill
+/// the nodes.
 #[test]
 fn terminal_hangup_shuts_the_cluster_down_gracefully() {
     if !shutdown_signals().contains(&Signal::SIGHUP) {
@@ -176,7 +207,15 @@ fn external_data_dir_is_found_without_the_state_file() {
         sandbox.cluster("down").assert_success();
         sandbox.cluster_with_timeout(again).assert_success();
         assert_eq!(sandbox.nodes().len(), 1);
-        assert_eq!(sandbox.klog(&["topic", "list", "-q", "--no-headers"]).assert_success().stdout.split('\t').next(), Some("t"));
+        assert_eq!(
+            sandbox
+                .klog(&["topic", "list", "-q", "--no-headers"])
+                .assert_success()
+                .stdout
+                .split('\t')
+                .next(),
+            Some("t")
+        );
         sandbox.cluster("down").assert_success();
     }
     fs::remove_file(&file).unwrap();
@@ -193,10 +232,13 @@ fn stopped_node_is_found_without_the_state_file() {
     fs::remove_file(sandbox.clusters().join("dev/cluster.json")).unwrap();
     let up = sandbox.cluster_with_timeout("up -d").assert_success();
     assert!(up.stderr.contains("node 3 started"), "{up:?}");
-    until("there are three voters", TEST_TIMEOUT, || (roles(&sandbox) == ["controller", "voter", "voter"]).then_some(()));
+    until("there are three voters", TEST_TIMEOUT, || {
+        (roles(&sandbox) == ["controller", "voter", "voter"]).then_some(())
+    });
 }
 
-/// Recovery after a power failure can be slow, and the launcher must be able to tell it from a hang.
+/// Recovery after a power failure can be slow, and the launcher must be able to tell it from a
+/// hang.
 #[test]
 fn node_writes_a_marker_file_while_loading_logs() {
     let sandbox = Sandbox::new();
@@ -209,8 +251,14 @@ fn node_writes_a_marker_file_while_loading_logs() {
     let marker = data.join("klog-opening");
     fs::remove_file(&slow).unwrap_or_default();
     assert!(Command::new("mkfifo").arg(&slow).status().unwrap().success());
-    let mut up = sandbox.command(&["cluster", "up", "-d"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let marker_text = || fs::read_to_string(&marker).ok().filter(|marker_text| !marker_text.is_empty());
+    let mut up = sandbox
+        .command(&["cluster", "up", "-d"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let marker_text =
+        || fs::read_to_string(&marker).ok().filter(|marker_text| !marker_text.is_empty());
     assert_eq!(until("it reads", TEST_TIMEOUT, marker_text), sandbox.nodes()[0].to_string());
     let writer = fs::OpenOptions::new().write(true).open(&slow).unwrap();
     fs::remove_file(&slow).unwrap();
@@ -224,7 +272,8 @@ fn node_writes_a_marker_file_while_loading_logs() {
 fn foreground_cluster_stops_even_if_stdout_is_full() {
     let sandbox = Sandbox::new();
     let mut up = sandbox.command(&["cluster", "up", "-n", "1", "--port", "auto"]);
-    let mut up = up.stdout(fs::File::create("/dev/full").unwrap()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut up =
+        up.stdout(fs::File::create("/dev/full").unwrap()).stderr(Stdio::piped()).spawn().unwrap();
     let mut message = BufReader::new(up.stderr.take().unwrap()).lines().map_while(Result::ok);
     assert!(message.any(|line| line.contains("press Ctrl-C to stop the cluster")));
     kill(Pid::from_raw(up.id().cast_signed()), Signal::SIGTERM).unwrap();
@@ -253,15 +302,19 @@ fn startup_failure_is_reported_even_without_a_quorum() {
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     sandbox.cluster("down").assert_success();
     corrupt_node_id(&sandbox, 2);
-    sandbox.cluster_with_timeout("start 2").assert_failure(1, &["node 2 died during startup", "last log lines", "73"]);
+    sandbox
+        .cluster_with_timeout("start 2")
+        .assert_failure(1, &["node 2 died during startup", "last log lines", "73"]);
     // A node that starts correctly waits for a quorum, and cannot respond yet.
     sandbox.cluster_with_timeout("start 1").assert_success();
-    let states = |status: Value| [0, 1].map(|at| status["nodes"][at]["state"].as_str().unwrap().to_owned());
+    let states =
+        |status: Value| [0, 1].map(|at| status["nodes"][at]["state"].as_str().unwrap().to_owned());
     let status = sandbox.cluster("status --json").assert_success().stdout;
     assert_eq!(states(serde_json::from_str(&status).unwrap()), ["running", "stopped"]);
 }
 
-/// During a restart, all nodes are briefly stopped. The test prolongs that state by holding the cluster's lock, as a restart does.
+/// During a restart, all nodes are briefly stopped. The test prolongs that state by holding the
+/// cluster's lock, as a restart does.
 #[test]
 fn restart_does_not_end_a_foreground_cluster() {
     let sandbox = Sandbox::new();
@@ -288,7 +341,9 @@ fn rolling_restart_begins_with_nodes_that_are_down() {
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     sandbox.klog(&["topic", "create", "-q", "t", "-r", "3"]).assert_success();
     sandbox.cluster("kill 2").assert_success();
-    sandbox.cluster_with_timeout("restart 1 --rolling").assert_failure(1, &["node 2 is killed", "klog cluster start 2"]);
+    sandbox
+        .cluster_with_timeout("restart 1 --rolling")
+        .assert_failure(1, &["node 2 is killed", "klog cluster start 2"]);
     sandbox.cluster_with_timeout("restart --rolling").assert_success();
     assert_eq!(sandbox.nodes().len(), 3);
 }
@@ -298,18 +353,34 @@ fn failed_restart_leaves_healthy_nodes_running() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     let before = sandbox.nodes();
-    let port = sandbox.status()["nodes"][1]["address"].as_str().unwrap().rsplit(':').next().unwrap().to_owned();
+    let port = sandbox.status()["nodes"][1]["address"]
+        .as_str()
+        .unwrap()
+        .rsplit(':')
+        .next()
+        .unwrap()
+        .to_owned();
     sandbox.cluster("stop 2").assert_success();
     let taken = TcpListener::bind(format!("127.0.0.1:{port}")).unwrap();
-    sandbox.cluster_with_timeout("restart 1 2").assert_failure(1, &[&port, "client listener of node 2"]);
+    sandbox
+        .cluster_with_timeout("restart 1 2")
+        .assert_failure(1, &[&port, "client listener of node 2"]);
     let after = sandbox.nodes();
-    assert!(after.len() == 2 && after.iter().all(|node| before.contains(node)), "the others were left alone: {before:?} {after:?}");
+    assert!(
+        after.len() == 2 && after.iter().all(|node| before.contains(node)),
+        "the others were left alone: {before:?} {after:?}"
+    );
     drop(taken);
     sandbox.cluster("start 2").assert_success();
 
     corrupt_node_id(&sandbox, 2);
-    sandbox.cluster_with_timeout("restart 1 2").assert_failure(1, &["node 2 died during startup", "73"]);
-    assert_eq!((sandbox.state_of(1).as_str(), sandbox.state_of(2).as_str()), ("running", "stopped"));
+    sandbox
+        .cluster_with_timeout("restart 1 2")
+        .assert_failure(1, &["node 2 died during startup", "73"]);
+    assert_eq!(
+        (sandbox.state_of(1).as_str(), sandbox.state_of(2).as_str()),
+        ("running", "stopped")
+    );
 }
 
 /// This holds wherever the restart is interrupted.
@@ -319,7 +390,12 @@ fn interrupted_restart_leaves_nodes_running() {
     sandbox.cluster("up -d -n 1 --port auto").assert_success();
     for _ in 0..3 {
         let before = sandbox.nodes();
-        let mut restart = sandbox.command(&["cluster", "restart"]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        let mut restart = sandbox
+            .command(&["cluster", "restart"])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
         until("the node is stopped", TEST_TIMEOUT, || (sandbox.nodes() != before).then_some(()));
         kill(Pid::from_raw(restart.id().cast_signed()), Signal::SIGINT).unwrap();
         let code = until("the restart ends", TEST_TIMEOUT, || restart.try_wait().unwrap()).code();
@@ -335,16 +411,35 @@ fn up_on_a_running_cluster_applies_changes_or_explains_why_not() {
     let file = sandbox.path("cluster.yaml");
     fs::write(&file, "topics: {orders: {partitions: 2}}\nsettings: {num.partitions: 5}\n").unwrap();
     let up = sandbox.cluster_with_timeout(&format!("up -d -f {}", file.display())).assert_success();
-    assert!(up.stderr.contains("already running") && up.stderr.contains("klog cluster restart --rolling"), "{up:?}");
-    assert!(sandbox.klog(&["topic", "list", "-q", "--no-headers"]).assert_success().stdout.starts_with("orders\t2"));
+    assert!(
+        up.stderr.contains("already running")
+            && up.stderr.contains("klog cluster restart --rolling"),
+        "{up:?}"
+    );
+    assert!(
+        sandbox
+            .klog(&["topic", "list", "-q", "--no-headers"])
+            .assert_success()
+            .stdout
+            .starts_with("orders\t2")
+    );
     // The hint is repeated until the nodes are restarted.
-    assert!(sandbox.cluster("up -d").assert_success().stderr.contains("klog cluster restart --rolling"));
+    assert!(
+        sandbox.cluster("up -d").assert_success().stderr.contains("klog cluster restart --rolling")
+    );
     sandbox.cluster("restart --rolling").assert_success();
     assert!(!sandbox.cluster("up -d").assert_success().stderr.contains("klog cluster restart"));
     sandbox.klog(&["topic", "create", "-q", "t"]).assert_success();
-    assert!(sandbox.klog(&["topic", "list", "-q", "--no-headers", "t"]).assert_success().stdout.starts_with("t\t5"));
+    assert!(
+        sandbox
+            .klog(&["topic", "list", "-q", "--no-headers", "t"])
+            .assert_success()
+            .stdout
+            .starts_with("t\t5")
+    );
 
-    let port: u16 = sandbox.status()["brokers"].as_str().unwrap().rsplit(':').next().unwrap().parse().unwrap();
+    let port: u16 =
+        sandbox.status()["brokers"].as_str().unwrap().rsplit(':').next().unwrap().parse().unwrap();
     sandbox.cluster(&format!("up -d --port {port}")).assert_success();
     sandbox
         .cluster(&format!("up -d --port {}", port + 1))
@@ -363,9 +458,20 @@ fn topics_that_conflict_with_the_cluster_file_are_reported() {
         fs::write(&file, format!("topics: {topics}\n")).unwrap();
         sandbox.cluster(&format!("up -d -n 1 --port auto -f {}", file.display()))
     };
-    assert!(!up("{orders: {partitions: 2, configs: {retention.ms: 5000}}}").assert_success().stderr.contains("orders"));
-    let message = up("{orders: {partitions: 3, configs: {retention.ms: 6000}}}").assert_success().stderr;
-    assert!(["from 2 to 3", "from 5000 to 6000", "klog topic apply"].iter().all(|words| message.contains(words)), "{message}");
+    assert!(
+        !up("{orders: {partitions: 2, configs: {retention.ms: 5000}}}")
+            .assert_success()
+            .stderr
+            .contains("orders")
+    );
+    let message =
+        up("{orders: {partitions: 3, configs: {retention.ms: 6000}}}").assert_success().stderr;
+    assert!(
+        ["from 2 to 3", "from 5000 to 6000", "klog topic apply"]
+            .iter()
+            .all(|words| message.contains(words)),
+        "{message}"
+    );
     up("{wide: {replicas: 2}}").assert_failure(1, &["'wide'", "replication factor 2", "at most 1"]);
 }
 
@@ -376,11 +482,17 @@ fn group_list_reports_unavailable_coordinators() {
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     sandbox.klog(&["topic", "create", "-q", "t"]).assert_success();
     sandbox.klog(&["group", "reset", "g", "--to", "0", "-t", "t", "-y"]).assert_success();
-    let listed: Value = serde_json::from_str(&sandbox.klog(&["group", "list", "--json"]).assert_success().stdout).unwrap();
-    let gone: Vec<String> = (1..=3).filter(|id| listed["groups"][0]["coordinator"] != *id).map(|id| id.to_string()).collect();
+    let listed: Value =
+        serde_json::from_str(&sandbox.klog(&["group", "list", "--json"]).assert_success().stdout)
+            .unwrap();
+    let gone: Vec<String> = (1..=3)
+        .filter(|id| listed["groups"][0]["coordinator"] != *id)
+        .map(|id| id.to_string())
+        .collect();
     sandbox.cluster(&format!("kill {}", gone.join(" "))).assert_success();
-    let listed =
-        sandbox.klog(&["group", "list", "--names", "--no-headers"]).assert_failure(1, &["cannot list the groups coordinated by broker"]);
+    let listed = sandbox
+        .klog(&["group", "list", "--names", "--no-headers"])
+        .assert_failure(1, &["cannot list the groups coordinated by broker"]);
     assert_eq!(listed.stdout, "g\n");
 }
 
@@ -392,7 +504,9 @@ fn removed_topics_and_configs_stay_removed() {
     fs::write(&file, "topics: {orders: {}, audit: {}}\nsettings: {num.partitions: 5}\n").unwrap();
     sandbox.cluster(&up).assert_success();
     sandbox.klog(&["topic", "delete", "-q", "audit", "-y"]).assert_success();
-    let topics = || sandbox.klog(&["topic", "list", "-q", "--names", "--no-headers"]).assert_success().stdout;
+    let topics = || {
+        sandbox.klog(&["topic", "list", "-q", "--names", "--no-headers"]).assert_success().stdout
+    };
     for words in ["kill 1", "start 1", "down", "up -d"] {
         sandbox.cluster(words).assert_success();
     }
@@ -401,7 +515,14 @@ fn removed_topics_and_configs_stay_removed() {
     // The file replaces all configs, and a `--set` flag applies on top of it.
     let partitions = |topic: &str| {
         sandbox.klog(&["topic", "create", "-q", topic]).assert_success();
-        sandbox.klog(&["topic", "list", "-q", "--no-headers", topic]).assert_success().stdout.split('\t').nth(1).unwrap().to_owned()
+        sandbox
+            .klog(&["topic", "list", "-q", "--no-headers", topic])
+            .assert_success()
+            .stdout
+            .split('\t')
+            .nth(1)
+            .unwrap()
+            .to_owned()
     };
     assert_eq!(partitions("five"), "5");
     sandbox.cluster("down").assert_success();
@@ -411,7 +532,9 @@ fn removed_topics_and_configs_stay_removed() {
     assert!(topics().starts_with("audit\n"), "a topic that is listed again is recreated");
     sandbox.cluster("down").assert_success();
     // An invalid config blocks startup only until it is unset.
-    sandbox.cluster("up -d --set ssl.keystore.location=/no.pem").assert_failure(1, &["klog cluster up -d --unset KEY"]);
+    sandbox
+        .cluster("up -d --set ssl.keystore.location=/no.pem")
+        .assert_failure(1, &["klog cluster up -d --unset KEY"]);
     sandbox.cluster("up -d --unset num.partitions").assert_success();
     assert_eq!(partitions("one"), "1");
     sandbox.cluster("up -d --set ssl.keystore.location=/no.pem").assert_success();
@@ -419,7 +542,9 @@ fn removed_topics_and_configs_stay_removed() {
     sandbox.cluster("up -d").assert_failure(1, &["--unset KEY"]);
     sandbox.cluster("up -d --unset ssl.keystore.location").assert_success();
     // A cluster that never started saves no configs.
-    let never = sandbox.cluster("up -d -n 1 --port auto --name never --set ssl.keystore.location=/no.pem").assert_failure(1, &["died"]);
+    let never = sandbox
+        .cluster("up -d -n 1 --port auto --name never --set ssl.keystore.location=/no.pem")
+        .assert_failure(1, &["died"]);
     assert!(!never.stderr.contains("--unset"), "{never:?}");
 
     // Flags override the file.
@@ -436,9 +561,14 @@ fn status_reports_offline_partitions() {
     sandbox.klog(&["topic", "create", "-q", "t", "--assign", "2,2,1"]).assert_success();
     assert_eq!(sandbox.status()["offline"], 0);
     sandbox.cluster("kill 2").assert_success();
-    until("the partitions are offline", TEST_TIMEOUT, || (sandbox.status()["offline"] == 2).then_some(()));
+    until("the partitions are offline", TEST_TIMEOUT, || {
+        (sandbox.status()["offline"] == 2).then_some(())
+    });
     let status = sandbox.cluster("status").assert_success();
-    assert!(status.stderr.contains("3 partitions") && status.stderr.contains(", 2 offline"), "{status:?}");
+    assert!(
+        status.stderr.contains("3 partitions") && status.stderr.contains(", 2 offline"),
+        "{status:?}"
+    );
 }
 
 #[test]
@@ -450,9 +580,17 @@ fn every_start_command_reports_partitions_without_a_complete_replica() {
     sandbox.klog(&["produce", "t", "-l", sandbox.path("lines").to_str().unwrap()]).assert_success();
     sandbox.cluster("down").assert_success();
     fs::remove_dir_all(sandbox.clusters().join("dev/node-1/t-0")).unwrap();
-    for subcommands in [&["start 1 2 3"][..], &["restart"], &["stop 2", "start 2"], &["down", "up -d"]] {
-        let message = subcommands.iter().map(|subcommand| sandbox.cluster(subcommand).assert_success().stderr).collect::<String>();
-        assert!(message.contains("no replica is known to have all records of 1 partition"), "{subcommands:?}: {message}");
+    for subcommands in
+        [&["start 1 2 3"][..], &["restart"], &["stop 2", "start 2"], &["down", "up -d"]]
+    {
+        let message = subcommands
+            .iter()
+            .map(|subcommand| sandbox.cluster(subcommand).assert_success().stderr)
+            .collect::<String>();
+        assert!(
+            message.contains("no replica is known to have all records of 1 partition"),
+            "{subcommands:?}: {message}"
+        );
     }
 }
 
@@ -462,7 +600,8 @@ fn records_on_an_unreachable_node_are_not_reported_lost() {
     sandbox.cluster("up -d -n 4 --port auto").assert_success();
     sandbox.klog(&["topic", "create", "-q", "t", "--assign", "4"]).assert_success();
     sandbox.cluster("delay 4 20000").assert_success();
-    let status = || serde_json::from_str::<Value>(&sandbox.cluster("status --json").stdout).unwrap();
+    let status =
+        || serde_json::from_str::<Value>(&sandbox.cluster("status --json").stdout).unwrap();
     until("the failure is detected", TEST_TIMEOUT, || (status()["offline"] == 1).then_some(()));
     let restarted = sandbox.cluster("restart 2").assert_success();
     assert!(!restarted.stderr.contains("--unclean"), "{restarted:?}");
@@ -474,14 +613,22 @@ fn quorum_and_info_fail_promptly_without_a_controller() {
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     sandbox.klog(&["topic", "create", "-q", "t", "-r", "3"]).assert_success();
     sandbox.cluster("kill 2 3").assert_success();
-    until("node 1 is not the controller", TEST_TIMEOUT, || sandbox.status()["nodes"][0]["role"].is_null().then_some(()));
+    until("node 1 is not the controller", TEST_TIMEOUT, || {
+        sandbox.status()["nodes"][0]["role"].is_null().then_some(())
+    });
     for words in ["quorum", "info"] {
-        sandbox.cluster_with_timeout(words).assert_failure(1, &["no controller", "a majority of the voters"]);
+        sandbox
+            .cluster_with_timeout(words)
+            .assert_failure(1, &["no controller", "a majority of the voters"]);
     }
     // Node 1 still serves stale metadata.
     let status = sandbox.status();
     for dead in [1, 2] {
-        assert_eq!((&status["nodes"][dead]["in_sync"], &status["nodes"][dead]["leader_of"]), (&0.into(), &0.into()), "{status}");
+        assert_eq!(
+            (&status["nodes"][dead]["in_sync"], &status["nodes"][dead]["leader_of"]),
+            (&0.into(), &0.into()),
+            "{status}"
+        );
     }
     assert_eq!(status["under_replicated"], 1, "{status}");
     assert!(sandbox.cluster("status").assert_success().stderr.contains("there is no controller"));
@@ -491,7 +638,9 @@ fn quorum_and_info_fail_promptly_without_a_controller() {
 fn run_puts_only_klog_on_the_path_and_rejects_a_nested_up() {
     let sandbox = Sandbox::new();
     let script = "ls ${PATH%%:*}; klog cluster up -d --port auto";
-    let run = sandbox.klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script]).assert_failure(2, &["inside 'klog cluster run'"]);
+    let run = sandbox
+        .klog(&["cluster", "run", "-n", "1", "--", "sh", "-c", script])
+        .assert_failure(2, &["inside 'klog cluster run'"]);
     assert_eq!(run.stdout, "klog\n");
 }
 
@@ -499,11 +648,22 @@ fn run_puts_only_klog_on_the_path_and_rejects_a_nested_up() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn ctrl_c_reaches_only_the_command() {
-    // The shell waits for a subshell, because a trap that fires just before its own `read` would not interrupt that.
-    let script =
-        r#"node=$(klog cluster status --no-headers | cut -f 2); trap 'kill -9 $node; read line; exit 7' INT; (echo waiting; read line); :"#;
+    // The shell waits for a subshell, because a trap that fires just before its own `read` would
+    // not interrupt that.
+    let script = r#"node=$(klog cluster status --no-headers | cut -f 2); trap 'kill -9 $node; read line; exit 7' INT; (echo waiting; read line); :"#;
     let mut command = std::process::Command::new("setsid");
-    command.args(["--ctty", env!("CARGO_BIN_EXE_klog"), "cluster", "run", "-n", "1", "--", "sh", "-c", script]);
+    command.args([
+        "--ctty",
+        env!("CARGO_BIN_EXE_klog"),
+        "cluster",
+        "run",
+        "-n",
+        "1",
+        "--",
+        "sh",
+        "-c",
+        script,
+    ]);
     let mut terminal = crate::terminal::Terminal::start(command);
     terminal.wait_for_text("waiting");
     terminal.press("\x03");
@@ -516,11 +676,21 @@ fn ctrl_c_reaches_only_the_command() {
 fn leadership_is_rebalanced_after_restarts() {
     let sandbox = Sandbox::with_nodes(3);
     sandbox.klog(&["topic", "create", "-q", "t", "-p", "12", "-r", "3"]).assert_success();
-    for subcommands in [&["stop 1", "stop 2", "down", "up -d"][..], &["restart --rolling"], &["stop 1", "stop 2", "stop 3", "start 1 2 3"]]
-    {
-        subcommands.iter().for_each(|subcommand| drop(sandbox.cluster(subcommand).assert_success()));
+    for subcommands in [
+        &["stop 1", "stop 2", "down", "up -d"][..],
+        &["restart --rolling"],
+        &["stop 1", "stop 2", "stop 3", "start 1 2 3"],
+    ] {
+        subcommands
+            .iter()
+            .for_each(|subcommand| drop(sandbox.cluster(subcommand).assert_success()));
         until("each node leads four partitions", TEST_TIMEOUT / 4, || {
-            sandbox.status()["nodes"].as_array().unwrap().iter().all(|node| node["leader_of"] == 4).then_some(())
+            sandbox.status()["nodes"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|node| node["leader_of"] == 4)
+                .then_some(())
         });
     }
 }
@@ -530,9 +700,18 @@ fn leadership_is_rebalanced_after_restarts() {
 fn state_file_lists_the_voters_after_an_interrupted_add() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 2 --port auto").assert_success();
-    let voters_count =
-        || serde_json::from_str::<Value>(&sandbox.cluster("quorum --json").stdout).unwrap()["voters"].as_array().unwrap().len();
-    let adding = sandbox.command(&["cluster", "add"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let voters_count = || {
+        serde_json::from_str::<Value>(&sandbox.cluster("quorum --json").stdout).unwrap()["voters"]
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    let adding = sandbox
+        .command(&["cluster", "add"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let signal = |signal| kill(Pid::from_raw(adding.id().cast_signed()), signal).unwrap();
     until("it is started", TEST_TIMEOUT, || (sandbox.nodes().len() == 3).then_some(()));
     signal(Signal::SIGSTOP);
@@ -550,28 +729,46 @@ fn add_prints_the_new_node_before_checking_topics() {
     let sandbox = Sandbox::new();
     // With the default, the controller gives the internal topics a third replica by itself.
     sandbox
-        .cluster(&format!("up -d -n 2 --port auto --set {} --set offsets.topic.replication.factor=2", crate::support::LONG_SESSION))
+        .cluster(&format!(
+            "up -d -n 2 --port auto --set {} --set offsets.topic.replication.factor=2",
+            crate::support::LONG_SESSION
+        ))
         .assert_success();
     sandbox.produce("t --create", "x");
     sandbox.run("consume t -g g -e").assert_success();
     let message = fs::File::create(sandbox.path("said")).unwrap();
-    let ended = sandbox.command(&["cluster", "add"]).stdout(message.try_clone().unwrap()).stderr(message).status().unwrap();
+    let ended = sandbox
+        .command(&["cluster", "add"])
+        .stdout(message.try_clone().unwrap())
+        .stderr(message)
+        .status()
+        .unwrap();
     let message = fs::read_to_string(sandbox.path("said")).unwrap();
     assert!(ended.success(), "{message}");
-    assert!(message.split_once("3\t127.0.0.1:").is_some_and(|(_, later)| later.contains("has too few replicas")), "{message}");
+    assert!(
+        message
+            .split_once("3\t127.0.0.1:")
+            .is_some_and(|(_, later)| later.contains("has too few replicas")),
+        "{message}"
+    );
 }
 
 fn saved_voter_count(sandbox: &Sandbox) -> usize {
-    let state: Value = serde_json::from_slice(&fs::read(sandbox.clusters().join("dev/cluster.json")).unwrap()).unwrap();
+    let state: Value =
+        serde_json::from_slice(&fs::read(sandbox.clusters().join("dev/cluster.json")).unwrap())
+            .unwrap();
     state["nodes"].as_array().unwrap().iter().filter(|node| node["voter"] == true).count()
 }
 
-/// Node 2 is down when node 3 is added, so both become voters when it returns. Promoting a just-isolated node would lose the quorum.
+/// Node 2 is down when node 3 is added, so both become voters when it returns. Promoting a
+/// just-isolated node would lose the quorum.
 #[test]
 fn state_file_lists_the_voters_after_a_node_returns() {
     for (away, back) in [("stop 2", "start 2"), ("isolate 2", "heal")] {
         let sandbox = Sandbox::new();
-        sandbox.cluster("up -d -n 2 --port auto --set broker.session.timeout.ms=5000").assert_success();
+        sandbox
+            .cluster("up -d -n 2 --port auto --set broker.session.timeout.ms=5000")
+            .assert_success();
         sandbox.cluster(away).assert_success();
         sandbox.cluster("add").assert_success();
         assert_eq!(saved_voter_count(&sandbox), 1, "{away}");
@@ -585,28 +782,51 @@ fn node_paused_twice_accepts_clients_after_resume() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 3 --port auto").assert_success();
     let address = sandbox.status()["nodes"][1]["address"].as_str().unwrap().to_owned();
-    ["pause 2", "pause 2", "resume 2"].into_iter().for_each(|subcommand| drop(sandbox.cluster(subcommand).assert_success()));
+    ["pause 2", "pause 2", "resume 2"]
+        .into_iter()
+        .for_each(|subcommand| drop(sandbox.cluster(subcommand).assert_success()));
     until("the node responds", TEST_TIMEOUT / 2, || {
         let mut client = RawConnection::connect(&address).ok()?;
         // A connection that is shut down on accept may still serve its first request.
-        (0..3).try_for_each(|_| client.send(0, &ApiVersionsRequest::default()).and_then(|_| client.read_frame()).ok()?.map(drop))
+        (0..3).try_for_each(|_| {
+            client
+                .send(0, &ApiVersionsRequest::default())
+                .and_then(|_| client.read_frame())
+                .ok()?
+                .map(drop)
+        })
     });
 }
 
 #[test]
 fn hints_refer_to_the_selected_cluster() {
     let sandbox = Sandbox::new();
-    sandbox.cluster("start --name stage 1").assert_failure(1, &["run: klog cluster up --name stage\n"]);
+    sandbox
+        .cluster("start --name stage 1")
+        .assert_failure(1, &["run: klog cluster up --name stage\n"]);
     fs::write(sandbox.path("none.yaml"), "topics: {}").unwrap();
-    let apply = format!("topic apply -b 127.0.0.1:1 --prune -f {}", sandbox.path("none.yaml").display());
+    let apply =
+        format!("topic apply -b 127.0.0.1:1 --prune -f {}", sandbox.path("none.yaml").display());
     sandbox.run(&apply).assert_failure(2, &["klog topic delete -b 127.0.0.1:1 -r"]);
-    assert!(!sandbox.cluster("up -d stage -n 1 --port auto --set log.retention.hours=-1").assert_success().stderr.contains("state file"));
+    assert!(
+        !sandbox
+            .cluster("up -d stage -n 1 --port auto --set log.retention.hours=-1")
+            .assert_success()
+            .stderr
+            .contains("state file")
+    );
     sandbox.cluster("down").assert_success();
     let file = sandbox.clusters().join("stage/cluster.json");
     fs::write(&file, "").unwrap();
     sandbox.cluster("up -d stage").assert_failure(1, &["need their configs again"]);
     fs::remove_file(&file).unwrap();
-    assert!(sandbox.cluster("up -d stage --port auto").assert_success().stderr.contains("need their configs again"));
+    assert!(
+        sandbox
+            .cluster("up -d stage --port auto")
+            .assert_success()
+            .stderr
+            .contains("need their configs again")
+    );
 }
 
 #[test]
@@ -616,7 +836,9 @@ fn dry_runs_warn_and_fail_like_real_runs() {
     assert!(message("cluster elect --unclean").contains("may lose acknowledged records"));
     sandbox.produce("t", "a\n");
     sandbox.run("consume t -e -g g").assert_success();
-    assert!(message("topic delete __consumer_offsets").contains("would also delete committed offsets"));
+    assert!(
+        message("topic delete __consumer_offsets").contains("would also delete committed offsets")
+    );
     // The cluster has no authorizer.
     sandbox.run("acl add read --user x --topic t --dry-run").assert_failure(1, &[]);
 }
@@ -642,13 +864,18 @@ fn client_quota_does_not_block_node_startup() {
 fn acls_do_not_block_startup_or_hide_replicas_from_decommission() {
     let sandbox = Sandbox::new();
     sandbox
-        .cluster("up -d --port auto --set authorizer.class.name=StandardAuthorizer --set allow.everyone.if.no.acl.found=true")
+        .cluster(
+            "up -d --port auto --set authorizer.class.name=StandardAuthorizer --set \
+             allow.everyone.if.no.acl.found=true",
+        )
         .assert_success();
     sandbox.run("topic create secret --assign 3").assert_success();
     sandbox.klog(&["acl", "add", "read", "--user", "alice", "-t", "*"]).assert_success();
     sandbox.cluster("kill 2").assert_success();
     sandbox.cluster_with_timeout("start 2").assert_success();
-    sandbox.cluster_with_timeout("decommission 3 -y").assert_failure(1, &["node 3 has replicas of topics that ACLs hide"]);
+    sandbox
+        .cluster_with_timeout("decommission 3 -y")
+        .assert_failure(1, &["node 3 has replicas of topics that ACLs hide"]);
 }
 
 /// A rolling restart relies on the same figures.
@@ -656,13 +883,24 @@ fn acls_do_not_block_startup_or_hide_replicas_from_decommission() {
 fn acls_hide_nothing_from_cluster_status() {
     let sandbox = Sandbox::new();
     sandbox
-        .cluster("up -d --port auto --set authorizer.class.name=StandardAuthorizer --set allow.everyone.if.no.acl.found=true")
+        .cluster(
+            "up -d --port auto --set authorizer.class.name=StandardAuthorizer --set \
+             allow.everyone.if.no.acl.found=true",
+        )
         .assert_success();
     sandbox.run("topic create secret --assign 3").assert_success();
     sandbox.run("acl add all --user alice -t secret --cluster").assert_success();
-    until("it is hidden", TEST_TIMEOUT, || (!sandbox.run("topic list").assert_success().stdout.contains("secret")).then_some(()));
+    until("it is hidden", TEST_TIMEOUT, || {
+        (!sandbox.run("topic list").assert_success().stdout.contains("secret")).then_some(())
+    });
     assert!(sandbox.cluster("status").assert_success().stdout.contains("controller"));
-    assert!(sandbox.cluster("stop 3").assert_success().stderr.contains("partitions of 'secret' have no replica on a running node"));
+    assert!(
+        sandbox
+            .cluster("stop 3")
+            .assert_success()
+            .stderr
+            .contains("partitions of 'secret' have no replica on a running node")
+    );
     assert_eq!(sandbox.status()["under_replicated"], 1);
 }
 
@@ -671,7 +909,9 @@ fn cluster_file_topics_are_created_through_a_reachable_node() {
     let sandbox = Sandbox::with_nodes(3);
     sandbox.cluster("isolate 1").assert_success();
     fs::write(sandbox.path("cluster.yaml"), "topics: {new: {replicas: 1}}\n").unwrap();
-    sandbox.cluster(&format!("up -d -f {}", sandbox.path("cluster.yaml").display())).assert_success();
+    sandbox
+        .cluster(&format!("up -d -f {}", sandbox.path("cluster.yaml").display()))
+        .assert_success();
 }
 
 #[test]
@@ -692,7 +932,9 @@ fn truncated_compacted_replica_has_every_key_of_its_new_leader() {
     sandbox.cluster("elect --unclean -y").assert_success();
     sandbox.produce("t -K= --timestamp 1", "y=1\n");
     sandbox.cluster_with_timeout("start 4").assert_success();
-    until("it is in sync", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] == 0).then_some(()));
+    until("it is in sync", TEST_TIMEOUT, || {
+        (sandbox.status()["under_replicated"] == 0).then_some(())
+    });
     sandbox.cluster("stop 2").assert_success();
     assert_eq!(read(), "a=1\nb=1\ny=1\n");
 }

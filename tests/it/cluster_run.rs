@@ -29,14 +29,20 @@ fn is_empty(dir: &Path) -> bool {
 /// Finds the node processes by their command line, which mentions `dir`.
 fn nodes_of(dir: &Path) -> Vec<Pid> {
     let dir = dir.to_str().unwrap();
-    sys::all_pids().filter(|pid| sys::command_line(*pid).iter().any(|arg| arg.contains(dir))).map(Pid::from_raw).collect()
+    sys::all_pids()
+        .filter(|pid| sys::command_line(*pid).iter().any(|arg| arg.contains(dir)))
+        .map(Pid::from_raw)
+        .collect()
 }
 
 /// Finds all descendants of a run by the `TMPDIR` in their environment.
 fn started_by(temporary: &Path) -> Vec<String> {
     let variable = format!("TMPDIR={}", temporary.to_str().unwrap());
-    let descendants = sys::all_pids().filter(|pid| sys::variables(*pid).any(|pair| pair == variable.as_bytes()));
-    descendants.map(|pid| sys::command_line(pid).iter().flat_map(|arg| [arg.as_str(), "\0"]).collect()).collect()
+    let descendants =
+        sys::all_pids().filter(|pid| sys::variables(*pid).any(|pair| pair == variable.as_bytes()));
+    descendants
+        .map(|pid| sys::command_line(pid).iter().flat_map(|arg| [arg.as_str(), "\0"]).collect())
+        .collect()
 }
 
 /// A run whose command waits for the end of its input.
@@ -48,7 +54,8 @@ struct BlockedRun {
 
 impl BlockedRun {
     fn start() -> BlockedRun {
-        let (command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", "echo ready; exec cat"]);
+        let (command, temporary) =
+            cluster_run(&["-n", "1", "--", "sh", "-c", "echo ready; exec cat"]);
         BlockedRun::spawn(command, temporary)
     }
 
@@ -56,12 +63,21 @@ impl BlockedRun {
     fn start_with_nohup() -> BlockedRun {
         let (run, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", "echo ready; exec cat"]);
         let mut command = Command::new("sh");
-        command.args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(run.get_program()).args(run.get_args()).env("TMPDIR", temporary.path());
+        command
+            .args(["-c", "trap '' HUP; exec \"$0\" \"$@\""])
+            .arg(run.get_program())
+            .args(run.get_args())
+            .env("TMPDIR", temporary.path());
         BlockedRun::spawn(command, temporary)
     }
 
     fn spawn(mut command: Command, temporary: TempDir) -> BlockedRun {
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut output = BufReader::new(child.stdout.take().unwrap());
         let mut line = String::new();
         output.read_line(&mut line).unwrap();
@@ -72,12 +88,16 @@ impl BlockedRun {
 
     /// The command lines of the run's `cat` processes.
     fn cats(&self) -> Vec<String> {
-        started_by(self.temporary.path()).into_iter().filter(|words| words.starts_with("cat")).collect()
+        started_by(self.temporary.path())
+            .into_iter()
+            .filter(|words| words.starts_with("cat"))
+            .collect()
     }
 
     /// Waits for the run to exit. Returns the exit code and stderr.
     fn end(mut self) -> (Option<i32>, String) {
-        let status = until("klog cluster run ended", TEST_TIMEOUT, || self.child.try_wait().unwrap());
+        let status =
+            until("klog cluster run ended", TEST_TIMEOUT, || self.child.try_wait().unwrap());
         // Closing stdin ends any leftover command, which then releases stderr.
         drop(self.child.stdin.take());
         let mut text = String::new();
@@ -86,7 +106,8 @@ impl BlockedRun {
         // If the run was killed, the node cleans up asynchronously.
         let killed = status.signal().is_some();
         until("nothing is left", TEST_TIMEOUT, || {
-            let nothing = nodes_of(self.temporary.path()).is_empty() && is_empty(self.temporary.path());
+            let nothing =
+                nodes_of(self.temporary.path()).is_empty() && is_empty(self.temporary.path());
             assert!(nothing || killed);
             nothing.then_some(())
         });
@@ -96,7 +117,13 @@ impl BlockedRun {
 
 #[test]
 fn invalid_node_count_is_a_usage_error() {
-    for wrong in [&["-n", "none", "--", "true"][..], &["-n", "0", "--", "true"], &["-n", "65", "--", "true"], &[], &["--"]] {
+    for wrong in [
+        &["-n", "none", "--", "true"][..],
+        &["-n", "0", "--", "true"],
+        &["-n", "65", "--", "true"],
+        &[],
+        &["--"],
+    ] {
         let (mut command, temporary) = cluster_run(wrong);
         command.assert().code(2);
         assert!(is_empty(temporary.path()));
@@ -133,7 +160,11 @@ fn the_exit_code_is_that_of_the_command() {
 fn inherited_descriptor_above_the_limit_does_not_prevent_startup() {
     let temporary = tempfile::tempdir().unwrap();
     let script = r#"exec 300</dev/null; ulimit -Sn 256; exec "$0" cluster run -n 1 -- true"#;
-    Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path()).assert().code(0);
+    Command::new("bash")
+        .args(["-c", script, env!("CARGO_BIN_EXE_klog")])
+        .env("TMPDIR", temporary.path())
+        .assert()
+        .code(0);
 }
 
 #[test]
@@ -142,7 +173,15 @@ fn inherited_signal_dispositions_affect_neither_exit_code_nor_nodes() {
     let temporary = tempfile::tempdir().unwrap();
     let script = r#"grep -q 'SigBlk:.0*$' /proc/$(klog cluster status --no-headers | cut -f 2)/status && exit 7"#;
     let mut command = Command::new("env");
-    command.args(["--ignore-signal=CHLD", "--block-signal=USR2", env!("CARGO_BIN_EXE_klog"), "cluster", "run", "-n", "1"]);
+    command.args([
+        "--ignore-signal=CHLD",
+        "--block-signal=USR2",
+        env!("CARGO_BIN_EXE_klog"),
+        "cluster",
+        "run",
+        "-n",
+        "1",
+    ]);
     command.args(["--", "sh", "-c", script]).env("TMPDIR", temporary.path()).assert().code(7);
 }
 
@@ -152,12 +191,17 @@ fn memory_defaults_follow_the_rlimit_unless_overridden() {
     let temporary = tempfile::tempdir().unwrap();
     let script = r#"ulimit -d 524288; exec "$0" cluster run -n 1 --set queued.max.request.bytes=777 -- \
         "$0" config get log.cleaner.dedupe.buffer.size queued.max.request.bytes"#;
-    let run = Command::new("bash").args(["-c", script, env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path()).assert().code(0);
+    let run = Command::new("bash")
+        .args(["-c", script, env!("CARGO_BIN_EXE_klog")])
+        .env("TMPDIR", temporary.path())
+        .assert()
+        .code(0);
     let message = String::from_utf8_lossy(&run.get_output().stdout);
     assert!(message.contains("67108864") && message.contains("777"), "{message}");
 }
 
-/// Only the run receives the signal. It sends SIGTERM to the command, stops the node and removes the directory.
+/// Only the run receives the signal. It sends SIGTERM to the command, stops the node and removes
+/// the directory.
 #[test]
 fn a_signal_leaves_nothing_behind() {
     for signal in shutdown_signals() {
@@ -167,11 +211,13 @@ fn a_signal_leaves_nothing_behind() {
     }
 }
 
-/// A shell does not forward SIGTERM to its children. A process in another session, such as a node of another cluster, must survive.
+/// A shell does not forward SIGTERM to its children. A process in another session, such as a node
+/// of another cluster, must survive.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn signal_also_stops_the_descendants_of_the_command() {
-    let script = "exec 3<&0; (cat <&3 &); (trap '' TERM; exec cat <&3) & setsid sh -c 'echo ready; exec cat -u' <&3; :";
+    let script = "exec 3<&0; (cat <&3 &); (trap '' TERM; exec cat <&3) & setsid sh -c 'echo \
+         ready; exec cat -u' <&3; :";
     let (command, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", script]);
     let mut run = BlockedRun::spawn(command, temporary);
     until("all have started", TEST_TIMEOUT, || (run.cats().len() == 3).then_some(()));
@@ -195,16 +241,25 @@ fn descendants_spawned_during_shutdown_are_stopped_too() {
     assert_eq!(run.end().0, Some(0));
 }
 
-/// `timeout` and CI runners signal the whole process group. Many programs treat a second signal as a forced exit.
+/// `timeout` and CI runners signal the whole process group. Many programs treat a second signal as
+/// a forced exit.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn group_signal_is_not_sent_twice_and_nohup_processes_survive() {
     let inner = "trap 'echo term >&2' TERM; echo ready; cat; timeout 0.1 cat";
-    let script = format!("exec 3<&0; (trap '' HUP TERM; exec cat -u <&3 >/dev/null 2>&1) & sh -c \"{inner}\"; :");
+    let script = format!(
+        "exec 3<&0; (trap '' HUP TERM; exec cat -u <&3 >/dev/null 2>&1) & sh -c \"{inner}\"; :"
+    );
     let (klog, temporary) = cluster_run(&["-n", "1", "--", "sh", "-c", &script]);
-    // If the tests ran under `nohup`, every process would ignore SIGHUP and none could be recognized by that.
+    // If the tests ran under `nohup`, every process would ignore SIGHUP and none could be
+    // recognized by that.
     let mut command = Command::new("env");
-    command.arg("--default-signal=HUP").arg(klog.get_program()).args(klog.get_args()).env("TMPDIR", temporary.path()).process_group(0);
+    command
+        .arg("--default-signal=HUP")
+        .arg(klog.get_program())
+        .args(klog.get_args())
+        .env("TMPDIR", temporary.path())
+        .process_group(0);
     let mut run = BlockedRun::spawn(command, temporary);
     until("all have started", TEST_TIMEOUT, || (run.cats().len() == 2).then_some(()));
     killpg(Pid::from_raw(run.child.id().cast_signed()), Signal::SIGTERM).unwrap();
@@ -228,15 +283,22 @@ fn nothing_outlives_a_killed_run() {
         let mut run = BlockedRun::start();
         if paused {
             let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-            let cluster = fs::read_dir(run.temporary.path()).unwrap().next().unwrap().unwrap().path();
+            let cluster =
+                fs::read_dir(run.temporary.path()).unwrap().next().unwrap().unwrap().path();
             command.args(["cluster", "add"]).env("KLOG_CLUSTER", &cluster).assert().code(0);
-            Command::new(env!("CARGO_BIN_EXE_klog")).args(["cluster", "pause", "2"]).env("KLOG_CLUSTER", &cluster).assert().code(0);
+            Command::new(env!("CARGO_BIN_EXE_klog"))
+                .args(["cluster", "pause", "2"])
+                .env("KLOG_CLUSTER", &cluster)
+                .assert()
+                .code(0);
         }
         // Keep stdin open, so that the command does not exit by reaching its end.
         let input = run.child.stdin.take();
         run.child.kill().unwrap();
         run.child.wait().unwrap();
-        until("all that it started is gone", TEST_TIMEOUT, || started_by(run.temporary.path()).is_empty().then_some(()));
+        until("all that it started is gone", TEST_TIMEOUT, || {
+            started_by(run.temporary.path()).is_empty().then_some(())
+        });
         drop(input);
         assert_eq!(run.end().0, None);
     }
@@ -246,7 +308,9 @@ fn nothing_outlives_a_killed_run() {
 fn node_death_fails_the_run() {
     let mut run = BlockedRun::start();
     kill(nodes_of(run.temporary.path())[0], Signal::SIGKILL).unwrap();
-    until("the node is gone", TEST_TIMEOUT, || nodes_of(run.temporary.path()).is_empty().then_some(()));
+    until("the node is gone", TEST_TIMEOUT, || {
+        nodes_of(run.temporary.path()).is_empty().then_some(())
+    });
     drop(run.child.stdin.take());
     let (code, text) = run.end();
     assert_eq!(code, Some(1));
@@ -255,7 +319,12 @@ fn node_death_fails_the_run() {
 
 /// Starts a command that runs `klog cluster run --hold`, and reads the cluster's details.
 fn hold(mut command: Command, temporary: TempDir) -> (BlockedRun, serde_json::Value) {
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
     let mut line = String::new();
     output.read_line(&mut line).unwrap();
@@ -264,10 +333,18 @@ fn hold(mut command: Command, temporary: TempDir) -> (BlockedRun, serde_json::Va
 
 #[test]
 fn hold_prints_an_environment_that_overrides_the_users_and_ends_with_stdin() {
-    let (command, temporary) = cluster_run(&["--hold", "--tls", "--sasl", "PLAIN", "--with", "registry", "--topic", "orders:4"]);
+    let (command, temporary) = cluster_run(&[
+        "--hold", "--tls", "--sasl", "PLAIN", "--with", "registry", "--topic", "orders:4",
+    ]);
     let (mut run, details) = hold(command, temporary);
-    assert_eq!(details["librdkafka_properties"]["sasl.password"].as_str().unwrap(), details["password"]);
-    assert_eq!(details["java_properties"]["ssl.truststore.location"].as_str().unwrap(), details["ca_file"]);
+    assert_eq!(
+        details["librdkafka_properties"]["sasl.password"].as_str().unwrap(),
+        details["password"]
+    );
+    assert_eq!(
+        details["java_properties"]["ssl.truststore.location"].as_str().unwrap(),
+        details["ca_file"]
+    );
     assert_eq!(details["env"]["SCHEMA_REGISTRY_URL"].as_str().unwrap(), details["registry_url"]);
 
     let config = tempfile::tempdir().unwrap();
@@ -276,10 +353,22 @@ fn hold_prints_an_environment_that_overrides_the_users_and_ends_with_stdin() {
     let klog = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
         command.env("XDG_CONFIG_HOME", config.path());
-        for name in ["KLOG_BROKERS", "KLOG_CLUSTER", "KLOG_SASL_PASSWORD", "KLOG_SCHEMA_REGISTRY_URL", "KLOG_SCHEMA_REGISTRY_USER_INFO"] {
+        for name in [
+            "KLOG_BROKERS",
+            "KLOG_CLUSTER",
+            "KLOG_SASL_PASSWORD",
+            "KLOG_SCHEMA_REGISTRY_URL",
+            "KLOG_SCHEMA_REGISTRY_USER_INFO",
+        ] {
             command.env(name, "not:valid:");
         }
-        command.envs(details["cli_env"].as_object().unwrap().iter().map(|(name, value)| (name, value.as_str().unwrap())));
+        command.envs(
+            details["cli_env"]
+                .as_object()
+                .unwrap()
+                .iter()
+                .map(|(name, value)| (name, value.as_str().unwrap())),
+        );
         command.args(arguments).assert()
     };
     klog(&["consume", "orders", "-e", "-p", "3"]).success();
@@ -294,7 +383,9 @@ fn hold_prints_an_environment_that_overrides_the_users_and_ends_with_stdin() {
 fn hold_ends_with_its_parent_even_if_stdin_stays_open() {
     let temporary = tempfile::tempdir().unwrap();
     let mut shell = Command::new("sh");
-    shell.args(["-c", "\"$0\" cluster run --hold; true", env!("CARGO_BIN_EXE_klog")]).env("TMPDIR", temporary.path());
+    shell
+        .args(["-c", "\"$0\" cluster run --hold; true", env!("CARGO_BIN_EXE_klog")])
+        .env("TMPDIR", temporary.path());
     let (mut run, _) = hold(shell, temporary);
     let _stdin = run.child.stdin.take();
     run.child.kill().unwrap();
@@ -317,7 +408,15 @@ fn hold_fails_if_a_node_died() {
 
 #[test]
 fn invalid_topics_and_a_command_with_hold_are_usage_errors() {
-    for wrong in ["--topic=a b", "--topic=", "--topic=a:0", "--topic=a:1:x", "--topic=a:1:1:1", "--topic=a:1:70000", "true"] {
+    for wrong in [
+        "--topic=a b",
+        "--topic=",
+        "--topic=a:0",
+        "--topic=a:1:x",
+        "--topic=a:1:1:1",
+        "--topic=a:1:70000",
+        "true",
+    ] {
         let (mut command, temporary) = cluster_run(&["--hold", wrong]);
         command.assert().code(2);
         assert!(is_empty(temporary.path()));

@@ -1,4 +1,5 @@
-//! Local clusters with TLS, SASL or an exposed listener, and the users, ACLs and seeds of `cluster.yaml`.
+//! Local clusters with TLS, SASL or an exposed listener, and the users, ACLs and seeds of
+//! `cluster.yaml`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -9,7 +10,8 @@ use crate::support::{TEST_TIMEOUT, skip, until};
 /// Writes `cluster.yaml` and starts one node from it.
 pub fn up_from(sandbox: &Sandbox, yaml: &str) -> CommandOutput {
     fs::write(sandbox.path("cluster.yaml"), yaml).unwrap();
-    sandbox.cluster(&format!("up -d -n 1 --port auto -f {}", sandbox.path("cluster.yaml").display()))
+    sandbox
+        .cluster(&format!("up -d -n 1 --port auto -f {}", sandbox.path("cluster.yaml").display()))
 }
 
 #[test]
@@ -17,11 +19,18 @@ pub fn up_from(sandbox: &Sandbox, yaml: &str) -> CommandOutput {
 fn every_subcommand_works_with_tls_sasl_and_acls() {
     let sandbox = Sandbox::new();
     sandbox
-        .cluster("up -d --port auto --tls --sasl plain --expose 127.0.0.2 --set authorizer.class.name=StandardAuthorizer")
+        .cluster(
+            "up -d --port auto --tls --sasl plain --expose 127.0.0.2 --set \
+             authorizer.class.name=StandardAuthorizer",
+        )
         .assert_success();
     sandbox.run("topic create t -r 3").assert_success();
     sandbox.produce("t", "kept");
-    let replicated = || until("all replicas are in sync", TEST_TIMEOUT, || (sandbox.status()["under_replicated"] == 0).then_some(()));
+    let replicated = || {
+        until("all replicas are in sync", TEST_TIMEOUT, || {
+            (sandbox.status()["under_replicated"] == 0).then_some(())
+        })
+    };
     let paused = sandbox.cluster("pause 3").assert_success();
     assert!(!paused.stderr.contains("no other node took over"), "{paused:?}");
     sandbox.cluster("resume 3").assert_success();
@@ -43,7 +52,10 @@ fn every_subcommand_works_with_tls_sasl_and_acls() {
     }
     assert_eq!(sandbox.run("consume t -e").assert_success().stdout, "kept\n");
     let properties = fs::read_to_string(sandbox.clusters().join("dev/java.properties")).unwrap();
-    assert!(properties.starts_with(&format!("bootstrap.servers={}\n", sandbox.status()["brokers"].as_str().unwrap())));
+    assert!(properties.starts_with(&format!(
+        "bootstrap.servers={}\n",
+        sandbox.status()["brokers"].as_str().unwrap()
+    )));
     sandbox.cluster("down").assert_success();
     sandbox.cluster("rm -y").assert_success();
     assert!(!sandbox.clusters().join("dev").exists());
@@ -54,9 +66,13 @@ fn every_subcommand_works_with_tls_sasl_and_acls() {
 fn credentials_are_private_and_security_outlasts_the_state_file() {
     let sandbox = Sandbox::new();
     let outsider = Sandbox::new();
-    let up = sandbox.cluster("up -d -n 1 --port auto --tls --sasl SCRAM-SHA-256 --expose 127.0.0.2").assert_success();
+    let up = sandbox
+        .cluster("up -d -n 1 --port auto --tls --sasl SCRAM-SHA-256 --expose 127.0.0.2")
+        .assert_success();
     let file = |name: &str| sandbox.clusters().join("dev").join(name);
-    for name in ["password", "ca-key.pem", "broker.pem", "java.properties", "librdkafka-exposed.properties"] {
+    for name in
+        ["password", "ca-key.pem", "broker.pem", "java.properties", "librdkafka-exposed.properties"]
+    {
         assert_eq!(file(name).metadata().unwrap().mode() & 0o777, 0o600, "{name}");
     }
     let [password, ca] = ["password", "ca.pem"].map(|name| fs::read_to_string(file(name)).unwrap());
@@ -72,7 +88,9 @@ fn credentials_are_private_and_security_outlasts_the_state_file() {
     let list = |name| format!("topic list -F {}", file(name).display());
     outsider.run(&list("java.properties")).assert_success();
     outsider.run(&list("librdkafka-exposed.properties")).assert_success();
-    outsider.run(&format!("{} -X sasl.password={password}", list("librdkafka.properties"))).assert_failure(1, &["invalid credentials"]);
+    outsider
+        .run(&format!("{} -X sasl.password={password}", list("librdkafka.properties")))
+        .assert_failure(1, &["invalid credentials"]);
     sandbox.cluster("down").assert_success();
     let brokers = sandbox.cluster("up -d --without tls,sasl,expose").assert_success().stdout;
     outsider.run(&format!("topic list -b {}", brokers.trim())).assert_success();
@@ -82,21 +100,39 @@ fn credentials_are_private_and_security_outlasts_the_state_file() {
 #[test]
 fn users_and_acls_apply_to_passwords_and_tokens() {
     let sandbox = Sandbox::new();
-    let yaml = "sasl: OAUTHBEARER\ntopics: {shop-orders: , shop-secret: , other: }\nusers: [{name: alice, password: 007}]\n\
-                acls:\n- {user: alice, allow: [read, write], topic: 'shop-*'}\n- {user: '*', deny: all, topic: shop-secret}";
+    let yaml = "sasl: OAUTHBEARER\ntopics: {shop-orders: , shop-secret: , other: }\n\
+         users: [{name: alice, password: 007}]\n\
+         acls:\n- {user: alice, allow: [read, write], topic: 'shop-*'}\n\
+         - {user: '*', deny: all, topic: shop-secret}";
     up_from(&sandbox, yaml).assert_success();
     let properties = sandbox.clusters().join("dev/librdkafka.properties");
-    let oauth = format!("-F {} -X sasl.oauthbearer.client.id=alice -X sasl.oauthbearer.client.secret", properties.display());
-    for (flags, rejection) in [("-X sasl.username=alice -X sasl.password", "invalid credentials"), (&oauth, "invalid_client")] {
-        let topics = sandbox.run(&format!("topic list --no-headers {flags}=007")).assert_success().stdout;
+    let oauth = format!(
+        "-F {} -X sasl.oauthbearer.client.id=alice -X sasl.oauthbearer.client.secret",
+        properties.display()
+    );
+    for (flags, rejection) in [
+        ("-X sasl.username=alice -X sasl.password", "invalid credentials"),
+        (&oauth, "invalid_client"),
+    ] {
+        let topics =
+            sandbox.run(&format!("topic list --no-headers {flags}=007")).assert_success().stdout;
         assert!(topics.starts_with("shop-orders") && topics.lines().count() == 1, "{topics}");
         sandbox.run(&format!("topic list {flags}=7")).assert_failure(1, &[rejection]);
     }
     sandbox.run("topic list -X sasl.password=wrong").assert_failure(1, &["invalid credentials"]);
     sandbox.cluster("down").assert_success();
-    assert!(up_from(&sandbox, "").assert_success().stderr.contains("'user create alice' is no longer in the file"));
     assert!(
-        !sandbox.run("topic list -X sasl.username=alice -X sasl.password=007").assert_success().stdout.contains("other"),
+        up_from(&sandbox, "")
+            .assert_success()
+            .stderr
+            .contains("'user create alice' is no longer in the file")
+    );
+    assert!(
+        !sandbox
+            .run("topic list -X sasl.username=alice -X sasl.password=007")
+            .assert_success()
+            .stdout
+            .contains("other"),
         "ACLs still apply"
     );
 }
@@ -119,7 +155,10 @@ fn seeds_are_loaded_once_in_every_format() {
     for before in ["cluster list", "cluster list", "cluster down", "topic delete t -y"] {
         sandbox.run(before).assert_success();
         up_from(&sandbox, &yaml).assert_success();
-        assert_eq!(sandbox.run("consume t -e -f %k=%s;").assert_success().stdout, "1={\"id\":\"1\"};={\"id\":2};3=x;4=;5=y;6=z;7=a\nb;");
+        assert_eq!(
+            sandbox.run("consume t -e -f %k=%s;").assert_success().stdout,
+            "1={\"id\":\"1\"};={\"id\":2};3=x;4=;5=y;6=z;7=a\nb;"
+        );
     }
 }
 
@@ -130,7 +169,10 @@ fn partial_seed_is_not_treated_as_complete() {
     fs::write(sandbox.path("a.json"), "1").unwrap();
     fs::write(sandbox.path("b.json"), "{oops").unwrap();
     up_from(&sandbox, yaml).assert_failure(1, &["cannot seed topic 't' from b.json"]);
-    assert!(sandbox.nodes().is_empty() && !sandbox.clusters().join("dev").exists(), "a new cluster is rolled back");
+    assert!(
+        sandbox.nodes().is_empty() && !sandbox.clusters().join("dev").exists(),
+        "a new cluster is rolled back"
+    );
     up_from(&sandbox, "tls: true").assert_success();
     up_from(&sandbox, yaml).assert_failure(1, &["cannot seed"]);
     fs::write(sandbox.path("b.json"), "2").unwrap();
@@ -157,12 +199,16 @@ fn invalid_definitions_start_nothing() {
         ("seeds: [{topic: t, file: f, keyfield: id}]", "key-field"),
         ("tls: true\nsettings: {listeners: 'PLAINTEXT://127.0.0.1:0'}", "listeners conflicts"),
     ] {
-        assert!(!up_from(&sandbox, yaml).assert_failure(2, &[error]).stderr.contains("s3cret"), "{yaml}");
+        assert!(
+            !up_from(&sandbox, yaml).assert_failure(2, &[error]).stderr.contains("s3cret"),
+            "{yaml}"
+        );
         assert!(!sandbox.clusters().join("dev").exists(), "{yaml}");
     }
 }
 
-/// Runs in a private network, which a veth pair connects to a second namespace, as a container engine's bridge would.
+/// Runs in a private network, which a veth pair connects to a second namespace, as a container
+/// engine's bridge would.
 const CONTAINER: &str = r#"
 mount -t tmpfs none /run
 ip link set lo up
@@ -192,9 +238,16 @@ fn a_container_reaches_only_an_exposed_cluster() {
     let run = |script: &str| {
         let mut command = crate::system::unshare(&["--mount", "--net"]);
         command.args(["sh", "-ec", script, env!("CARGO_BIN_EXE_klog")]);
-        command.envs(["XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"].map(|name| (name, sandbox.dir.path()))).output()
+        command
+            .envs(
+                ["XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"]
+                    .map(|name| (name, sandbox.dir.path())),
+            )
+            .output()
     };
-    if !run("ip link add outer type veth peer name inner").is_ok_and(|output| output.status.success()) {
+    if !run("ip link add outer type veth peer name inner")
+        .is_ok_and(|output| output.status.success())
+    {
         return skip("network namespaces and ip");
     }
     let output = CommandOutput::from_output(&run(CONTAINER).unwrap()).assert_success();

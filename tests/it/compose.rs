@@ -1,4 +1,5 @@
-//! `klog cluster up -f` with Docker Compose files. The files in `compose/` take free ports from the variables `P0` to `P5`.
+//! `klog cluster up -f` with Docker Compose files. The files in `compose/` take free ports from the
+//! variables `P0` to `P5`.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -24,7 +25,8 @@ struct Project {
 
 impl Project {
     fn new(text: &str) -> Project {
-        Project { sandbox: Sandbox::new(), ports: std::array::from_fn(|_| Port::free()) }.file("compose.yml", text)
+        Project { sandbox: Sandbox::new(), ports: std::array::from_fn(|_| Port::free()) }
+            .file("compose.yml", text)
     }
 
     fn fixture(name: &str) -> Project {
@@ -52,10 +54,19 @@ impl Project {
     /// Leading words of the form `NAME=VALUE` are variables.
     fn command(&self, line: &str) -> Command {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let (variables, arguments) = words.split_at(words.iter().take_while(|word| word.contains('=')).count());
+        let (variables, arguments) =
+            words.split_at(words.iter().take_while(|word| word.contains('=')).count());
         let mut command = self.sandbox.command(arguments);
-        command.current_dir(self.path("")).env_remove("COMPOSE_PROFILES").env_remove("COMPOSE_PROJECT_NAME");
-        command.envs(self.ports.iter().enumerate().map(|(index, port)| (format!("P{index}"), port.address().port().to_string())));
+        command
+            .current_dir(self.path(""))
+            .env_remove("COMPOSE_PROFILES")
+            .env_remove("COMPOSE_PROJECT_NAME");
+        command.envs(
+            self.ports
+                .iter()
+                .enumerate()
+                .map(|(index, port)| (format!("P{index}"), port.address().port().to_string())),
+        );
         command.envs(variables.iter().filter_map(|word| word.split_once('=')));
         command
     }
@@ -71,7 +82,9 @@ impl Project {
     }
 
     fn plan(&self, variables: &str, flags: &str) -> Value {
-        self.klog(&format!("{variables} cluster up -f compose.yml --dry-run --json {flags}")).assert_success().json()
+        self.klog(&format!("{variables} cluster up -f compose.yml --dry-run --json {flags}"))
+            .assert_success()
+            .json()
     }
 
     #[track_caller]
@@ -82,8 +95,12 @@ impl Project {
     fn kcat(&self, port: usize, arguments: &str) -> CommandOutput {
         let mut kcat = assert_cmd::Command::new("kcat");
         // Cargo's library path may lead to a librdkafka without TLS.
-        kcat.env_remove("LD_LIBRARY_PATH").args(["-F", "/dev/null", "-b", &self.address(port)]).args(arguments.split_whitespace());
-        CommandOutput::from_output(&kcat.write_stdin("hello\n").timeout(TEST_TIMEOUT).output().unwrap())
+        kcat.env_remove("LD_LIBRARY_PATH")
+            .args(["-F", "/dev/null", "-b", &self.address(port)])
+            .args(arguments.split_whitespace());
+        CommandOutput::from_output(
+            &kcat.write_stdin("hello\n").timeout(TEST_TIMEOUT).output().unwrap(),
+        )
     }
 
     /// Produces and consumes with kcat, and returns the metadata that it sees.
@@ -94,7 +111,12 @@ impl Project {
             return None;
         }
         self.kcat(port, &format!("-P -t orders {properties}")).assert_success();
-        assert_eq!(self.kcat(port, &format!("-C -t orders -o beginning -c 1 {properties}")).assert_success().stdout, "hello\n");
+        assert_eq!(
+            self.kcat(port, &format!("-C -t orders -o beginning -c 1 {properties}"))
+                .assert_success()
+                .stdout,
+            "hello\n"
+        );
         Some(self.kcat(port, &format!("-L -J {properties}")).assert_success().json())
     }
 }
@@ -107,33 +129,59 @@ fn assert_contains(text: &str, parts: &[&str]) {
 /// Formats the planned topics as `NAME/PARTITIONS KEY=VALUE…`.
 fn topics(plan: &Value) -> String {
     let topic = |topic: &Value| {
-        let configs = topic["configs"].as_object().unwrap().iter().map(|(key, value)| format!(" {key}={}", value.as_str().unwrap()));
-        format!("{}/{}{}", topic["name"].as_str().unwrap(), topic["partitions"].as_i64().unwrap_or(0), configs.collect::<String>())
+        let configs = topic["configs"]
+            .as_object()
+            .unwrap()
+            .iter()
+            .map(|(key, value)| format!(" {key}={}", value.as_str().unwrap()));
+        format!(
+            "{}/{}{}",
+            topic["name"].as_str().unwrap(),
+            topic["partitions"].as_i64().unwrap_or(0),
+            configs.collect::<String>()
+        )
     };
     plan["topics"].as_array().unwrap().iter().map(topic).collect::<Vec<_>>().join(" ")
 }
 
 fn sasl(protocol: &str, mechanism: &str, user: &str, password: &str) -> String {
-    format!("-X security.protocol={protocol} -X sasl.mechanism={mechanism} -X sasl.username={user} -X sasl.password={password}")
+    format!(
+        "-X security.protocol={protocol} -X sasl.mechanism={mechanism} -X sasl.username={user} -X \
+         sasl.password={password}"
+    )
 }
 
 #[test]
 fn confluent_stack_with_zookeeper_registry_ui_and_applications() {
     let project = Project::fixture("confluent");
     let table = project.klog("cluster up -f compose.yml --dry-run").assert_success().stdout;
-    let rows: Vec<String> = table.lines().skip(1).map(|row| row.split('\t').take(3).collect::<Vec<_>>().join(" ")).collect();
+    let rows: Vec<String> = table
+        .lines()
+        .skip(1)
+        .map(|row| row.split('\t').take(3).collect::<Vec<_>>().join(" "))
+        .collect();
     let [broker, registry, console] = [0, 3, 4].map(|port| project.address(port));
     let expected = format!(
-        "zookeeper skipped -|kafka started {broker}|init replaced -|schemas replaced http://{registry}|ui replaced http://{console}|\
-         schema-registry skipped -|connect skipped -"
+        "zookeeper skipped -|kafka started {broker}|init replaced -|schemas replaced \
+         http://{registry}|ui replaced http://{console}|schema-registry skipped -|connect skipped \
+         -"
     );
     assert_eq!(rows.join("|"), expected);
     assert!(!project.sandbox.clusters().exists(), "a dry run creates nothing");
 
     let up = project.up();
     assert_eq!(up.stdout.trim(), broker);
-    assert_contains(&up.stderr, &["klog creates topics orders, payments", "service name: schema-registry, connect. Add --expose"]);
-    assert_eq!([0, 1, 2, 3, 4, 5].map(|port| project.is_listening(port)), [true, false, false, true, true, false]);
+    assert_contains(
+        &up.stderr,
+        &[
+            "klog creates topics orders, payments",
+            "service name: schema-registry, connect. Add --expose",
+        ],
+    );
+    assert_eq!(
+        [0, 1, 2, 3, 4, 5].map(|port| project.is_listening(port)),
+        [true, false, false, true, true, false]
+    );
     if let Some(metadata) = project.round_trip(0, "") {
         assert_eq!(metadata["brokers"], json!([{ "id": 7, "name": broker }]));
     }
@@ -154,13 +202,25 @@ fn confluent_stack_with_zookeeper_registry_ui_and_applications() {
 fn three_brokers_with_a_dedicated_controller_form_one_cluster() {
     let project = Project::fixture("apache");
     let plan = project.plan("", "");
-    let racks: Vec<&Value> = plan["nodes"].as_array().unwrap().iter().map(|node| &node["configs"]["broker.rack"]).collect();
+    let racks: Vec<&Value> = plan["nodes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|node| &node["configs"]["broker.rack"])
+        .collect();
     assert_eq!(json!(racks), json!(["east", "west", "east"]));
-    assert_contains(&project.up().stderr, &["a dedicated controller", "cluster 'trio': nodes 4,5,6 started"]);
+    assert_contains(
+        &project.up().stderr,
+        &["a dedicated controller", "cluster 'trio': nodes 4,5,6 started"],
+    );
     let Some(metadata) = project.round_trip(1, "") else { return };
     let mut brokers = metadata["brokers"].as_array().unwrap().clone();
     brokers.sort_by_key(|broker| broker["id"].as_i64());
-    assert_eq!(brokers, [(4, 2), (5, 1), (6, 0)].map(|(id, port)| json!({ "id": id, "name": project.address(port) })));
+    assert_eq!(
+        brokers,
+        [(4, 2), (5, 1), (6, 0)]
+            .map(|(id, port)| json!({ "id": id, "name": project.address(port) }))
+    );
     assert_eq!(metadata["topics"][0]["partitions"][0]["replicas"].as_array().unwrap().len(), 3);
 }
 
@@ -168,7 +228,13 @@ fn three_brokers_with_a_dedicated_controller_form_one_cluster() {
 fn wurstmeister_advertises_loopback_and_creates_its_topics() {
     let project = Project::fixture("wurstmeister");
     assert_eq!(topics(&project.plan("", "")), "orders/2 state/1 cleanup.policy=compact");
-    assert_contains(&project.up().stderr, &["advertises loopback instead of broker.example:9092", "'orders' gets replication factor 1"]);
+    assert_contains(
+        &project.up().stderr,
+        &[
+            "advertises loopback instead of broker.example:9092",
+            "'orders' gets replication factor 1",
+        ],
+    );
     project.round_trip(0, "");
     project.klog("topic delete state -y").assert_success();
     project.klog("cluster reset -y").assert_success();
@@ -181,7 +247,10 @@ fn redpanda_flags_registry_and_profiles() {
     let project = Project::fixture("redpanda");
     assert_eq!(project.plan("COMPOSE_PROFILES=a,tools", "")["compose"][3]["action"], "replaced");
     assert_eq!(topics(&project.plan("", "")), "orders/2 audit/2");
-    assert_contains(&project.up().stderr, &["node 0 started", "COMPOSE_PROFILES does not include tools"]);
+    assert_contains(
+        &project.up().stderr,
+        &["node 0 started", "COMPOSE_PROFILES does not include tools"],
+    );
     project.round_trip(0, "");
     project.shows("config get num.partitions", "5");
     assert_eq!([1, 2, 3].map(|port| project.is_listening(port)), [true, false, false]);
@@ -194,7 +263,9 @@ fn bitnami_users_and_an_open_registry() {
     for mechanism in ["PLAIN", "SCRAM-SHA-256"] {
         project.round_trip(0, &sasl("SASL_PLAINTEXT", mechanism, "alice", "s3cret"));
         let wrong = sasl("SASL_PLAINTEXT", mechanism, "alice", "wrong");
-        project.klog(&format!("topic list -b {} {wrong}", project.address(0))).assert_failure(1, &["uthenticat"]);
+        project
+            .klog(&format!("topic list -b {} {wrong}", project.address(0)))
+            .assert_failure(1, &["uthenticat"]);
     }
     project.klog(&format!("schema list --registry http://{}", project.address(1))).assert_success();
     let command_line = klog::os::sys::command_line(project.sandbox.nodes()[0].as_raw()).join("\0");
@@ -206,9 +277,11 @@ fn bitnami_users_and_an_open_registry() {
 }
 
 fn secured() -> Project {
-    let jaas = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"s3cret\" user_eve=\"e\"; };";
+    let jaas = "KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required \
+         user_alice=\"s3cret\" user_eve=\"e\"; };";
     let keystore = fs::read(format!("{TESTS}/tls/localhost.jks")).unwrap();
-    let project = Project::fixture("secured").file("jaas.conf", jaas).file("secrets/localhost.jks", keystore);
+    let project =
+        Project::fixture("secured").file("jaas.conf", jaas).file("secrets/localhost.jks", keystore);
     project.file("secrets/store", "store-pw\n").file("secrets/key", "key-pw")
 }
 
@@ -216,12 +289,24 @@ fn secured() -> Project {
 fn keystores_and_jaas_files_resolve_through_bind_mounts() {
     let project = secured();
     project.up();
-    project.round_trip(0, &format!("{} -X ssl.ca.location={TESTS}/tls/ca.pem", sasl("SASL_SSL", "PLAIN", "alice", "s3cret")));
+    project.round_trip(
+        0,
+        &format!(
+            "{} -X ssl.ca.location={TESTS}/tls/ca.pem",
+            sasl("SASL_SSL", "PLAIN", "alice", "s3cret")
+        ),
+    );
     project.round_trip(1, &sasl("SASL_PLAINTEXT", "SCRAM-SHA-512", "bob", "s3cret2"));
-    let delete = format!("topic delete orders -y -b {} {}", project.address(1), sasl("SASL_PLAINTEXT", "PLAIN", "eve", "e"));
+    let delete = format!(
+        "topic delete orders -y -b {} {}",
+        project.address(1),
+        sasl("SASL_PLAINTEXT", "PLAIN", "eve", "e")
+    );
     project.klog(&delete).assert_failure(1, &["AUTHORIZATION_FAILED"]);
     project.shows("topic list", "orders");
-    project.klog("MECHANISMS=PLAIN cluster up -d -f compose.yml").assert_failure(2, &["cannot change the listeners"]);
+    project
+        .klog("MECHANISMS=PLAIN cluster up -d -f compose.yml")
+        .assert_failure(2, &["cannot change the listeners"]);
 }
 
 #[test]
@@ -235,7 +320,9 @@ fn security_that_cannot_be_applied_is_an_error() {
         ("AUTHORIZER=com.example.Own", ["line 15", "cannot load com.example.Own"]),
         ("COMPOSE_PROFILES=acls", ["line 23", "cannot apply the ACLs"]),
     ] {
-        project.klog(&format!("{variable} cluster up -d -f compose.yml")).assert_failure(2, &expected);
+        project
+            .klog(&format!("{variable} cluster up -d -f compose.yml"))
+            .assert_failure(2, &expected);
     }
     assert!(!project.sandbox.clusters().exists());
 }
@@ -244,8 +331,14 @@ fn security_that_cannot_be_applied_is_an_error() {
 fn run_uses_free_ports_and_the_files_security() {
     let project = Project::fixture("bitnami");
     let _busy = [0, 1].map(|port| TcpListener::bind(project.address(port)).unwrap());
-    let script = format!("klog topic create t -b $BOOTSTRAP_SERVERS {}", sasl("SASL_PLAINTEXT", "PLAIN", "alice", "s3cret"));
-    CommandOutput::from_output(&project.command("cluster run -f compose.yml -- sh -c").arg(script).output().unwrap()).assert_success();
+    let script = format!(
+        "klog topic create t -b $BOOTSTRAP_SERVERS {}",
+        sasl("SASL_PLAINTEXT", "PLAIN", "alice", "s3cret")
+    );
+    CommandOutput::from_output(
+        &project.command("cluster run -f compose.yml -- sh -c").arg(script).output().unwrap(),
+    )
+    .assert_success();
 }
 
 #[test]
@@ -253,7 +346,9 @@ fn busy_ports_are_errors_with_their_line() {
     let project = Project::fixture("confluent");
     for (port, line) in [(0, "compose.yml, line 10: port"), (4, "compose.yml, line 42: port")] {
         let _busy = TcpListener::bind(project.address(port)).unwrap();
-        project.klog("cluster up -d -f compose.yml").assert_failure(1, &[line, "is in use by process"]);
+        project
+            .klog("cluster up -d -f compose.yml")
+            .assert_failure(1, &[line, "is in use by process"]);
     }
     assert!(project.sandbox.nodes().is_empty() && !project.sandbox.clusters().exists());
 }
@@ -262,7 +357,9 @@ fn busy_ports_are_errors_with_their_line() {
 fn a_failed_start_leaves_nothing_running() {
     let project = secured().file("secrets/store", "wrong");
     project.klog("cluster up -d -f compose.yml").assert_failure(1, &["died during startup"]);
-    assert!(project.sandbox.nodes().is_empty() && !project.sandbox.clusters().join("myshop").exists());
+    assert!(
+        project.sandbox.nodes().is_empty() && !project.sandbox.clusters().join("myshop").exists()
+    );
 }
 
 #[test]
@@ -270,24 +367,34 @@ fn an_unrelated_cluster_keeps_its_name() {
     let project = Project::new(BROKER).file("other/compose.yml", format!("name: myshop\n{BROKER}"));
     project.klog("cluster up -d myshop -n 1 --port auto").assert_success();
     for subcommand in ["up -d", "down", "status"] {
-        project.klog(&format!("cluster {subcommand} -f compose.yml")).assert_failure(1, &["not started from a compose file"]);
+        project
+            .klog(&format!("cluster {subcommand} -f compose.yml"))
+            .assert_failure(1, &["not started from a compose file"]);
     }
     project.klog("cluster down myshop").assert_success();
     project.klog("cluster rm myshop -y").assert_success();
     project.up();
-    project.klog("cluster up -d -f other/compose.yml").assert_failure(1, &["belongs to the compose project in"]);
+    project
+        .klog("cluster up -d -f other/compose.yml")
+        .assert_failure(1, &["belongs to the compose project in"]);
     assert_eq!(project.plan("COMPOSE_PROJECT_NAME=two", "")["name"], "two");
 }
 
 /// The expected values are the output of `docker-compose config` 5.5.1.
 #[test]
 fn variables_follow_the_compose_specification() {
-    let env = "A=plain # comment\nexport B=\"$A \\$A \\\"\"\nC='$A'\nD=${A}x#y\nEMPTY=\nP1=overridden\n";
-    let project = Project::new("").file(".env", env).file("more.env", "KAFKA_BROKER_RACK=from-file\nKAFKA_NUM_PARTITIONS=2");
+    let env =
+        "A=plain # comment\nexport B=\"$A \\$A \\\"\"\nC='$A'\nD=${A}x#y\nEMPTY=\nP1=overridden\n";
+    let project = Project::new("")
+        .file(".env", env)
+        .file("more.env", "KAFKA_BROKER_RACK=from-file\nKAFKA_NUM_PARTITIONS=2");
     let text = format!("{BROKER}    env_file: [more.env, {{path: absent.env, required: false}}]\n");
     let project = project.file("compose.yml", text);
     let port = project.ports[1].address().port().to_string();
-    assert_eq!(project.plan("", "")["nodes"][0]["configs"], json!({ "broker.rack": "from-file", "num.partitions": "2" }));
+    assert_eq!(
+        project.plan("", "")["nodes"][0]["configs"],
+        json!({ "broker.rack": "from-file", "num.partitions": "2" })
+    );
     for (written, expected) in [
         ("${EMPTY:-d}|${EMPTY-d}|${U-d}", "d||d"),
         ("${A:+r}|${EMPTY:+r}|${EMPTY+r}", "r||r"),
@@ -296,41 +403,84 @@ fn variables_follow_the_compose_specification() {
         ("$B|$C|$D", "plain $A \"|$A|plainx#y"),
         ("$P1", port.as_str()),
     ] {
-        fs::write(project.path("over.yml"), format!("services:\n  kafka:\n    environment:\n      - KAFKA_BROKER_RACK={written}")).unwrap();
-        assert_eq!(project.plan("", "-f over.yml")["nodes"][0]["configs"]["broker.rack"], expected, "{written}");
+        fs::write(
+            project.path("over.yml"),
+            format!("services:\n  kafka:\n    environment:\n      - KAFKA_BROKER_RACK={written}"),
+        )
+        .unwrap();
+        assert_eq!(
+            project.plan("", "-f over.yml")["nodes"][0]["configs"]["broker.rack"],
+            expected,
+            "{written}"
+        );
     }
 }
 
 #[test]
 fn included_files_have_their_own_directory() {
     let project = Project::new("include: [infra/kafka.yml]").file("infra/.env", "RACK=own");
-    let project = project.file("infra/kafka.yml", format!("{BROKER}    environment: {{KAFKA_BROKER_RACK: $RACK}}"));
+    let project = project
+        .file("infra/kafka.yml", format!("{BROKER}    environment: {{KAFKA_BROKER_RACK: $RACK}}"));
     assert_eq!(project.plan("", "")["nodes"][0]["configs"]["broker.rack"], "own");
 }
 
 #[test]
 fn init_scripts_are_read_and_never_guessed() {
-    let init = "  init:\n    image: apache/kafka\n    command: bash /init.sh\n    volumes: ['./init.sh:/init.sh']\n";
-    let project = Project::new(&format!("{BROKER}{init}    environment: {{TOPICS: 'a:2,b:3', MODE: dev}}"));
+    let init = "  init:\n    image: apache/kafka\n    command: bash /init.sh\n    volumes: \
+         ['./init.sh:/init.sh']\n";
+    let project =
+        Project::new(&format!("{BROKER}{init}    environment: {{TOPICS: 'a:2,b:3', MODE: dev}}"));
     for (script, expected, is_complete) in [
         ("until @ a; do sleep 1; done 2>&1 >/dev/null # @ b", "a/0", true),
-        ("for t in $(echo $TOPICS | tr ',' ' '); do @ ${t%%:*} \\\n --partitions \"${t##*:}\"; done", "a/2 b/3", true),
         (
-            "IFS=, read -ra all <<< \"$TOPICS\"\nfor t in \"${all[@]}\"; do IFS=: read n p <<< $t; @ $n --partitions=$p; done",
+            "for t in $(echo $TOPICS | tr ',' ' '); do @ ${t%%:*} \\\n --partitions \"${t##*:}\"; \
+             done",
             "a/2 b/3",
             true,
         ),
-        ("mk() { local t=$1; @ $t --partitions ${2:-1}; }\nfor t in a; do mk $t.x 2; mk $t.y; done", "a.x/2 a.y/1", true),
-        ("all=(\n 'a' # first\n b{1..2}\n)\nfor t in ${all[@]}; do @ $t || true; done", "a/0 b1/0 b2/0", true),
-        ("if [ \"$MODE\" = prod ]; then @ a; elif ! kafka-topics --list | grep -q b; then @ b; fi", "b/0", true),
+        (
+            "IFS=, read -ra all <<< \"$TOPICS\"\nfor t in \"${all[@]}\"; do IFS=: read n p <<< \
+             $t; @ $n --partitions=$p; done",
+            "a/2 b/3",
+            true,
+        ),
+        (
+            "mk() { local t=$1; @ $t --partitions ${2:-1}; }\nfor t in a; do mk $t.x 2; mk $t.y; \
+             done",
+            "a.x/2 a.y/1",
+            true,
+        ),
+        (
+            "all=(\n 'a' # first\n b{1..2}\n)\nfor t in ${all[@]}; do @ $t || true; done",
+            "a/0 b1/0 b2/0",
+            true,
+        ),
+        (
+            "if [ \"$MODE\" = prod ]; then @ a; elif ! kafka-topics --list | grep -q b; then @ b; \
+             fi",
+            "b/0",
+            true,
+        ),
         (
             "@ a && kafka-configs --alter --topic a --add-config 'cleanup.policy=[compact,delete]'",
             "a/0 cleanup.policy=compact,delete",
             true,
         ),
-        ("rpk topic create a b -p3 -c retention.ms=$((2 * 1000)); rpk topic delete b", "a/3 retention.ms=2000", true),
-        ("echo $TOPICS | tr , '\\n' | while IFS=: read -r n p; do @ $n --partitions $p; done", "a/2 b/3", true),
-        ("mk() { @ \"$1\" \"${@:2}\"; }; bin/kafka-storage.sh info; mk a --partitions 3; mk b", "a/3 b/0", true),
+        (
+            "rpk topic create a b -p3 -c retention.ms=$((2 * 1000)); rpk topic delete b",
+            "a/3 retention.ms=2000",
+            true,
+        ),
+        (
+            "echo $TOPICS | tr , '\\n' | while IFS=: read -r n p; do @ $n --partitions $p; done",
+            "a/2 b/3",
+            true,
+        ),
+        (
+            "mk() { @ \"$1\" \"${@:2}\"; }; bin/kafka-storage.sh info; mk a --partitions 3; mk b",
+            "a/3 b/0",
+            true,
+        ),
         ("@ a; for t in $(cat /topics); do @ $t; done", "a/0", false),
         ("p=1; if grep -q x /y; then p=2; fi; @ a --partitions $p", "", false),
         ("case $MODE in dev) @ a;; esac", "", false),
@@ -341,29 +491,52 @@ fn init_scripts_are_read_and_never_guessed() {
         ("f() { f; f; }; f; @ a", "", false),
         ("/elsewhere/topics.sh", "", false),
     ] {
-        fs::write(project.path("init.sh"), script.replace("@ ", "/opt/kafka/bin/kafka-topics.sh --create --topic ")).unwrap();
+        fs::write(
+            project.path("init.sh"),
+            script.replace("@ ", "/opt/kafka/bin/kafka-topics.sh --create --topic "),
+        )
+        .unwrap();
         let output = project.klog("cluster up -f compose.yml --dry-run --json").assert_success();
-        let is_warned = output.stderr.contains("line 7: service 'init': klog skips part of the script");
-        assert_eq!((topics(&output.json()).as_str(), !is_warned), (expected, is_complete), "{script}: {}", output.stderr);
+        let is_warned =
+            output.stderr.contains("line 7: service 'init': klog skips part of the script");
+        assert_eq!(
+            (topics(&output.json()).as_str(), !is_warned),
+            (expected, is_complete),
+            "{script}: {}",
+            output.stderr
+        );
     }
 }
 
 #[test]
 fn mistakes_are_errors_with_their_line() {
-    let bomb: String = (1..30).map(|n| format!("x-{n}: &a{n} [*a{0}, *a{0}, *a{0}]\n", n - 1)).collect();
+    let bomb: String =
+        (1..30).map(|n| format!("x-{n}: &a{n} [*a{0}, *a{0}, *a{0}]\n", n - 1)).collect();
     let doubling = "A=x\n".to_owned() + &"A=$A$A\n".repeat(40);
     let twin = "  twin:\n    image: apache/kafka\n    ports: ['${P0}:9092']";
     for (text, env, expected) in [
-        ("# none\nservices:\n  kafka:\n    image: postgres".to_owned(), "", "compose.yml, line 2: no service runs a Kafka broker"),
+        (
+            "# none\nservices:\n  kafka:\n    image: postgres".to_owned(),
+            "",
+            "compose.yml, line 2: no service runs a Kafka broker",
+        ),
         (String::new(), "", "compose.yml, line 1: no service runs"),
         (format!("{BROKER}    profiles: [events]"), "", "COMPOSE_PROFILES does not include events"),
-        (format!("{BROKER}    hostname: ${{U:?name it}}"), "", "line 5: service 'kafka': the required variable U has no value: name it"),
+        (
+            format!("{BROKER}    hostname: ${{U:?name it}}"),
+            "",
+            "line 5: service 'kafka': the required variable U has no value: name it",
+        ),
         (
             format!("{BROKER}    environment:\n      A: b\n      KAFKA_NUM_PARTITIONS: many"),
             "",
             "line 7: service 'kafka': KAFKA_NUM_PARTITIONS",
         ),
-        (format!("{BROKER}    env_file: .env"), "\nKAFKA_SSL_KEYSTORE_PASWORD=s3cret", ".env, line 2: service 'kafka'"),
+        (
+            format!("{BROKER}    env_file: .env"),
+            "\nKAFKA_SSL_KEYSTORE_PASWORD=s3cret",
+            ".env, line 2: service 'kafka'",
+        ),
         (format!("{BROKER}{twin}"), "", "line 7: service 'twin': port"),
         (format!("{BROKER}    image: twice"), "", "line 5 repeats the key 'image'"),
         (format!("{BROKER}    extends: kafka"), "", "line 5: cannot extend"),
@@ -373,6 +546,9 @@ fn mistakes_are_errors_with_their_line() {
         (format!("{BROKER}{}", "# padding\n".repeat(110_000)), "", "exceeds the limit of 1 MiB"),
         (BROKER.to_owned(), doubling.as_str(), "exceeds 16 MiB"),
     ] {
-        Project::new(&text).file(".env", env).klog("cluster up -d -f compose.yml").assert_failure(2, &[expected]);
+        Project::new(&text)
+            .file(".env", env)
+            .klog("cluster up -d -f compose.yml")
+            .assert_failure(2, &[expected]);
     }
 }

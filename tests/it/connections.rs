@@ -20,15 +20,34 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// A fetch that waits up to `max_wait_ms` on an empty partition.
 fn waiting_fetch(max_wait_ms: i32) -> FetchRequest {
-    let partition = k01_fetch::RequestPartition { partition_max_bytes: 1 << 16, ..k01_fetch::RequestPartition::default() };
-    let topic = k01_fetch::RequestTopic { topic: "quiet".to_owned(), partitions: vec![partition], ..k01_fetch::RequestTopic::default() };
+    let partition = k01_fetch::RequestPartition {
+        partition_max_bytes: 1 << 16,
+        ..k01_fetch::RequestPartition::default()
+    };
+    let topic = k01_fetch::RequestTopic {
+        topic: "quiet".to_owned(),
+        partitions: vec![partition],
+        ..k01_fetch::RequestTopic::default()
+    };
     let session_epoch = -1;
-    FetchRequest { topics: vec![topic], min_bytes: 1, max_bytes: 1 << 16, max_wait_ms, session_epoch, ..FetchRequest::default() }
+    FetchRequest {
+        topics: vec![topic],
+        min_bytes: 1,
+        max_bytes: 1 << 16,
+        max_wait_ms,
+        session_epoch,
+        ..FetchRequest::default()
+    }
 }
 
 /// Retries, because a short idle timeout can close the connection on a busy machine.
 fn create_quiet_topic(node: &Node) {
-    let topic = RequestTopic { name: "quiet".to_owned(), num_partitions: 1, replication_factor: 1, ..RequestTopic::default() };
+    let topic = RequestTopic {
+        name: "quiet".to_owned(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..RequestTopic::default()
+    };
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
     until("the topic is there", TEST_TIMEOUT, || {
         let mut raw = RawConnection::connect(node.address()).unwrap();
@@ -58,9 +77,13 @@ fn disconnect_cancels_the_delayed_request() {
             client
         })
         .collect();
-    until("all are connected", TEST_TIMEOUT, || (before + clients.len() <= sockets_count(&node)).then_some(()));
+    until("all are connected", TEST_TIMEOUT, || {
+        (before + clients.len() <= sockets_count(&node)).then_some(())
+    });
     drop(clients);
-    until("the sockets of disconnected clients are closed", TEST_TIMEOUT, || (sockets_count(&node) <= before).then_some(()));
+    until("the sockets of disconnected clients are closed", TEST_TIMEOUT, || {
+        (sockets_count(&node) <= before).then_some(())
+    });
 }
 
 #[test]
@@ -70,9 +93,22 @@ fn small_request_cannot_pin_much_memory() {
     let mut client = RawConnection::connect(node.address()).unwrap();
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1_700_000_000_000, None, Some(&[7; 30_000]), &[]).unwrap();
-    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
-    let topic = RequestTopicData { name: "quiet".to_owned(), partition_data, ..RequestTopicData::default() };
-    let written = client.call(9, &ProduceRequest { acks: 1, timeout_ms: 5000, topic_data: vec![topic], ..ProduceRequest::default() });
+    let partition_data =
+        vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
+    let topic = RequestTopicData {
+        name: "quiet".to_owned(),
+        partition_data,
+        ..RequestTopicData::default()
+    };
+    let written = client.call(
+        9,
+        &ProduceRequest {
+            acks: 1,
+            timeout_ms: 5000,
+            topic_data: vec![topic],
+            ..ProduceRequest::default()
+        },
+    );
     assert_eq!(written.responses[0].partition_responses[0].error_code, 0);
     let before = node.private_kib();
     // Request one record 1,500 times, giving a 45 MB response that is never read.
@@ -81,23 +117,47 @@ fn small_request_cannot_pin_much_memory() {
     fetch.topics[0].partitions = vec![fetch.topics[0].partitions[0].clone(); 1500];
     client.send(4, &fetch).unwrap();
     // Describe the same configs 20,000 times.
-    let resource = RequestResource { resource_type: 2, resource_name: "quiet".to_owned(), configuration_keys: None };
-    let describe = DescribeConfigsRequest { resources: vec![resource; 20_000], include_synonyms: true, include_documentation: true };
+    let resource = RequestResource {
+        resource_type: 2,
+        resource_name: "quiet".to_owned(),
+        configuration_keys: None,
+    };
+    let describe = DescribeConfigsRequest {
+        resources: vec![resource; 20_000],
+        include_synonyms: true,
+        include_documentation: true,
+    };
     let mut other = RawConnection::connect(node.address()).unwrap();
     assert_eq!(other.call(3, &describe).results.len(), 1);
     assert!(client.read_length() > 45_000_000);
-    assert!(node.private_kib() < before + (12 << 10), "{} KiB, then {}", before, node.private_kib());
+    assert!(
+        node.private_kib() < before + (12 << 10),
+        "{} KiB, then {}",
+        before,
+        node.private_kib()
+    );
 }
 
 #[test]
 fn describe_configs_limits_the_number_of_groups() {
     let node = Node::start();
     create_quiet_topic(&node);
-    let resource = |resource_type, resource_name| RequestResource { resource_type, resource_name, configuration_keys: None };
-    let resources = (0..10_001).map(|n| resource(32, format!("group-{n}"))).chain([resource(2, "quiet".to_owned())]).collect();
-    let response =
-        RawConnection::connect(node.address()).unwrap().call(3, &DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() });
-    let last: Vec<_> = response.results[9_999..].iter().map(|result| (result.error_code, result.configs.is_empty())).collect();
+    let resource = |resource_type, resource_name| RequestResource {
+        resource_type,
+        resource_name,
+        configuration_keys: None,
+    };
+    let resources = (0..10_001)
+        .map(|n| resource(32, format!("group-{n}")))
+        .chain([resource(2, "quiet".to_owned())])
+        .collect();
+    let response = RawConnection::connect(node.address())
+        .unwrap()
+        .call(3, &DescribeConfigsRequest { resources, ..DescribeConfigsRequest::default() });
+    let last: Vec<_> = response.results[9_999..]
+        .iter()
+        .map(|result| (result.error_code, result.configs.is_empty()))
+        .collect();
     assert_eq!(last, [(0, false), (42, true), (0, false)]);
 }
 
@@ -116,7 +176,8 @@ fn idle_connection_is_closed_even_with_a_delayed_request() {
 fn max_connections_delays_new_clients() {
     let node = Node::start_with(&["--set", "max.connections=2"]);
     let versions = ApiVersionsRequest::default();
-    let [mut first, mut second, mut third] = [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
+    let [mut first, mut second, mut third] =
+        [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
     first.call(0, &versions);
     second.call(0, &versions);
     third.send(0, &versions).unwrap();
@@ -133,7 +194,11 @@ fn max_connections_of_one_can_be_undone() {
     let node = Node::start();
     for brokers in [node.address().to_owned(), format!("localhost:{}", node.port())] {
         for words in [["set", "max.connections=1"], ["unset", "max.connections"]] {
-            assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers, "config"]).args(words).assert().success();
+            assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
+                .args(["-b", &brokers, "config"])
+                .args(words)
+                .assert()
+                .success();
         }
     }
     ok(&node, &["produce", "needs-two"], b"a line\n");
@@ -157,13 +222,16 @@ fn idle_connection_releases_its_buffers_every_time() {
     stay_idle(&mut client);
     client.send_bytes(&padded_request(LARGE_BYTES)).unwrap();
     assert!(client.read_frame().unwrap().is_some());
-    until("the request's memory is given back", TEST_TIMEOUT / 4, || (node.private_kib() < before + (16 << 10)).then_some(()));
+    until("the request's memory is given back", TEST_TIMEOUT / 4, || {
+        (node.private_kib() < before + (16 << 10)).then_some(())
+    });
 }
 
 #[test]
 fn large_requests_wait_for_memory_and_small_ones_do_not() {
     let node = Node::start_with(&["--set", "queued.max.request.bytes=1000000"]);
-    let [mut holder, mut large, mut small] = [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
+    let [mut holder, mut large, mut small] =
+        [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
     holder.send_bytes(&padded_request(LARGE_BYTES)[..LARGE_BYTES]).unwrap();
     let request = padded_request(300_000);
     large.send_bytes(&[&padded_request(100), &request[..]].concat()).unwrap();
@@ -236,20 +304,36 @@ fn flooding_client_does_not_starve_others() {
     let data = tempfile::tempdir().unwrap();
     let node = Node::open_with_env(data.path(), &[], ("TOKIO_WORKER_THREADS", "1"));
     create_quiet_topic(&node);
-    let mut builder = BatchBuilder::new(BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() });
+    let mut builder = BatchBuilder::new(BatchOptions {
+        compression: Compression::Zstd,
+        ..BatchOptions::default()
+    });
     // This batch is cheap to send and slow to decompress, but small enough to be validated inline.
     builder.append(1_700_000_000_000, None, Some(&vec![7; 3 << 20]), &[]).unwrap();
-    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
-    let topic = RequestTopicData { name: "quiet".to_owned(), partition_data, ..RequestTopicData::default() };
-    let request = ProduceRequest { acks: 0, timeout_ms: 5000, topic_data: vec![topic], ..ProduceRequest::default() };
+    let partition_data =
+        vec![RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
+    let topic = RequestTopicData {
+        name: "quiet".to_owned(),
+        partition_data,
+        ..RequestTopicData::default()
+    };
+    let request = ProduceRequest {
+        acks: 0,
+        timeout_ms: 5000,
+        topic_data: vec![topic],
+        ..ProduceRequest::default()
+    };
     let mut quick = RawConnection::connect(node.address()).unwrap();
     quick.send(9, &request).unwrap();
     let log = data.path().join("quiet-0/00000000000000000000.log");
-    until("the node is processing the request", TEST_TIMEOUT, || fs::metadata(&log).is_ok_and(|log| log.len() > 0).then_some(()));
+    until("the node is processing the request", TEST_TIMEOUT, || {
+        fs::metadata(&log).is_ok_and(|log| log.len() > 0).then_some(())
+    });
     // The thread exits when the node does.
     let flood = thread::spawn(move || while quick.send(9, &request).is_ok() {});
     for _ in 0..20 {
-        let response = RawConnection::connect(node.address()).unwrap().call(0, &ApiVersionsRequest::default());
+        let response =
+            RawConnection::connect(node.address()).unwrap().call(0, &ApiVersionsRequest::default());
         assert_eq!(response.error_code, 0);
     }
     assert!(!flood.is_finished(), "the node was busy all the time");
@@ -288,12 +372,20 @@ fn reason_for_closing_connections_is_logged_once() {
             raw.send_bytes(sent).unwrap();
             while let Ok(Some(_)) = raw.read_frame() {}
         }
-        let output = until(message, TEST_TIMEOUT, || Some(node.stderr()).filter(|output| output.contains(message)));
+        let output = until(message, TEST_TIMEOUT, || {
+            Some(node.stderr()).filter(|output| output.contains(message))
+        });
         assert_eq!(output.matches(message).count(), 1, "{output}");
     }
-    for (setting, message) in [("max.connections=1", "(max.connections,"), ("max.connections.per.ip=1", "(max.connections.per.ip)")] {
+    for (setting, message) in [
+        ("max.connections=1", "(max.connections,"),
+        ("max.connections.per.ip=1", "(max.connections.per.ip)"),
+    ] {
         let node = Node::start_with(&["--set", setting]);
-        let _open = [RawConnection::connect(node.address()).unwrap(), RawConnection::connect(node.address()).unwrap()];
+        let _open = [
+            RawConnection::connect(node.address()).unwrap(),
+            RawConnection::connect(node.address()).unwrap(),
+        ];
         until(message, TEST_TIMEOUT, || node.stderr().contains(message).then_some(()));
     }
 }
@@ -318,7 +410,10 @@ fn delayed_fetches_share_one_quota() {
     ok(&node, &["produce", "quiet"], &[b'x'; 50_000]);
     let is_served = |client: &mut RawConnection| {
         let (_, response) = client.read::<FetchRequest>(4).unwrap().unwrap();
-        response.responses[0].partitions[0].records.bytes().is_some_and(|records| !records.is_empty())
+        response.responses[0].partitions[0]
+            .records
+            .bytes()
+            .is_some_and(|records| !records.is_empty())
     };
     let served_count = clients.iter_mut().map(is_served).filter(|is_served| *is_served).count();
     // Each worker thread may be serving one fetch.
@@ -332,9 +427,26 @@ fn throttled_client_does_not_hold_request_memory() {
     ok(&node, &["topic", "create", "quiet", "-c", "flush.messages=1"], b"");
     ok(&node, &["quota", "set", "--client-id", "by hand", "producer_byte_rate=100"], b"");
     let mut paused = RawConnection::connect(node.address()).unwrap();
-    let partition_data = vec![RequestPartitionData { index: 0, records: Records::Here(batch(&["x".repeat(50_000)])) }];
-    let topic_data = vec![RequestTopicData { name: "quiet".to_owned(), partition_data, ..RequestTopicData::default() }];
-    let first = paused.frames(8, &[ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data, ..ProduceRequest::default() }]).0;
+    let partition_data = vec![RequestPartitionData {
+        index: 0,
+        records: Records::Here(batch(&["x".repeat(50_000)])),
+    }];
+    let topic_data = vec![RequestTopicData {
+        name: "quiet".to_owned(),
+        partition_data,
+        ..RequestTopicData::default()
+    }];
+    let first = paused
+        .frames(
+            8,
+            &[ProduceRequest {
+                acks: 1,
+                timeout_ms: 30_000,
+                topic_data,
+                ..ProduceRequest::default()
+            }],
+        )
+        .0;
     let next = padded_request(300_000);
     paused.send_bytes(&[&first, &next[..100]].concat()).unwrap();
     assert!(paused.read::<ProduceRequest>(8).unwrap().unwrap().1.throttle_time_ms > 0);

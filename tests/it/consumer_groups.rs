@@ -10,7 +10,9 @@ use klog::wire::api::k15_describe_groups::DescribeGroupsRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::api::k37_create_partitions as grow;
 use klog::wire::api::k44_incremental_alter_configs as alter;
-use klog::wire::api::k68_consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition};
+use klog::wire::api::k68_consumer_group_heartbeat::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
+};
 use klog::wire::api::k69_consumer_group_describe as describe;
 use klog::wire::error::ErrorCode;
 
@@ -23,7 +25,12 @@ const TOPIC: &str = "read";
 const PARTITIONS: i32 = 8;
 
 fn topic(partitions: i32, replicas: i16) -> CreateTopicsRequest {
-    let topic = RequestTopic { name: TOPIC.to_owned(), num_partitions: partitions, replication_factor: replicas, ..Default::default() };
+    let topic = RequestTopic {
+        name: TOPIC.to_owned(),
+        num_partitions: partitions,
+        replication_factor: replicas,
+        ..Default::default()
+    };
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..Default::default() }
 }
 
@@ -50,7 +57,11 @@ impl Member {
             member_epoch: self.epoch,
             rebalance_timeout_ms: if joins { 60_000 } else { -1 },
             subscribed_topic_names: joins.then(|| vec![TOPIC.to_owned()]),
-            topic_partitions: Some(if self.positions.is_empty() { Vec::new() } else { vec![holds] }),
+            topic_partitions: Some(if self.positions.is_empty() {
+                Vec::new()
+            } else {
+                vec![holds]
+            }),
             ..Default::default()
         }
     }
@@ -59,14 +70,23 @@ impl Member {
     fn apply(&mut self, response: ConsumerGroupHeartbeatResponse) -> Vec<i32> {
         self.epoch = response.member_epoch;
         let Some(assignment) = response.assignment else { return Vec::new() };
-        let given: BTreeSet<i32> = assignment.topic_partitions.iter().flat_map(|topic| topic.partitions.iter().copied()).collect();
-        self.topic_id = assignment.topic_partitions.first().map_or(self.topic_id, |topic| topic.topic_id);
+        let given: BTreeSet<i32> = assignment
+            .topic_partitions
+            .iter()
+            .flat_map(|topic| topic.partitions.iter().copied())
+            .collect();
+        self.topic_id =
+            assignment.topic_partitions.first().map_or(self.topic_id, |topic| topic.topic_id);
         self.positions.retain(|partition, _| given.contains(partition));
         given.into_iter().filter(|partition| !self.positions.contains_key(partition)).collect()
     }
 
     fn offset_fetch_request(&self, partitions: &[i32]) -> fetch::OffsetFetchRequest {
-        let topic = fetch::RequestGroupTopic { name: TOPIC.to_owned(), partition_indexes: partitions.to_vec(), ..Default::default() };
+        let topic = fetch::RequestGroupTopic {
+            name: TOPIC.to_owned(),
+            partition_indexes: partitions.to_vec(),
+            ..Default::default()
+        };
         let group = fetch::RequestGroup {
             group_id: GROUP.to_owned(),
             member_id: Some(self.id.clone()),
@@ -101,19 +121,32 @@ impl Member {
 /// Asks a running node for the group's coordinator. Returns `None` unless that is running too.
 async fn coordinator(nodes: &InProcessCluster) -> Option<i32> {
     let requested = nodes.running()[0];
-    let found = nodes.call(requested, 4, &FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() }).await;
+    let found = nodes
+        .call(
+            requested,
+            4,
+            &FindCoordinatorRequest {
+                coordinator_keys: vec![GROUP.to_owned()],
+                ..Default::default()
+            },
+        )
+        .await;
     let found = found.coordinators.first().filter(|found| found.error_code == 0)?.node_id;
     nodes.running().contains(&found).then_some(found)
 }
 
 /// Whether the error is retriable because the coordinator may have moved.
 fn is_retriable(code: i16) -> bool {
-    let retriable = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorLoadInProgress, ErrorCode::CoordinatorNotAvailable];
+    let retriable = [
+        ErrorCode::NotCoordinator,
+        ErrorCode::CoordinatorLoadInProgress,
+        ErrorCode::CoordinatorNotAvailable,
+    ];
     retriable.contains(&ErrorCode::from(code))
 }
 
-/// Four members share eight partitions and commit offsets while their coordinator is killed. They keep their ids and epochs, and no
-/// committed offset goes backwards.
+/// Four members share eight partitions and commit offsets while their coordinator is killed. They
+/// keep their ids and epochs, and no committed offset goes backwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_and_offsets_survive_coordinator_failover() {
     let mut nodes = InProcessCluster::start(3, &["group.consumer.assignment.interval.ms=0"]).await;
@@ -124,7 +157,10 @@ async fn members_and_offsets_survive_coordinator_failover() {
     let mut killed_at: Option<BTreeMap<i32, i64>> = None;
     let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     loop {
-        assert!(tokio::time::Instant::now() < deadline, "not in time: {committed:?}, killed at {killed_at:?}");
+        assert!(
+            tokio::time::Instant::now() < deadline,
+            "not in time: {committed:?}, killed at {killed_at:?}"
+        );
         let Some(node) = coordinator(&nodes).await else {
             tokio::task::yield_now().await;
             continue;
@@ -143,7 +179,11 @@ async fn members_and_offsets_survive_coordinator_failover() {
                     let index = partition.partition_index;
                     let at = partition.committed_offset.max(0);
                     let known = committed.get(&index).copied().unwrap_or(0);
-                    assert!(known <= at, "{known} was committed in partition {index}, {} is told {at}", member.id);
+                    assert!(
+                        known <= at,
+                        "{known} was committed in partition {index}, {} is told {at}",
+                        member.id
+                    );
                     member.positions.insert(index, at);
                 }
             }
@@ -155,17 +195,26 @@ async fn members_and_offsets_survive_coordinator_failover() {
             for partition in &response.topics[0].partitions {
                 if !is_retriable(partition.error_code) {
                     assert_eq!(partition.error_code, 0, "{}", member.id);
-                    committed.insert(partition.partition_index, member.positions[&partition.partition_index]);
+                    committed.insert(
+                        partition.partition_index,
+                        member.positions[&partition.partition_index],
+                    );
                 }
             }
         }
-        let is_shared = members.iter().all(|member| member.positions.len() == 2) && committed.len() == 8;
+        let is_shared =
+            members.iter().all(|member| member.positions.len() == 2) && committed.len() == 8;
         match &killed_at {
             None if is_shared => {
                 killed_at = Some(committed.clone());
                 nodes.kill(node);
             }
-            Some(then) if is_shared && then.iter().all(|(partition, at)| *at + 3 < committed[partition]) => break,
+            Some(then)
+                if is_shared
+                    && then.iter().all(|(partition, at)| *at + 3 < committed[partition]) =>
+            {
+                break;
+            }
             None | Some(_) => (),
         }
     }
@@ -186,7 +235,13 @@ fn disabled_consumer_protocol_returns_unsupported_version() {
     let mut conn = RawConnection::connect(node.address()).unwrap();
     let unsupported = ErrorCode::UnsupportedVersion.code();
     assert_eq!(conn.call(1, &Member::new("m").heartbeat_request()).error_code, unsupported);
-    let described = conn.call(1, &describe::ConsumerGroupDescribeRequest { group_ids: vec![GROUP.to_owned()], ..Default::default() });
+    let described = conn.call(
+        1,
+        &describe::ConsumerGroupDescribeRequest {
+            group_ids: vec![GROUP.to_owned()],
+            ..Default::default()
+        },
+    );
     assert_eq!(described.groups[0].error_code, unsupported);
 }
 
@@ -198,27 +253,57 @@ fn active_group_follows_configs_partitions_and_restarts() {
     let mut node = Node::open(&data, &["--set", "group.consumer.assignment.interval.ms=0"]);
     let mut conn = RawConnection::connect(node.address()).unwrap();
     assert_eq!(conn.call(7, &topic(1, 1)).topics[0].error_code, 0);
-    let find = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
-    until("a coordinator", TEST_TIMEOUT, || (conn.call(4, &find).coordinators[0].error_code == 0).then_some(()));
-    let nobody = conn.call(1, &describe::ConsumerGroupDescribeRequest { group_ids: vec!["nobody".to_owned()], ..Default::default() });
+    let find =
+        FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
+    until("a coordinator", TEST_TIMEOUT, || {
+        (conn.call(4, &find).coordinators[0].error_code == 0).then_some(())
+    });
+    let nobody = conn.call(
+        1,
+        &describe::ConsumerGroupDescribeRequest {
+            group_ids: vec!["nobody".to_owned()],
+            ..Default::default()
+        },
+    );
     assert_eq!(nobody.groups[0].error_message.as_deref(), Some("Group nobody not found."));
     let mut member = Member::new("m");
     let joined = heartbeat(&mut conn, &member);
     assert_eq!((joined.error_code, joined.heartbeat_interval_ms), (0, 5_000));
-    let as_classic = conn.call(6, &DescribeGroupsRequest { groups: vec![GROUP.to_owned()], ..Default::default() });
-    assert_eq!(as_classic.groups[0].error_message, Some(format!("Group {GROUP} is not a classic group.")));
+    let as_classic = conn
+        .call(6, &DescribeGroupsRequest { groups: vec![GROUP.to_owned()], ..Default::default() });
+    assert_eq!(
+        as_classic.groups[0].error_message,
+        Some(format!("Group {GROUP} is not a classic group."))
+    );
     assert_eq!(member.apply(joined), [0]);
     member.positions.insert(0, 0);
 
-    let set =
-        alter::RequestConfig { name: "consumer.heartbeat.interval.ms".to_owned(), config_operation: 0, value: Some("7000".to_owned()) };
-    let group = alter::RequestResource { resource_type: 32, resource_name: GROUP.to_owned(), configs: vec![set] };
-    let altered = conn.call(1, &alter::IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false });
+    let set = alter::RequestConfig {
+        name: "consumer.heartbeat.interval.ms".to_owned(),
+        config_operation: 0,
+        value: Some("7000".to_owned()),
+    };
+    let group = alter::RequestResource {
+        resource_type: 32,
+        resource_name: GROUP.to_owned(),
+        configs: vec![set],
+    };
+    let altered = conn.call(
+        1,
+        &alter::IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false },
+    );
     assert_eq!(altered.responses[0].error_code, 0);
     assert_eq!(heartbeat(&mut conn, &member).heartbeat_interval_ms, 7_000);
 
     let more = grow::RequestTopic { name: TOPIC.to_owned(), count: 3, assignments: None };
-    let grown = conn.call(3, &grow::CreatePartitionsRequest { topics: vec![more], timeout_ms: 30_000, validate_only: false });
+    let grown = conn.call(
+        3,
+        &grow::CreatePartitionsRequest {
+            topics: vec![more],
+            timeout_ms: 30_000,
+            validate_only: false,
+        },
+    );
     assert_eq!(grown.results[0].error_code, 0);
     let epoch = member.epoch;
     let response = heartbeat(&mut conn, &member);
@@ -230,5 +315,8 @@ fn active_group_follows_configs_partitions_and_restarts() {
     let node = Node::open(&data, &[]);
     let mut conn = RawConnection::connect(node.address()).unwrap();
     let response = heartbeat(&mut conn, &member);
-    assert_eq!((response.error_code, response.member_epoch, response.assignment), (0, member.epoch, None));
+    assert_eq!(
+        (response.error_code, response.member_epoch, response.assignment),
+        (0, member.epoch, None)
+    );
 }

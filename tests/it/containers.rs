@@ -1,4 +1,5 @@
-//! `klog serve --env` with environments in the style of the apache/kafka, Confluent and Bitnami images, and the configs that klog ignores.
+//! `klog serve --env` with environments in the style of the apache/kafka, Confluent and Bitnami
+//! images, and the configs that klog ignores.
 
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
@@ -17,7 +18,8 @@ const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 /// Any later variable replaces one of these.
 const LOOPBACK: &str = "KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:%0";
 
-/// A directory and reserved ports. In variables and commands, `%0` to `%5` are the ports, `%D` the directory and `%T` the certificates.
+/// A directory and reserved ports. In variables and commands, `%0` to `%5` are the ports, `%D` the
+/// directory and `%T` the certificates.
 struct Host {
     dir: TempDir,
     ports: [Port; 6],
@@ -26,12 +28,18 @@ struct Host {
 
 impl Host {
     fn new() -> Host {
-        Host { dir: tempfile::tempdir().unwrap(), ports: std::array::from_fn(|_| Port::free()), nodes: Vec::new() }
+        Host {
+            dir: tempfile::tempdir().unwrap(),
+            ports: std::array::from_fn(|_| Port::free()),
+            nodes: Vec::new(),
+        }
     }
 
     fn expand(&self, text: &str) -> String {
         let text = text.replace("%D", self.dir.path().to_str().unwrap()).replace("%T", TLS);
-        self.ports.iter().enumerate().fold(text, |text, (i, port)| text.replace(&format!("%{i}"), &port.address().port().to_string()))
+        self.ports.iter().enumerate().fold(text, |text, (i, port)| {
+            text.replace(&format!("%{i}"), &port.address().port().to_string())
+        })
     }
 
     fn file(self, name: &str, contents: impl AsRef<[u8]>) -> Host {
@@ -43,7 +51,11 @@ impl Host {
 
     fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(KLOG);
-        command.env_clear().env("HOME", self.dir.path()).current_dir(&self.dir).stdin(Stdio::null());
+        command
+            .env_clear()
+            .env("HOME", self.dir.path())
+            .current_dir(&self.dir)
+            .stdin(Stdio::null());
         command.args(arguments.split_whitespace().map(|word| self.expand(word)));
         command
     }
@@ -52,9 +64,19 @@ impl Host {
     fn spawn(mut self, flags: &str, variables: &str) -> Host {
         let number = self.nodes.len();
         let log = File::create(self.dir.path().join(format!("{number}.log"))).unwrap();
-        let variables = self.expand(&format!("KLOG_DATA=data{number}\nKAFKA_VOLUME_DIR=%D/bitnami{number}\n{variables}"));
-        let pairs = variables.lines().filter_map(|line| line.trim().split_once('=')).map(|(name, value)| (name, value.replace("%N", "\n")));
-        let child = self.command(&format!("serve {flags}")).envs(pairs).stdout(log.try_clone().unwrap()).stderr(log).spawn();
+        let variables = self.expand(&format!(
+            "KLOG_DATA=data{number}\nKAFKA_VOLUME_DIR=%D/bitnami{number}\n{variables}"
+        ));
+        let pairs = variables
+            .lines()
+            .filter_map(|line| line.trim().split_once('='))
+            .map(|(name, value)| (name, value.replace("%N", "\n")));
+        let child = self
+            .command(&format!("serve {flags}"))
+            .envs(pairs)
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn();
         self.nodes.push(child.unwrap());
         self
     }
@@ -66,14 +88,17 @@ impl Host {
     }
 
     fn starts(&mut self, number: usize) -> bool {
-        until("the node starts or exits", TEST_TIMEOUT, || match self.nodes[number].try_wait().unwrap() {
-            Some(_) => Some(false),
-            None => self.log(number).contains(" ready on ").then_some(true),
+        until("the node starts or exits", TEST_TIMEOUT, || {
+            match self.nodes[number].try_wait().unwrap() {
+                Some(_) => Some(false),
+                None => self.log(number).contains(" ready on ").then_some(true),
+            }
         })
     }
 
     fn ready(mut self) -> Host {
-        (0..self.nodes.len()).for_each(|number| assert!(self.starts(number), "{}", self.log(number)));
+        (0..self.nodes.len())
+            .for_each(|number| assert!(self.starts(number), "{}", self.log(number)));
         self
     }
 
@@ -82,19 +107,30 @@ impl Host {
     }
 
     fn cluster_id(&self, port: usize) -> String {
-        RawConnection::connect(&self.ports[port].address().to_string()).unwrap().call(12, &MetadataRequest::default()).cluster_id.unwrap()
+        RawConnection::connect(&self.ports[port].address().to_string())
+            .unwrap()
+            .call(12, &MetadataRequest::default())
+            .cluster_id
+            .unwrap()
     }
 
     /// The names in the warning about configs without effect.
     fn ignored(&self) -> String {
-        self.log(0).lines().filter_map(|line| Some(line.split_once("no effect in klog: ")?.1)).collect()
+        self.log(0)
+            .lines()
+            .filter_map(|line| Some(line.split_once("no effect in klog: ")?.1))
+            .collect()
     }
 
     /// Runs a client command against port 0, and returns its stdout and stderr.
     fn klog(&self, arguments: &str) -> Result<String, String> {
         let mut command = assert_cmd::Command::from_std(self.command(arguments));
-        let output =
-            command.env("KLOG_BROKERS", self.expand("localhost:%0")).write_stdin("hello\n").timeout(TEST_TIMEOUT).output().unwrap();
+        let output = command
+            .env("KLOG_BROKERS", self.expand("localhost:%0"))
+            .write_stdin("hello\n")
+            .timeout(TEST_TIMEOUT)
+            .output()
+            .unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         if output.status.success() { Ok(text) } else { Err(text) }
     }
@@ -125,7 +161,10 @@ impl Drop for Host {
 }
 
 fn sasl(mechanism: &str, user: &str, password: &str) -> String {
-    format!("-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X sasl.username={user} -X sasl.password={password}")
+    format!(
+        "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X \
+         sasl.username={user} -X sasl.password={password}"
+    )
 }
 
 #[test]
@@ -150,7 +189,9 @@ fn apache_single_node_on_kubernetes() {
     );
     host.serves_a_group("");
     assert_eq!(host.cluster_id(0), "AnyTextIsAClusterIdxyz");
-    assert!(fs::read_to_string(host.expand("%D/logs/meta.properties")).unwrap().contains("node.id=7"));
+    assert!(
+        fs::read_to_string(host.expand("%D/logs/meta.properties")).unwrap().contains("node.id=7")
+    );
     assert_eq!(host.ignored(), "");
 }
 
@@ -203,13 +244,20 @@ fn confluent_with_zookeeper_derives_its_listeners() {
         KAFKA_METRICS_NUM_SAMPLES=3",
     );
     host.serves_a_group("");
-    assert_eq!(host.ignored(), "confluent.license, log.cleaner.threads, metrics.num.samples, zookeeper.connect");
-    assert!(host.log(0).contains("runs alone") && host.dir.path().join("data0/meta.properties").exists());
+    assert_eq!(
+        host.ignored(),
+        "confluent.license, log.cleaner.threads, metrics.num.samples, zookeeper.connect"
+    );
+    assert!(
+        host.log(0).contains("runs alone")
+            && host.dir.path().join("data0/meta.properties").exists()
+    );
 }
 
 #[test]
 fn bitnami_with_zookeeper_and_a_mounted_file() {
-    let file = "host.name=127.0.0.1\nzookeeper.clientCnxnSocket=a.B\nmax.request.size=1\nprocess.roles=controller";
+    let file = "host.name=127.0.0.1\nzookeeper.clientCnxnSocket=a.B\n\
+         max.request.size=1\nprocess.roles=controller";
     let host = Host::new().file("bitnami0/config/server.properties", file).start(
         "ALLOW_PLAINTEXT_LISTENER=yes
         KAFKA_CFG_ZOOKEEPER_CONNECT=zookeeper:2181
@@ -218,7 +266,10 @@ fn bitnami_with_zookeeper_and_a_mounted_file() {
     );
     host.serves_a_group("");
     host.shows("config get advertised.listeners", &host.expand("PLAINTEXT://localhost:%0"));
-    assert_eq!(host.ignored(), "max.request.size, process.roles, zookeeper.clientCnxnSocket, zookeeper.connect");
+    assert_eq!(
+        host.ignored(),
+        "max.request.size, process.roles, zookeeper.clientCnxnSocket, zookeeper.connect"
+    );
     assert!(host.dir.path().join("bitnami0/data/meta.properties").exists());
 }
 
@@ -228,19 +279,26 @@ fn plain_users_from_a_jaas_file_or_a_variable() {
     let inline = module.replace('\n', " \\%N");
     for users in [
         "KAFKA_OPTS=-Xmx1G -Djava.security.auth.login.config=%D/jaas.conf".to_owned(),
-        format!("KAFKA_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG={inline}\nKAFKA_SASL_JAAS_CONFIG={inline}"),
+        format!(
+            "KAFKA_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG={inline}\n\
+             KAFKA_SASL_JAAS_CONFIG={inline}"
+        ),
     ] {
-        let host = Host::new().file("jaas.conf", format!("KafkaServer {{\n{module}\n}};\nClient {{}};")).start(&format!(
-            "KAFKA_LISTENERS=SASL_PLAINTEXT://127.0.0.1:%0
+        let host = Host::new()
+            .file("jaas.conf", format!("KafkaServer {{\n{module}\n}};\nClient {{}};"))
+            .start(&format!(
+                "KAFKA_LISTENERS=SASL_PLAINTEXT://127.0.0.1:%0
             KAFKA_SASL_ENABLED_MECHANISMS=PLAIN
             KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SASL_PLAINTEXT
             KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer
             KAFKA_SUPER_USERS=User:admin
             {users}"
-        ));
+            ));
         host.serves_a_group(&sasl("PLAIN", "admin", "s3cret"));
         host.rejects(&sasl("PLAIN", "admin", "s3cret2"));
-        let denied = host.klog(&format!("topic delete orders -y {}", sasl("PLAIN", "bob", "s3cret2"))).unwrap_err();
+        let denied = host
+            .klog(&format!("topic delete orders -y {}", sasl("PLAIN", "bob", "s3cret2")))
+            .unwrap_err();
         assert!(denied.contains("AUTHORIZATION_FAILED"), "{denied}");
     }
 }
@@ -257,7 +315,12 @@ fn bitnami_users() {
     );
     host.serves_a_group(&sasl("PLAIN", "bob", "s3cret\"=\\"));
     host.shows(&format!("topic list {}", sasl("SCRAM-SHA-256", "bob", "s3cret\"=\\")), "orders");
-    assert!(!host.klog(&format!("config get -v {}", sasl("SCRAM-SHA-512", "alice", "s3cret"))).unwrap().contains("s3cret"));
+    assert!(
+        !host
+            .klog(&format!("config get -v {}", sasl("SCRAM-SHA-512", "alice", "s3cret")))
+            .unwrap()
+            .contains("s3cret")
+    );
     host.rejects(&sasl("PLAIN", "user", "bitnami"));
     assert_eq!(host.ignored(), "KAFKA_CONTROLLER_PASSWORD");
 }
@@ -281,12 +344,27 @@ fn confluent_keystore_variables() {
 
 #[test]
 fn bitnami_certificates_default_to_mutual_tls() {
-    let files = [("keystore.pem", "localhost"), ("keystore.key", "localhost-key"), ("truststore.pem", "ca")];
-    let mount =
-        |host: Host, (to, from)| host.file(&format!("bitnami0/config/certs/kafka.{to}"), fs::read(format!("{TLS}/{from}.pem")).unwrap());
+    let files = [
+        ("keystore.pem", "localhost"),
+        ("keystore.key", "localhost-key"),
+        ("truststore.pem", "ca"),
+    ];
+    let mount = |host: Host, (to, from)| {
+        host.file(
+            &format!("bitnami0/config/certs/kafka.{to}"),
+            fs::read(format!("{TLS}/{from}.pem")).unwrap(),
+        )
+    };
     let host = files.into_iter().fold(Host::new(), mount);
-    let host = host.start("KAFKA_CFG_LISTENERS=SSL://127.0.0.1:%0\nKAFKA_CFG_ADVERTISED_LISTENERS=SSL://localhost:%0\nKAFKA_TLS_TYPE=PEM");
-    host.serves_a_group(&format!("{TLS_CLIENT} -X ssl.certificate.location=%T/client.pem -X ssl.key.location=%T/client-key.pem"));
+    let host = host.start(
+        "KAFKA_CFG_LISTENERS=SSL://127.0.0.1:%0\n\
+         KAFKA_CFG_ADVERTISED_LISTENERS=SSL://localhost:%0\n\
+         KAFKA_TLS_TYPE=PEM",
+    );
+    host.serves_a_group(&format!(
+        "{TLS_CLIENT} -X ssl.certificate.location=%T/client.pem -X \
+         ssl.key.location=%T/client-key.pem"
+    ));
     host.rejects(TLS_CLIENT);
 }
 
@@ -300,10 +378,15 @@ fn accepted_suites(host: &Host) -> Vec<&'static str> {
         roots.add(fs::read(format!("{TLS}/ca.der")).unwrap().into()).unwrap();
         #[allow(deprecated)] // The broker uses the same provider.
         let provider = CryptoProvider { cipher_suites: vec![**suite], ..ring::default_provider() };
-        let builder = ClientConfig::builder_with_provider(provider.into()).with_protocol_versions(&[suite.version()]).unwrap();
+        let builder = ClientConfig::builder_with_provider(provider.into())
+            .with_protocol_versions(&[suite.version()])
+            .unwrap();
         let config = builder.with_root_certificates(roots).with_no_client_auth();
-        let mut client = ClientConnection::new(config.into(), "localhost".try_into().unwrap()).unwrap();
-        client.complete_io(&mut std::net::TcpStream::connect(host.ports[0].address()).unwrap()).is_ok()
+        let mut client =
+            ClientConnection::new(config.into(), "localhost".try_into().unwrap()).unwrap();
+        client
+            .complete_io(&mut std::net::TcpStream::connect(host.ports[0].address()).unwrap())
+            .is_ok()
     });
     accepted.map(|suite| suite.suite().as_str().unwrap()).collect()
 }
@@ -315,21 +398,31 @@ fn tls_versions_and_cipher_suites_are_enforced() {
         ("KAFKA_SSL_PROTOCOL=TLSv1.2", 3, "TLS_ECDHE"),
         ("KAFKA_SSL_ENABLED_PROTOCOLS=TLSv1.2,TLSv1.1", 3, "TLS_ECDHE"),
         ("KAFKA_LISTENER_NAME_SSL_SSL_ENABLED_PROTOCOLS=TLSv1.3", 3, "TLS13"),
-        ("KAFKA_SSL_CIPHER_SUITES=TLS_AES_256_GCM_SHA384,TLS_RSA_WITH_AES_128_CBC_SHA", 1, "TLS13_AES_256"),
+        (
+            "KAFKA_SSL_CIPHER_SUITES=TLS_AES_256_GCM_SHA384,TLS_RSA_WITH_AES_128_CBC_SHA",
+            1,
+            "TLS13_AES_256",
+        ),
     ] {
         let host = with_credentials().start(&format!("{KEYSTORE}\n{variable}"));
         let suites = accepted_suites(&host);
-        assert!(suites.len() == count && suites.iter().all(|suite| suite.starts_with(prefix)), "{variable}: {suites:?}");
+        assert!(
+            suites.len() == count && suites.iter().all(|suite| suite.starts_with(prefix)),
+            "{variable}: {suites:?}"
+        );
         host.klog(&format!("topic list {TLS_CLIENT}")).unwrap();
     }
 }
 
 #[test]
 fn flags_win_over_variables_which_win_over_the_file() {
-    let host = Host::new().file("a.properties", "broker.rack=in-file\nnum.partitions=111\nfetch.max.bytes=1111");
+    let host = Host::new()
+        .file("a.properties", "broker.rack=in-file\nnum.partitions=111\nfetch.max.bytes=1111");
     let variables = format!("{LOOPBACK}\nKAFKA_NUM_PARTITIONS=222\nKAFKA_FETCH_MAX_BYTES=2222");
     let host = host.spawn("--env -c a.properties --set fetch.max.bytes=3333", &variables).ready();
-    for (key, value) in [("broker.rack", "in-file"), ("num.partitions", "222"), ("fetch.max.bytes", "3333")] {
+    for (key, value) in
+        [("broker.rack", "in-file"), ("num.partitions", "222"), ("fetch.max.bytes", "3333")]
+    {
         host.shows(&format!("config get {key}"), value);
     }
 }
@@ -341,11 +434,19 @@ fn a_file_cannot_override_which_clients_a_variable_trusts() {
         ("listener.name.ssl.ssl.client.auth=requested", "KAFKA_TLS_SSL_CLIENT_AUTH=required"),
         ("ssl.truststore.location=other.pem", "KAFKA_TLS_TRUSTSTORE_FILE=%T/ca.pem"),
     ] {
-        let mut host = with_credentials().file("a.properties", config).spawn("--env -c a.properties", &format!("{KEYSTORE}\n{variable}"));
-        assert!(!host.starts(0) && host.log(0).contains("conflicts with ssl."), "{variable}: {}", host.log(0));
+        let mut host = with_credentials()
+            .file("a.properties", config)
+            .spawn("--env -c a.properties", &format!("{KEYSTORE}\n{variable}"));
+        assert!(
+            !host.starts(0) && host.log(0).contains("conflicts with ssl."),
+            "{variable}: {}",
+            host.log(0)
+        );
     }
     with_credentials()
-        .start(&format!("{KEYSTORE}\nKAFKA_TLS_CLIENT_AUTH=required\nKAFKA_TLS_SSL_CLIENT_AUTH=none"))
+        .start(&format!(
+            "{KEYSTORE}\nKAFKA_TLS_CLIENT_AUTH=required\nKAFKA_TLS_SSL_CLIENT_AUTH=none"
+        ))
         .serves_a_group(TLS_CLIENT);
 }
 
@@ -395,19 +496,31 @@ fn sasl_failure_delay_and_request_size_are_enforced() {
 
 #[test]
 fn without_the_flag_variables_are_only_mentioned() {
-    let host = Host::new().spawn("--listen 127.0.0.1:%0", "KAFKA_NUM_PARTITIONS=invalid\nKAFKA_BROKERS=a:1").ready();
-    assert!(host.log(0).contains("read only with --env: KAFKA_NUM_PARTITIONS\n"), "{}", host.log(0));
+    let host = Host::new()
+        .spawn("--listen 127.0.0.1:%0", "KAFKA_NUM_PARTITIONS=invalid\nKAFKA_BROKERS=a:1")
+        .ready();
+    assert!(
+        host.log(0).contains("read only with --env: KAFKA_NUM_PARTITIONS\n"),
+        "{}",
+        host.log(0)
+    );
 }
 
 #[test]
 fn unimplemented_configs_can_be_altered() {
     let host = Host::new().start(LOOPBACK);
-    host.shows("config set remote.fetch.max.wait.ms=1234", "remote.fetch.max.wait.ms has no effect");
+    host.shows(
+        "config set remote.fetch.max.wait.ms=1234",
+        "remote.fetch.max.wait.ms has no effect",
+    );
     host.shows("config get remote.fetch.max.wait.ms", "1234");
     host.shows("config unset remote.fetch.max.wait.ms", "changed");
-    for rejected in
-        ["remote.fetch.max.wait.ms=soon", "ssl.enabled.protocols=TLSv1.3", "create.topic.policy.class.name=a.B", "confluent.a=1"]
-    {
+    for rejected in [
+        "remote.fetch.max.wait.ms=soon",
+        "ssl.enabled.protocols=TLSv1.3",
+        "create.topic.policy.class.name=a.B",
+        "confluent.a=1",
+    ] {
         host.klog(&format!("config set {rejected}")).unwrap_err();
     }
 }
@@ -423,16 +536,44 @@ fn unsafe_environments_stop_the_start() {
         (LOOPBACK, "KAFKA_CFG_LISTENER_PROTOCOL_MAP=PLAINTEXT:SSL", "could weaken security"),
         (LOOPBACK, "KAFKA_SECURITY_PROTOCOL=SASL_SSL", "no listener uses SSL"),
         (LOOPBACK, "KAFKA_SASL_JAAS_CONFIG=s3cret", "would be ignored"),
-        (LOOPBACK, "KAFKA_NUM_PARTITIONS=1 KAFKA_SSL_KEY_PASSWORD=s3cret", "KAFKA_NUM_PARTITIONS: invalid value"),
-        (LOOPBACK, "KAFKA_LISTENERS=A://:1 KAFKA_SSL_KEY_PASSWORD=s3cret", "KAFKA_LISTENERS: invalid value"),
+        (
+            LOOPBACK,
+            "KAFKA_NUM_PARTITIONS=1 KAFKA_SSL_KEY_PASSWORD=s3cret",
+            "KAFKA_NUM_PARTITIONS: invalid value",
+        ),
+        (
+            LOOPBACK,
+            "KAFKA_LISTENERS=A://:1 KAFKA_SSL_KEY_PASSWORD=s3cret",
+            "KAFKA_LISTENERS: invalid value",
+        ),
         (LOOPBACK, "KAFKA_NODE_ID_COMMAND=hostname", "does not run commands"),
-        (LOOPBACK, "KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_DEFAULT_REPLICATION_FACTOR=3", "needs several brokers"),
+        (
+            LOOPBACK,
+            "KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_DEFAULT_REPLICATION_FACTOR=3",
+            "needs several brokers",
+        ),
         (LOOPBACK, "KAFKA_ZOOKEEPER_CONNECT=z:1\nKAFKA_BROKER_ID=2", "one of several"),
-        (LOOPBACK, "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:%1,2@localhost:%2,3@localhost:%3", "add KLOG_CLUSTER_SECRET="),
-        (sasl, "KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_SERVER_CALLBACK_HANDLER_CLASS=a.B", "could weaken security"),
+        (
+            LOOPBACK,
+            "KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:%1,2@localhost:%2,3@localhost:%3",
+            "add KLOG_CLUSTER_SECRET=",
+        ),
+        (
+            sasl,
+            "KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_SERVER_CALLBACK_HANDLER_CLASS=a.B",
+            "could weaken security",
+        ),
         (sasl, "KAFKA_OPTS=-Djava.security.auth.login.config=%D/store", "invalid JAAS file"),
-        (sasl, "KAFKA_CLIENT_USERS=a,b\nKAFKA_CLIENT_PASSWORDS=s3cret", "one password for each user"),
-        (KEYSTORE, "KAFKA_SSL_KEY_CREDENTIALS=%D/s3cret", "the file that KAFKA_SSL_KEY_CREDENTIALS names"),
+        (
+            sasl,
+            "KAFKA_CLIENT_USERS=a,b\nKAFKA_CLIENT_PASSWORDS=s3cret",
+            "one password for each user",
+        ),
+        (
+            KEYSTORE,
+            "KAFKA_SSL_KEY_CREDENTIALS=%D/s3cret",
+            "the file that KAFKA_SSL_KEY_CREDENTIALS names",
+        ),
         (KEYSTORE, "KAFKA_SSL_ENABLED_PROTOCOLS=TLSv1.1", "must contain TLSv1.2 or TLSv1.3"),
         (KEYSTORE, "KAFKA_SSL_CIPHER_SUITES=,", "must contain one of"),
         (KEYSTORE, "KAFKA_TLS_OTHER_CLIENT_AUTH=required", "applies to no listener"),

@@ -15,8 +15,17 @@ use crate::support::Node;
 /// Clients cannot write to internal topics, so this uses an embedded server.
 #[tokio::main]
 async fn append(data: &Path, topic: &str, records: &[(&[u8], &[u8])]) {
-    let settings = ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"].map(|key| (key.into(), "1".into())).into();
-    let server = Server::start(ServerConfig { listen: "127.0.0.1:0".into(), data: data.into(), settings, ..<_>::default() }).await.unwrap();
+    let settings = ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"]
+        .map(|key| (key.into(), "1".into()))
+        .into();
+    let server = Server::start(ServerConfig {
+        listen: "127.0.0.1:0".into(),
+        data: data.into(),
+        settings,
+        ..<_>::default()
+    })
+    .await
+    .unwrap();
     let node = server.node();
     let mut batch = BatchBuilder::new(BatchOptions::default());
     node.create_on_demand(&[topic]).await.unwrap();
@@ -31,7 +40,9 @@ async fn append(data: &Path, topic: &str, records: &[(&[u8], &[u8])]) {
 
 #[test]
 fn undecodable_records_are_logged_and_newer_ones_fail_the_load() {
-    for (topic, key) in [("__consumer_offsets", b"\0\x02\0\x01g"), ("__transaction_state", b"\0\0\0\x01t")] {
+    for (topic, key) in
+        [("__consumer_offsets", b"\0\x02\0\x01g"), ("__transaction_state", b"\0\0\0\x01t")]
+    {
         for (value, message, loads) in [
             (b"\0\0", "skipped 2 undecodable record(s), the first at offset 0", true),
             (b"\0\x63", "the record at offset 1 was written by a newer version", false),
@@ -42,8 +53,10 @@ fn undecodable_records_are_logged_and_newer_ones_fail_the_load() {
             let node = Node::open(&data, &[]);
             node.wait_for_log(&format!("{topic}-0: {message}"));
             let mut client = RawConnection::connect(node.address()).unwrap();
-            let codes =
-                [client.call(0, &ListGroupsRequest::default()).error_code, client.call(0, &ListTransactionsRequest::default()).error_code];
+            let codes = [
+                client.call(0, &ListGroupsRequest::default()).error_code,
+                client.call(0, &ListTransactionsRequest::default()).error_code,
+            ];
             assert_eq!(codes == [0, 0], loads, "{topic}: {codes:?}");
         }
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use klog::wire::api::k34_alter_replica_log_dirs::{AlterReplicaLogDirsRequest, RequestDir, RequestTopic};
+use klog::wire::api::k34_alter_replica_log_dirs::{
+    AlterReplicaLogDirsRequest, RequestDir, RequestTopic,
+};
 use klog::wire::api::k35_describe_log_dirs::{DescribeLogDirsRequest, ResponseResult};
 use klog::wire::api::k37_create_partitions::{self, CreatePartitionsRequest};
 use klog::wire::error::ErrorCode;
@@ -15,8 +17,17 @@ use crate::support::{LONG_SESSION, Node, STABLE_CONTROLLER, TEST_TIMEOUT, until}
 fn start(configs_of_3: &str) -> Sandbox {
     let sandbox = Sandbox::new();
     let file = sandbox.path("file");
-    std::fs::write(&file, format!("nodes: [{{id: 1}}, {{id: 2}}, {{id: 3, settings: {{{configs_of_3}}}}}]")).unwrap();
-    sandbox.cluster(&format!("up -d --port auto -f {} --set {STABLE_CONTROLLER} --set {LONG_SESSION}", file.display())).assert_success();
+    std::fs::write(
+        &file,
+        format!("nodes: [{{id: 1}}, {{id: 2}}, {{id: 3, settings: {{{configs_of_3}}}}}]"),
+    )
+    .unwrap();
+    sandbox
+        .cluster(&format!(
+            "up -d --port auto -f {} --set {STABLE_CONTROLLER} --set {LONG_SESSION}",
+            file.display()
+        ))
+        .assert_success();
     sandbox
 }
 
@@ -33,7 +44,8 @@ fn brokers_of(sandbox: &Sandbox, topic: &str) -> Vec<u8> {
     let rows = sandbox.run(&format!("topic describe {topic} --no-headers")).assert_success().stdout;
     let partitions = rows.lines().take_while(|row| !row.is_empty());
     let lists = partitions.map(|row| row.split_whitespace().nth(4).unwrap());
-    let ids: BTreeSet<u8> = lists.flat_map(|list| list.split(',')).map(|id| id.parse().expect(&rows)).collect();
+    let ids: BTreeSet<u8> =
+        lists.flat_map(|list| list.split(',')).map(|id| id.parse().expect(&rows)).collect();
     ids.into_iter().collect()
 }
 
@@ -46,16 +58,24 @@ fn new_replicas_avoid_a_broker_with_a_dynamic_cordon() {
 
     sandbox.run("topic create t -p 6 -r 2").assert_success();
     let add_partitions = |count, broker_ids: Option<Vec<i32>>| {
-        let assignments = broker_ids.map(|broker_ids| vec![k37_create_partitions::RequestAssignment { broker_ids }]);
-        let topics = vec![k37_create_partitions::RequestTopic { name: "t".into(), count, assignments }];
-        connect(&sandbox, 1).call(3, &CreatePartitionsRequest { topics, ..<_>::default() }).results[0].error_code
+        let assignments = broker_ids
+            .map(|broker_ids| vec![k37_create_partitions::RequestAssignment { broker_ids }]);
+        let topics =
+            vec![k37_create_partitions::RequestTopic { name: "t".into(), count, assignments }];
+        connect(&sandbox, 1).call(3, &CreatePartitionsRequest { topics, ..<_>::default() }).results
+            [0]
+        .error_code
     };
     assert_eq!(add_partitions(7, Some(vec![1, 3])), ErrorCode::InvalidReplicaAssignment.code());
     assert_eq!(add_partitions(12, None), 0);
     assert_eq!(brokers_of(&sandbox, "t"), [1, 2]);
-    sandbox.run("topic create wide -r 3").assert_failure(1, &["only 2 broker(s) are registered and not cordoned"]);
+    sandbox
+        .run("topic create wide -r 3")
+        .assert_failure(1, &["only 2 broker(s) are registered and not cordoned"]);
     sandbox.run("topic create chosen --assign 1:3").assert_failure(1, &["Broker 3 is cordoned"]);
-    sandbox.run("topic replicas t -p 0 --assign 1:3 -y").assert_failure(1, &["Broker 3 is cordoned"]);
+    sandbox
+        .run("topic replicas t -p 0 --assign 1:3 -y")
+        .assert_failure(1, &["Broker 3 is cordoned"]);
 
     // The CLI plans around the broker, although it has the fewest replicas.
     sandbox.run("topic create narrow --assign 1").assert_success();
@@ -67,10 +87,15 @@ fn new_replicas_avoid_a_broker_with_a_dynamic_cordon() {
     sandbox.cluster("restart 3").assert_success();
     sandbox.produce("old", "x");
     sandbox.run("topic replicas old --assign 3:2 -y").assert_success();
-    let dirs =
-        vec![RequestDir { path: log_dir(&sandbox, 3).log_dir, topics: vec![RequestTopic { name: "old".into(), partitions: vec![0] }] }];
+    let dirs = vec![RequestDir {
+        path: log_dir(&sandbox, 3).log_dir,
+        topics: vec![RequestTopic { name: "old".into(), partitions: vec![0] }],
+    }];
     let moved = connect(&sandbox, 3).call(2, &AlterReplicaLogDirsRequest { dirs });
-    assert_eq!(moved.results[0].partitions[0].error_code, ErrorCode::InvalidReplicaAssignment.code());
+    assert_eq!(
+        moved.results[0].partitions[0].error_code,
+        ErrorCode::InvalidReplicaAssignment.code()
+    );
 
     sandbox.run("config unset cordoned.log.dirs --broker 3").assert_success();
     sandbox.run("topic create wide -r 3").assert_success();
@@ -94,8 +119,12 @@ fn only_the_brokers_own_directory_can_be_cordoned() {
     let sandbox = start("");
     let own = log_dir(&sandbox, 3).log_dir;
     let other = log_dir(&sandbox, 1).log_dir;
-    sandbox.run(&format!("config set cordoned.log.dirs={other} --broker 3")).assert_failure(1, &["this broker's log directory", "node-3"]);
-    sandbox.run(&format!("config set cordoned.log.dirs={own} --broker 1")).assert_failure(1, &["this broker's log directory", "node-1"]);
+    sandbox
+        .run(&format!("config set cordoned.log.dirs={other} --broker 3"))
+        .assert_failure(1, &["this broker's log directory", "node-3"]);
+    sandbox
+        .run(&format!("config set cordoned.log.dirs={own} --broker 1"))
+        .assert_failure(1, &["this broker's log directory", "node-1"]);
     sandbox.run("config set cordoned.log.dirs=*").assert_failure(1, &["for a single broker"]);
     sandbox.run("topic create wide -r 3").assert_success();
     sandbox.run(&format!("config set cordoned.log.dirs={own} --broker 3")).assert_success();
@@ -106,9 +135,15 @@ fn only_the_brokers_own_directory_can_be_cordoned() {
 fn a_restart_applies_a_changed_static_cordon() {
     let sandbox = Sandbox::new();
     let data = sandbox.path("data");
-    for (topic, value, code) in [("a", data.to_str().unwrap(), 1), ("b", "/elsewhere", 0), ("c", "*", 1), ("d", "", 0)] {
+    for (topic, value, code) in
+        [("a", data.to_str().unwrap(), 1), ("b", "/elsewhere", 0), ("c", "*", 1), ("d", "", 0)]
+    {
         let mut node = Node::open(&data, &["--set", &format!("cordoned.log.dirs={value}")]);
-        assert_eq!(sandbox.run(&format!("topic create {topic} -b {}", node.address())).code, code, "{value}");
+        assert_eq!(
+            sandbox.run(&format!("topic create {topic} -b {}", node.address())).code,
+            code,
+            "{value}"
+        );
         node.stop();
     }
 }
@@ -122,5 +157,7 @@ fn the_internal_topics_grow_when_a_cordon_is_lifted() {
     sandbox.run("consume t -g g -e").assert_success();
     assert_eq!(brokers_of(&sandbox, "__consumer_offsets"), [1, 2]);
     sandbox.run("config unset cordoned.log.dirs --broker 3").assert_success();
-    until("broker 3 has replicas", TEST_TIMEOUT, || (brokers_of(&sandbox, "__consumer_offsets") == [1, 2, 3]).then_some(()));
+    until("broker 3 has replicas", TEST_TIMEOUT, || {
+        (brokers_of(&sandbox, "__consumer_offsets") == [1, 2, 3]).then_some(())
+    });
 }

@@ -1,6 +1,8 @@
-//! `kill -9` during produce: every acknowledged record survives exactly once, in order, at its acknowledged offset.
+//! `kill -9` during produce: every acknowledged record survives exactly once, in order, at its
+//! acknowledged offset.
 //!
-//! For the full run, set `KLOG_CRASH_ROUNDS=300`. `KLOG_RESTART_MB=1024` tests a restart with 1 GB of data.
+//! For the full run, set `KLOG_CRASH_ROUNDS=300`. `KLOG_RESTART_MB=1024` tests a restart with 1 GB
+//! of data.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -41,7 +43,8 @@ fn create_topic(node: &Node, name: &str) {
     assert_eq!(response.topics[0].error_code, 0);
 }
 
-/// Builds a request with records numbered from `first`. Each value is the number followed by `padding` bytes.
+/// Builds a request with records numbered from `first`. Each value is the number followed by
+/// `padding` bytes.
 fn produce(first: u64, records_count: u64, padding: usize) -> ProduceRequest {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     let mut value = vec![b'.'; 8 + padding];
@@ -49,9 +52,21 @@ fn produce(first: u64, records_count: u64, padding: usize) -> ProduceRequest {
         value[..8].copy_from_slice(&number.to_be_bytes());
         builder.append(1_700_000_000_000, None, Some(&value), &[]).unwrap();
     }
-    let partition_data = vec![k00_produce::RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
-    let topic = k00_produce::RequestTopicData { name: TOPIC.to_owned(), partition_data, ..k00_produce::RequestTopicData::default() };
-    ProduceRequest { acks: 1, timeout_ms: 30_000, topic_data: vec![topic], ..ProduceRequest::default() }
+    let partition_data = vec![k00_produce::RequestPartitionData {
+        index: 0,
+        records: Records::Here(builder.finish().into()),
+    }];
+    let topic = k00_produce::RequestTopicData {
+        name: TOPIC.to_owned(),
+        partition_data,
+        ..k00_produce::RequestTopicData::default()
+    };
+    ProduceRequest {
+        acks: 1,
+        timeout_ms: 30_000,
+        topic_data: vec![topic],
+        ..ProduceRequest::default()
+    }
 }
 
 /// Reads from offset `from` to the high watermark. Returns each record's number by offset.
@@ -60,10 +75,20 @@ fn read_all(node: &Node, from: i64) -> BTreeMap<i64, u64> {
     let mut numbers = BTreeMap::new();
     let mut next = from;
     loop {
-        let partition =
-            k01_fetch::RequestPartition { fetch_offset: next, partition_max_bytes: 8 << 20, ..k01_fetch::RequestPartition::default() };
-        let topic = k01_fetch::RequestTopic { topic: TOPIC.to_owned(), partitions: vec![partition], ..k01_fetch::RequestTopic::default() };
-        let response = raw.call(FETCH, &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() });
+        let partition = k01_fetch::RequestPartition {
+            fetch_offset: next,
+            partition_max_bytes: 8 << 20,
+            ..k01_fetch::RequestPartition::default()
+        };
+        let topic = k01_fetch::RequestTopic {
+            topic: TOPIC.to_owned(),
+            partitions: vec![partition],
+            ..k01_fetch::RequestTopic::default()
+        };
+        let response = raw.call(
+            FETCH,
+            &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() },
+        );
         assert_eq!(response.error_code, 0);
         let partition = &response.responses[0].partitions[0];
         assert_eq!(partition.error_code, 0, "at {next}");
@@ -91,8 +116,8 @@ fn read_all(node: &Node, from: i64) -> BTreeMap<i64, u64> {
     }
 }
 
-/// Produces until a random number of acknowledgements, then kills the node with requests in flight. Returns the number of each acknowledged
-/// record by offset.
+/// Produces until a random number of acknowledgements, then kills the node with requests in flight.
+/// Returns the number of each acknowledged record by offset.
 fn round(node: &mut Node, rng: &mut Xorshift, next_number: &mut u64) -> BTreeMap<i64, u64> {
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let mut acked = BTreeMap::new();
@@ -101,8 +126,13 @@ fn round(node: &mut Node, rng: &mut Xorshift, next_number: &mut u64) -> BTreeMap
     for acks in 0.. {
         let burst = if acks == acks_until_kill { rng.below(LAST_BURST) } else { 0 };
         while in_flight.len() < IN_FLIGHT + burst {
-            // Mostly small batches, which are appended through the mapping, and a few large ones, which bypass it.
-            let (records_count, padding) = if rng.below(12) == 0 { (40, 8000) } else { (1 + rng.below(20) as u64, rng.below(300)) };
+            // Mostly small batches, which are appended through the mapping, and a few large ones,
+            // which bypass it.
+            let (records_count, padding) = if rng.below(12) == 0 {
+                (40, 8000)
+            } else {
+                (1 + rng.below(20) as u64, rng.below(300))
+            };
             raw.send(PRODUCE, &produce(*next_number, records_count, padding)).unwrap();
             in_flight.push((*next_number, records_count));
             *next_number += records_count;
@@ -118,8 +148,13 @@ fn round(node: &mut Node, rng: &mut Xorshift, next_number: &mut u64) -> BTreeMap
     acked
 }
 
-/// Reads one response and adds its records to `acked`. Returns `None` once the connection is closed.
-fn acknowledge(raw: &mut RawConnection, in_flight: &mut Vec<(u64, u64)>, acked: &mut BTreeMap<i64, u64>) -> Option<()> {
+/// Reads one response and adds its records to `acked`. Returns `None` once the connection is
+/// closed.
+fn acknowledge(
+    raw: &mut RawConnection,
+    in_flight: &mut Vec<(u64, u64)>,
+    acked: &mut BTreeMap<i64, u64>,
+) -> Option<()> {
     let (_, response) = raw.read::<ProduceRequest>(PRODUCE).ok().flatten()?;
     let partition = &response.responses[0].partition_responses[0];
     assert_eq!(partition.error_code, ErrorCode::None.code());
@@ -165,7 +200,11 @@ fn acknowledged_records_survive_kill_9() {
         }
     }
     check(&acked, &read_all(&node, 0), 0);
-    println!("{rounds} rounds of kill -9: {} records acked, {verified} in the log, none lost, none twice", acked.len());
+    println!(
+        "{rounds} rounds of kill -9: {} records acked, {verified} in the log, none lost, none \
+         twice",
+        acked.len()
+    );
 }
 
 #[test]
@@ -186,6 +225,9 @@ fn killed_node_restarts_with_a_large_log() {
     let node = Node::open(&data, &[]);
     let ready = started.elapsed();
     let found = until("the last record is read", TEST_TIMEOUT, || read_all(&node, last).pop_last());
-    println!("ready {ready:?} after kill -9 with {megabytes} MB, read {:?} after", started.elapsed());
+    println!(
+        "ready {ready:?} after kill -9 with {megabytes} MB, read {:?} after",
+        started.elapsed()
+    );
     assert_eq!(found, (last, last as u64));
 }

@@ -1,4 +1,5 @@
-//! Runs the shell examples of the README and `docs/`, and checks their flags and links. CONTRIBUTING.md describes the markers.
+//! Runs the shell examples of the README and `docs/`, and checks their flags and links.
+//! CONTRIBUTING.md describes the markers.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -21,8 +22,9 @@ const KLOG: &str = env!("CARGO_BIN_EXE_klog");
 const REPO: &str = env!("CARGO_MANIFEST_DIR");
 
 /// A `host:port`, or a host in the reserved `.example` domain.
-static ADDRESS: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"(localhost|[\w-]+(\.[\w-]+)+):\d+|[\w-]+:9\d{3}\b|\w+\.example\b").unwrap());
+static ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(localhost|[\w-]+(\.[\w-]+)+):\d+|[\w-]+:9\d{3}\b|\w+\.example\b").unwrap()
+});
 
 #[test]
 fn examples_run_and_print_what_is_shown() {
@@ -30,7 +32,13 @@ fn examples_run_and_print_what_is_shown() {
     for path in manual() {
         // A thread per page, so that one run reports every broken page.
         let page = Page::read(&path);
-        if thread::Builder::new().name(path.display().to_string()).spawn(move || page.run()).unwrap().join().is_err() {
+        if thread::Builder::new()
+            .name(path.display().to_string())
+            .spawn(move || page.run())
+            .unwrap()
+            .join()
+            .is_err()
+        {
             failed.push(path);
         }
     }
@@ -39,15 +47,25 @@ fn examples_run_and_print_what_is_shown() {
 
 #[test]
 fn subcommands_and_flags_exist() {
-    let help: Value = serde_json::from_slice(&Command::new(KLOG).arg("--help-json").output().unwrap().stdout).unwrap();
+    let help: Value =
+        serde_json::from_slice(&Command::new(KLOG).arg("--help-json").output().unwrap().stdout)
+            .unwrap();
     let quoted_or_comment = Regex::new(r#"'[^']*'|"[^"]*"| #.*"#).unwrap();
-    let invocation = Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --) ([^|&;()<>]*)").unwrap();
+    let invocation =
+        Regex::new(r"(?:^|[|&;(]|\s--\s)\s*(?:\w+=\S*\s+)*(?:klog|cargo run --) ([^|&;()<>]*)")
+            .unwrap();
     let mut checked = 0;
     let mut errors = Vec::new();
     for path in manual() {
         let page = Page::read(&path);
         let inline = page.prose.split('`').skip(1).step_by(2).map(str::to_owned);
-        for command in page.blocks.iter().flat_map(Block::examples).map(|example| example.command).chain(inline) {
+        for command in page
+            .blocks
+            .iter()
+            .flat_map(Block::examples)
+            .map(|example| example.command)
+            .chain(inline)
+        {
             for found in invocation.captures_iter(&quoted_or_comment.replace_all(&command, "_")) {
                 checked += 1;
                 if let Some(word) = unknown_word(&help, &found[1]) {
@@ -63,12 +81,22 @@ fn subcommands_and_flags_exist() {
 #[test]
 fn relative_links_resolve() {
     let link = Regex::new(r"\]\(([^):#]*)(?:#([^)]*))?\)").unwrap();
-    let others = ["CHANGELOG.md", "CONTRIBUTING.md", "examples/fixture/README.md", "tests/conformance/README.md"];
+    let others = [
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+        "examples/fixture/README.md",
+        "tests/conformance/README.md",
+    ];
     let mut errors = Vec::new();
     for path in manual().into_iter().chain(others.map(|name| Path::new(REPO).join(name))) {
         for found in link.captures_iter(&Page::read(&path).prose) {
-            let target = if found[1].is_empty() { path.clone() } else { path.with_file_name(&found[1]) };
-            if !target.exists() || found.get(2).is_some_and(|anchor| !Page::read(&target).has_anchor(anchor.as_str())) {
+            let target =
+                if found[1].is_empty() { path.clone() } else { path.with_file_name(&found[1]) };
+            if !target.exists()
+                || found
+                    .get(2)
+                    .is_some_and(|anchor| !Page::read(&target).has_anchor(anchor.as_str()))
+            {
                 errors.push(format!("{}: broken link {}", path.display(), &found[0]));
             }
         }
@@ -84,7 +112,9 @@ fn packaged_pages_link_only_to_packaged_files() {
     let root = Path::new(REPO).canonicalize().unwrap();
     let link = Regex::new(r"\]\(([^):#]+)[#)]").unwrap();
     let mut errors = Vec::new();
-    for path in manual().into_iter().chain(["CHANGELOG.md", "CONTRIBUTING.md"].map(|name| root.join(name))) {
+    for path in
+        manual().into_iter().chain(["CHANGELOG.md", "CONTRIBUTING.md"].map(|name| root.join(name)))
+    {
         for found in link.captures_iter(&Page::read(&path).prose) {
             let target = path.with_file_name(&found[1]).canonicalize().unwrap();
             let top = target.strip_prefix(&root).unwrap().iter().next().unwrap().to_str().unwrap();
@@ -125,11 +155,22 @@ fn unknown_word<'a>(help: &Value, arguments: &'a str) -> Option<&'a str> {
                 Some(long) => ("name", long.split('=').next().unwrap(), long.contains('=')),
                 None => ("short", &word[1..2], word.len() > 2),
             };
-            let mut flags = [subcommand, help].into_iter().flat_map(|owner| owner["flags"].as_array().unwrap());
-            let Some(flag) = flags.find(|flag| flag[field] == name && flag["plain"] == false) else { return Some(word) };
-            words.next_if(|next| !has_value && !next.starts_with("--") && flag["value"].is_string() && flag["without_value"].is_null());
+            let mut flags =
+                [subcommand, help].into_iter().flat_map(|owner| owner["flags"].as_array().unwrap());
+            let Some(flag) = flags.find(|flag| flag[field] == name && flag["plain"] == false)
+            else {
+                return Some(word);
+            };
+            words.next_if(|next| {
+                !has_value
+                    && !next.starts_with("--")
+                    && flag["value"].is_string()
+                    && flag["without_value"].is_null()
+            });
         } else if !children.is_empty() {
-            let Some(child) = children.iter().find(|child| child["name"] == word) else { return Some(word) };
+            let Some(child) = children.iter().find(|child| child["name"] == word) else {
+                return Some(word);
+            };
             subcommand = child;
         }
     }
@@ -150,11 +191,25 @@ impl Page {
         let mut marker = None;
         while let Some(line) = lines.next().map(str::trim) {
             if let Some(language) = line.strip_prefix("```") {
-                let body = lines.by_ref().take_while(|line| line.trim() != "```").flat_map(|line| [line, "\n"]).collect();
-                page.blocks.push(Block { language: language.to_owned(), marker: marker.take().unwrap_or_default(), body });
+                let body = lines
+                    .by_ref()
+                    .take_while(|line| line.trim() != "```")
+                    .flat_map(|line| [line, "\n"])
+                    .collect();
+                page.blocks.push(Block {
+                    language: language.to_owned(),
+                    marker: marker.take().unwrap_or_default(),
+                    body,
+                });
             } else {
-                assert!(marker.is_none(), "{}: marker {marker:?} must be directly above a code block", path.display());
-                marker = line.strip_prefix("<!-- test:").map(|rest| rest.trim_end_matches("-->").trim().to_owned());
+                assert!(
+                    marker.is_none(),
+                    "{}: marker {marker:?} must be directly above a code block",
+                    path.display()
+                );
+                marker = line
+                    .strip_prefix("<!-- test:")
+                    .map(|rest| rest.trim_end_matches("-->").trim().to_owned());
                 page.prose.extend([line, "\n"]);
             }
         }
@@ -164,7 +219,9 @@ impl Page {
     /// Whether GitHub derives this anchor from one of the headings.
     fn has_anchor(&self, anchor: &str) -> bool {
         self.prose.lines().filter(|line| line.starts_with('#')).any(|heading| {
-            let words = heading.to_lowercase().replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
+            let words = heading
+                .to_lowercase()
+                .replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
             words.trim().replace(' ', "-") == anchor
         })
     }
@@ -191,7 +248,10 @@ impl Page {
 
 /// Ignores spacing, because tables are aligned on a terminal and tab-separated in a pipe.
 fn rows(text: &str) -> Vec<String> {
-    text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).filter(|row| !row.is_empty()).collect()
+    text.lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+        .filter(|row| !row.is_empty())
+        .collect()
 }
 
 struct Block {
@@ -214,18 +274,25 @@ impl Block {
             _ => return Vec::new(),
         };
         let mut examples = Vec::new();
-        for line in self.body.replace("\\\n", "").lines().map(str::trim).filter(|line| !line.is_empty()) {
+        for line in
+            self.body.replace("\\\n", "").lines().map(str::trim).filter(|line| !line.is_empty())
+        {
             if let Some(command) = line.strip_prefix(prompt) {
                 examples.push(Example { command: command.to_owned(), stdout: String::new() });
             } else if !line.starts_with("klog: ") && !line.starts_with("hint: ") {
-                examples.last_mut().expect("a console block starts with '$ '").stdout.extend([line, "\n"]);
+                examples
+                    .last_mut()
+                    .expect("a console block starts with '$ '")
+                    .stdout
+                    .extend([line, "\n"]);
             }
         }
         examples
     }
 }
 
-/// Runs the commands of one page in a temporary directory. Dropping it stops everything that they started.
+/// Runs the commands of one page in a temporary directory. Dropping it stops everything that they
+/// started.
 struct Shell {
     home: TempDir,
     children: Vec<Child>,
@@ -235,7 +302,11 @@ struct Shell {
 
 impl Shell {
     fn new() -> Shell {
-        let shell = Shell { home: tempfile::tempdir().unwrap(), children: Vec::new(), addresses: BTreeMap::new() };
+        let shell = Shell {
+            home: tempfile::tempdir().unwrap(),
+            children: Vec::new(),
+            addresses: BTreeMap::new(),
+        };
         fs::create_dir(shell.path("work")).unwrap();
         symlink(Path::new(REPO).join("examples"), shell.path("work/examples")).unwrap();
         fs::write(shell.path("exports"), "").unwrap();
@@ -253,26 +324,51 @@ impl Shell {
         }
         let real = |shown: &Captures| match self.addresses.get(&shown[0]) {
             Some(address) => address.clone(),
-            None => panic!("this page started no broker at {}; mark the block <!-- test: skip -->: {command}", &shown[0]),
+            None => panic!(
+                "this page started no broker at {}; mark the block <!-- test: skip -->: {command}",
+                &shown[0]
+            ),
         };
         // The long session keeps a busy machine from fencing healthy nodes.
         let up = format!("cluster up --port auto --set {LONG_SESSION}");
-        let script = ADDRESS.replace_all(command, real).replace(" --port auto", "").replace("cluster up", &up);
-        let child = self.spawn(&format!("{script}\nstatus=$?; export -p > ~/exports; exit $status"));
+        let script = ADDRESS
+            .replace_all(command, real)
+            .replace(" --port auto", "")
+            .replace("cluster up", &up);
+        let child =
+            self.spawn(&format!("{script}\nstatus=$?; export -p > ~/exports; exit $status"));
         let status = until(command, TEST_TIMEOUT * 2, || child.try_wait().unwrap());
-        assert!(status.success(), "{command}\n{status}\n{}{}", self.output("stdout"), self.output("stderr"));
+        assert!(
+            status.success(),
+            "{command}\n{status}\n{}{}",
+            self.output("stdout"),
+            self.output("stderr")
+        );
         self.output("stdout")
     }
 
     /// Starts a broker on free ports and waits for its ready line.
     fn serve(&mut self, command: &str) -> String {
-        let word_after = |text: &str, prefix: &str| Some(text.split_once(prefix)?.1.split_once(char::is_whitespace)?.0.to_owned());
-        let (Some(shown), Some(script)) = (word_after(command, "--listen "), command.strip_suffix('&')) else {
-            panic!("write 'klog serve --listen 127.0.0.1:PORT … &', or mark the block <!-- test: skip -->: {command}");
+        let word_after = |text: &str, prefix: &str| {
+            Some(text.split_once(prefix)?.1.split_once(char::is_whitespace)?.0.to_owned())
         };
-        self.spawn(&ADDRESS.replace_all(script, "127.0.0.1:0").replace("klog serve", "exec klog serve"));
+        let (Some(shown), Some(script)) =
+            (word_after(command, "--listen "), command.strip_suffix('&'))
+        else {
+            panic!(
+                "write 'klog serve --listen 127.0.0.1:PORT … &', or mark the block <!-- test: \
+                 skip -->: {command}"
+            );
+        };
+        self.spawn(
+            &ADDRESS.replace_all(script, "127.0.0.1:0").replace("klog serve", "exec klog serve"),
+        );
         let address = until(command, TEST_TIMEOUT, || {
-            assert!(self.children.last_mut().unwrap().try_wait().unwrap().is_none(), "{command}\n{}", self.output("stderr"));
+            assert!(
+                self.children.last_mut().unwrap().try_wait().unwrap().is_none(),
+                "{command}\n{}",
+                self.output("stderr")
+            );
             word_after(&self.output("stdout"), "ready on ")
         });
         self.addresses.insert(shown, address);
@@ -280,25 +376,45 @@ impl Shell {
     }
 
     fn spawn(&mut self, script: &str) -> &mut Child {
-        let file = |stream: &str| File::create(self.path(&format!("{}.{stream}", self.children.len() + 1))).unwrap();
+        let file = |stream: &str| {
+            File::create(self.path(&format!("{}.{stream}", self.children.len() + 1))).unwrap()
+        };
         let mut bash = self.command("bash");
-        bash.args(["-o", "pipefail", "-c", &format!(". ~/exports\n{script}")]).stdout(file("stdout")).stderr(file("stderr"));
+        bash.args(["-o", "pipefail", "-c", &format!(". ~/exports\n{script}")])
+            .stdout(file("stdout"))
+            .stderr(file("stderr"));
         self.children.push(bash.process_group(0).spawn().unwrap());
         self.children.last_mut().unwrap()
     }
 
     /// What the latest command has written to a stream.
     fn output(&self, stream: &str) -> String {
-        String::from_utf8_lossy(&fs::read(self.path(&format!("{}.{stream}", self.children.len()))).unwrap()).into_owned()
+        String::from_utf8_lossy(
+            &fs::read(self.path(&format!("{}.{stream}", self.children.len()))).unwrap(),
+        )
+        .into_owned()
     }
 
     fn command(&self, program: &str) -> Command {
-        let path = format!("{}:{}", Path::new(KLOG).parent().unwrap().display(), std::env::var("PATH").unwrap());
+        let path = format!(
+            "{}:{}",
+            Path::new(KLOG).parent().unwrap().display(),
+            std::env::var("PATH").unwrap()
+        );
         let mut command = Command::new(program);
         command.current_dir(self.path("work")).stdin(Stdio::null()).env_clear();
-        command.envs(["HOME", "TMPDIR", "XDG_DATA_HOME", "XDG_CONFIG_HOME"].map(|name| (name, self.home.path())));
-        // With KLOG_CLUSTER set, a page that starts no cluster fails instead of reaching the developer's localhost:9092.
-        command.envs([("PATH", path.as_str()), ("REPO", REPO), ("TZ", "UTC"), ("KLOG_CLUSTER", "dev")]);
+        command.envs(
+            ["HOME", "TMPDIR", "XDG_DATA_HOME", "XDG_CONFIG_HOME"]
+                .map(|name| (name, self.home.path())),
+        );
+        // With KLOG_CLUSTER set, a page that starts no cluster fails instead of reaching the
+        // developer's localhost:9092.
+        command.envs([
+            ("PATH", path.as_str()),
+            ("REPO", REPO),
+            ("TZ", "UTC"),
+            ("KLOG_CLUSTER", "dev"),
+        ]);
         command
     }
 }
@@ -312,8 +428,12 @@ impl Drop for Shell {
             }
         }
         for cluster in fs::read_dir(self.path("klog/clusters")).into_iter().flatten().flatten() {
-            let down = self.command(KLOG).args(["cluster", "down"]).arg(cluster.file_name()).output();
-            assert!(thread::panicking() || down.as_ref().is_ok_and(|output| output.status.success()), "{down:?}");
+            let down =
+                self.command(KLOG).args(["cluster", "down"]).arg(cluster.file_name()).output();
+            assert!(
+                thread::panicking() || down.as_ref().is_ok_and(|output| output.status.success()),
+                "{down:?}"
+            );
         }
     }
 }

@@ -36,24 +36,37 @@ fn embedded_broker() {
 #[test]
 fn brokers_for_a_rust_test() {
     let brokers = klog_fixture::Klog::start_as(KLOG, 1).unwrap();
-    assert_eq!(brokers.env(), [("KLOG_BROKERS", brokers.brokers()), ("BOOTSTRAP_SERVERS", brokers.brokers())]);
-    let created = Command::new(KLOG).args(["topic", "create", "t"]).envs(brokers.env()).output().unwrap();
+    assert_eq!(
+        brokers.env(),
+        [("KLOG_BROKERS", brokers.brokers()), ("BOOTSTRAP_SERVERS", brokers.brokers())]
+    );
+    let created =
+        Command::new(KLOG).args(["topic", "create", "t"]).envs(brokers.env()).output().unwrap();
     assert!(created.status.success(), "{created:?}");
     let address = brokers.brokers().to_owned();
     drop(brokers);
     assert!(std::net::TcpStream::connect(&address).is_err(), "a node still listens on {address}");
 }
 
-/// Runs a fixture's own demo, which starts brokers, round-trips a line and must leave nothing behind.
+/// Runs a fixture's own demo, which starts brokers, round-trips a line and must leave nothing
+/// behind.
 fn check_fixture(interpreter: &str, file: &str, expected: &str) {
-    let version = Command::new(interpreter).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
+    let version = Command::new(interpreter)
+        .arg("--version")
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status();
     if !version.is_ok_and(|status| status.success()) {
         crate::support::skip(interpreter);
         return;
     }
     let temporary = tempfile::tempdir().unwrap();
     let mut command = Command::new(interpreter);
-    command.arg(example("fixture").join(file)).env("KLOG", KLOG).env("TMPDIR", temporary.path()).env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+        .arg(example("fixture").join(file))
+        .env("KLOG", KLOG)
+        .env("TMPDIR", temporary.path())
+        .env("PYTHONDONTWRITEBYTECODE", "1");
     for name in ["KLOG_BROKERS", "KLOG_CLUSTER", "BOOTSTRAP_SERVERS"] {
         command.env_remove(name);
     }
@@ -114,7 +127,11 @@ fn follow_log_forwards_each_line() {
     let group = Pid::from_raw(forwarder.id().cast_signed());
     let read = |count: &str| {
         until("the lines are forwarded", TEST_TIMEOUT, || {
-            let output = klog(&node, &["consume", "logs", "-c", count, "--timeout", "20s", "-f", "%s|"], b"");
+            let output = klog(
+                &node,
+                &["consume", "logs", "-c", count, "--timeout", "20s", "-f", "%s|"],
+                b"",
+            );
             output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
         })
     };

@@ -1,4 +1,5 @@
-//! Full and unwritable disks: appends are rejected and logged, acknowledged records stay readable, and writes resume when space is freed.
+//! Full and unwritable disks: appends are rejected and logged, acknowledged records stay readable,
+//! and writes resume when space is freed.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -30,9 +31,21 @@ const SEGMENT: &str = "log.segment.bytes=2097152";
 fn request(bytes_len: usize) -> ProduceRequest {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1_700_000_000_000, None, Some(&vec![b'x'; bytes_len]), &[]).unwrap();
-    let partition_data = vec![k00_produce::RequestPartitionData { index: 0, records: Records::Here(builder.finish().into()) }];
-    let topic = k00_produce::RequestTopicData { name: TOPIC.to_owned(), partition_data, ..k00_produce::RequestTopicData::default() };
-    ProduceRequest { acks: -1, timeout_ms: 10_000, topic_data: vec![topic], ..ProduceRequest::default() }
+    let partition_data = vec![k00_produce::RequestPartitionData {
+        index: 0,
+        records: Records::Here(builder.finish().into()),
+    }];
+    let topic = k00_produce::RequestTopicData {
+        name: TOPIC.to_owned(),
+        partition_data,
+        ..k00_produce::RequestTopicData::default()
+    };
+    ProduceRequest {
+        acks: -1,
+        timeout_ms: 10_000,
+        topic_data: vec![topic],
+        ..ProduceRequest::default()
+    }
 }
 
 /// Produces one record. Returns the error code and the offset.
@@ -52,10 +65,20 @@ fn read_response(raw: &mut RawConnection) -> (ErrorCode, i64) {
 fn readable(raw: &mut RawConnection, mut from: i64) -> i64 {
     let started = from;
     loop {
-        let partition =
-            k01_fetch::RequestPartition { fetch_offset: from, partition_max_bytes: 4 << 20, ..k01_fetch::RequestPartition::default() };
-        let topic = k01_fetch::RequestTopic { topic: TOPIC.to_owned(), partitions: vec![partition], ..k01_fetch::RequestTopic::default() };
-        let read_response = raw.call(11, &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() });
+        let partition = k01_fetch::RequestPartition {
+            fetch_offset: from,
+            partition_max_bytes: 4 << 20,
+            ..k01_fetch::RequestPartition::default()
+        };
+        let topic = k01_fetch::RequestTopic {
+            topic: TOPIC.to_owned(),
+            partitions: vec![partition],
+            ..k01_fetch::RequestTopic::default()
+        };
+        let read_response = raw.call(
+            11,
+            &FetchRequest { max_wait_ms: 0, topics: vec![topic], ..FetchRequest::default() },
+        );
         let partition = &read_response.responses[0].partitions[0];
         assert_eq!(
             ErrorCode::from(partition.error_code),
@@ -94,11 +117,28 @@ fn fill(raw: &mut RawConnection, bytes_len: usize) -> i64 {
 fn node(data: &Path, settings: [&str; 2]) -> Option<(Node, RawConnection)> {
     let [one, other] = settings;
     let heartbeat = "broker.heartbeat.interval.ms=100";
-    let arguments = ["--http", "127.0.0.1:0", "--set", heartbeat, "--set", SEGMENT, "--set", one, "--set", other];
+    let arguments = [
+        "--http",
+        "127.0.0.1:0",
+        "--set",
+        heartbeat,
+        "--set",
+        SEGMENT,
+        "--set",
+        one,
+        "--set",
+        other,
+    ];
     let node = Node::open_on_small_disk(data, DISK_BYTES, &arguments)?;
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    let topic = k19_create_topics::RequestTopic { name: TOPIC.to_owned(), num_partitions: 1, replication_factor: 1, ..Default::default() };
-    let created = raw.call(5, &CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() });
+    let topic = k19_create_topics::RequestTopic {
+        name: TOPIC.to_owned(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    let created =
+        raw.call(5, &CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() });
     assert_eq!(created.topics[0].error_code, 0);
     Some((node, raw))
 }
@@ -114,7 +154,11 @@ fn wait_until_accepted(raw: &mut RawConnection, bytes_len: usize) -> i64 {
 #[test]
 fn full_disk_rejects_only_appends() {
     let dir = tempfile::tempdir().unwrap();
-    let Some((mut node, mut raw)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };
+    let Some((mut node, mut raw)) =
+        node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"])
+    else {
+        return;
+    };
     // Fill the disk with mapped appends, then with direct writes, then down to the last pages.
     let mut accepted = fill(&mut raw, 20_000) + fill(&mut raw, 500_000) + fill(&mut raw, 100);
     assert!(accepted as u64 * 20_000 > DISK_BYTES * 3 / 4, "only {accepted} records fit");
@@ -141,7 +185,8 @@ fn delete_before(raw: &mut RawConnection, offset: i64) {
 
 fn try_delete_before(raw: &mut RawConnection, offset: i64) -> ErrorCode {
     let partition = k21_delete_records::RequestPartition { partition_index: 0, offset };
-    let topic = k21_delete_records::RequestTopic { name: TOPIC.to_owned(), partitions: vec![partition] };
+    let topic =
+        k21_delete_records::RequestTopic { name: TOPIC.to_owned(), partitions: vec![partition] };
     let deleted = raw.call(2, &DeleteRecordsRequest { topics: vec![topic], timeout_ms: 5000 });
     ErrorCode::from(deleted.topics[0].partitions[0].error_code)
 }
@@ -150,11 +195,19 @@ fn try_delete_before(raw: &mut RawConnection, offset: i64) -> ErrorCode {
 #[test]
 fn full_disk_is_reported_to_operator_and_producer() {
     let dir = tempfile::tempdir().unwrap();
-    let Some((mut node, mut raw)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };
+    let Some((mut node, mut raw)) =
+        node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"])
+    else {
+        return;
+    };
     let http = http_address(&node);
     let accepted = fill(&mut raw, 500_000);
-    until("it is not ready", TEST_TIMEOUT, || (get(&http, "/readyz") == (503, "the disk is full\n".to_owned())).then_some(()));
-    until("the node logs it", TEST_TIMEOUT, || node.stderr().contains("is full: writes are rejected").then_some(()));
+    until("it is not ready", TEST_TIMEOUT, || {
+        (get(&http, "/readyz") == (503, "the disk is full\n".to_owned())).then_some(())
+    });
+    until("the node logs it", TEST_TIMEOUT, || {
+        node.stderr().contains("is full: writes are rejected").then_some(())
+    });
 
     let input = dir.path().join("input");
     let message = dir.path().join("said");
@@ -167,11 +220,14 @@ fn full_disk_is_reported_to_operator_and_producer() {
         .unwrap();
     until("klog produce says why it waits", TEST_TIMEOUT, || {
         let message = std::fs::read_to_string(&message).unwrap();
-        (message.contains("KAFKA_STORAGE_ERROR") && message.contains("delivery.timeout.ms")).then_some(())
+        (message.contains("KAFKA_STORAGE_ERROR") && message.contains("delivery.timeout.ms"))
+            .then_some(())
     });
     delete_before(&mut raw, accepted);
     assert!(produce.wait().unwrap().success());
-    until("the node has free space", TEST_TIMEOUT, || node.stderr().contains("has free space again").then_some(()));
+    until("the node has free space", TEST_TIMEOUT, || {
+        node.stderr().contains("has free space again").then_some(())
+    });
     assert_eq!(get(&http, "/readyz").0, 200);
     node.stop();
 }
@@ -179,7 +235,11 @@ fn full_disk_is_reported_to_operator_and_producer() {
 #[test]
 fn disk_filling_during_coalesced_writes_keeps_acknowledged_records() {
     let dir = tempfile::tempdir().unwrap();
-    let Some((mut node, mut raw)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };
+    let Some((mut node, mut raw)) =
+        node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"])
+    else {
+        return;
+    };
     let mut accepted = 0;
     let mut rejected = 0;
     // Continue past the first rejection, because another append fits occasionally.
@@ -207,7 +267,8 @@ fn disk_filling_during_coalesced_writes_keeps_acknowledged_records() {
 #[test]
 fn retention_frees_space_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
-    // All records, including those in the active segment, are past retention. The disk fills before the first or the second check.
+    // All records, including those in the active segment, are past retention. The disk fills before
+    // the first or the second check.
     let settings = ["log.retention.check.interval.ms=3000", "log.retention.ms=86400000"];
     let Some((mut node, mut raw)) = node(&dir.path().join("data"), settings) else { return };
     let accepted = fill(&mut raw, 500_000);
@@ -231,7 +292,9 @@ fn partition_that_failed_to_open_is_retried_without_a_metadata_change() {
     raw.call(5, &CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() });
     assert_eq!(produce(&mut raw, 10).0, ErrorCode::KafkaStorageError);
     std::fs::remove_file(&obstacle).unwrap();
-    until("the partition is there", TEST_TIMEOUT, || (produce(&mut raw, 10) == (ErrorCode::None, 0)).then_some(()));
+    until("the partition is there", TEST_TIMEOUT, || {
+        (produce(&mut raw, 10) == (ErrorCode::None, 0)).then_some(())
+    });
 }
 
 /// The node's data directory through `/proc`, because its mount is private.
@@ -242,7 +305,11 @@ fn data_dir_of(node: &Node) -> PathBuf {
 #[test]
 fn disk_without_free_inodes_is_full() {
     let dir = tempfile::tempdir().unwrap();
-    let Some((node, _)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };
+    let Some((node, _)) =
+        node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"])
+    else {
+        return;
+    };
     let http = http_address(&node);
     let others = data_dir_of(&node).join("others");
     std::fs::create_dir(&others).unwrap();
@@ -256,13 +323,25 @@ fn disk_without_free_inodes_is_full() {
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn freeing_space_needs_no_free_space() {
     let dir = tempfile::tempdir().unwrap();
-    let Some((node, mut raw)) = node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"]) else { return };
+    let Some((node, mut raw)) =
+        node(&dir.path().join("data"), [FAST_RETENTION_CHECK, "log.retention.ms=-1"])
+    else {
+        return;
+    };
     (0..3).for_each(|_| assert_eq!(produce(&mut raw, 10).0, ErrorCode::None));
     delete_before(&mut raw, 1);
-    std::io::copy(&mut std::io::repeat(0), &mut File::create(data_dir_of(&node).join("others")).unwrap()).unwrap_err();
+    std::io::copy(
+        &mut std::io::repeat(0),
+        &mut File::create(data_dir_of(&node).join("others")).unwrap(),
+    )
+    .unwrap_err();
     delete_before(&mut raw, 2);
-    let checkpoint = std::fs::read_to_string(data_dir_of(&node).join("log-start-offset-checkpoint")).unwrap();
-    assert!(checkpoint.contains(&format!("{TOPIC} 0 2\n")), "the new log start offset is not checkpointed: {checkpoint}");
+    let checkpoint =
+        std::fs::read_to_string(data_dir_of(&node).join("log-start-offset-checkpoint")).unwrap();
+    assert!(
+        checkpoint.contains(&format!("{TOPIC} 0 2\n")),
+        "the new log start offset is not checkpointed: {checkpoint}"
+    );
     // More than fits in the last page of the metadata log.
     let long = format!("leader.replication.throttled.replicas={}", ["0:1"; 2000].join(","));
     ok(&node, &["topic", "config", "set", TOPIC, &long], b"");
@@ -270,7 +349,12 @@ fn freeing_space_needs_no_free_space() {
 }
 
 fn limit_files(pid: u32, bytes_max: Option<u64>) {
-    prlimit(Pid::from_raw(pid.cast_signed()), Resource::Fsize, Rlimit { current: bytes_max, maximum: None }).unwrap();
+    prlimit(
+        Pid::from_raw(pid.cast_signed()),
+        Resource::Fsize,
+        Rlimit { current: bytes_max, maximum: None },
+    )
+    .unwrap();
 }
 
 #[test]
@@ -279,11 +363,16 @@ fn file_size_limit_is_logged_once_and_does_not_kill_the_node() {
     ok(&node, &["topic", "create", TOPIC], b"");
     limit_files(node.pid(), Some(1 << 20));
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    assert_eq!([(); 2].map(|()| produce(&mut raw, 700_000).0), [ErrorCode::None, ErrorCode::KafkaStorageError]);
+    assert_eq!(
+        [(); 2].map(|()| produce(&mut raw, 700_000).0),
+        [ErrorCode::None, ErrorCode::KafkaStorageError]
+    );
     assert_eq!(readable(&mut raw, 0), 1);
     assert_eq!(produce(&mut raw, 700_000).0, ErrorCode::KafkaStorageError);
     let message = format!("{TOPIC}-0 cannot be written: File too large");
-    until("the cause is logged", TEST_TIMEOUT / 4, || node.stderr().contains(&message).then_some(()));
+    until("the cause is logged", TEST_TIMEOUT / 4, || {
+        node.stderr().contains(&message).then_some(())
+    });
     assert_eq!(node.stderr().matches(&message).count(), 1);
 }
 
@@ -314,11 +403,22 @@ fn failed_file_deletion_is_retried() {
     let pid = Pid::from_raw(node.pid().cast_signed());
     let own = getrlimit(Resource::Nofile);
     let before = prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..own }).unwrap();
-    raw.call(4, &DeleteTopicsRequest { topic_names: vec![TOPIC.into()], timeout_ms: 30_000, ..Default::default() });
+    raw.call(
+        4,
+        &DeleteTopicsRequest {
+            topic_names: vec![TOPIC.into()],
+            timeout_ms: 30_000,
+            ..Default::default()
+        },
+    );
     node.wait_for_log("cannot delete log files");
     prlimit(pid, Resource::Nofile, before).unwrap();
-    let is_of_topic = |entry: std::io::Result<std::fs::DirEntry>| entry.unwrap().file_name().to_string_lossy().starts_with(TOPIC);
-    until("its directory is deleted", TEST_TIMEOUT / 2, || (!std::fs::read_dir(node.data()).unwrap().any(is_of_topic)).then_some(()));
+    let is_of_topic = |entry: std::io::Result<std::fs::DirEntry>| {
+        entry.unwrap().file_name().to_string_lossy().starts_with(TOPIC)
+    };
+    until("its directory is deleted", TEST_TIMEOUT / 2, || {
+        (!std::fs::read_dir(node.data()).unwrap().any(is_of_topic)).then_some(())
+    });
 }
 
 #[test]
@@ -335,7 +435,9 @@ fn follower_logs_its_write_error_and_catches_up_afterwards() {
         (read_response(&mut raw) == (ErrorCode::None, 1)).then_some(())
     });
     let message = format!("{TOPIC}-0 cannot be replicated from its leader: File too large");
-    until("the cause is logged", TEST_TIMEOUT / 4, || obstacle.cluster("logs 2").stdout.contains(&message).then_some(()));
+    until("the cause is logged", TEST_TIMEOUT / 4, || {
+        obstacle.cluster("logs 2").stdout.contains(&message).then_some(())
+    });
     limit_files(follower, None);
     until("both are committed", TEST_TIMEOUT, || (readable(&mut raw, 0) == 2).then_some(()));
 }
@@ -343,20 +445,31 @@ fn follower_logs_its_write_error_and_catches_up_afterwards() {
 /// Simulates a file system that turns read-only, which a test cannot cause on every machine.
 #[test]
 fn unwritable_data_dir_is_reported_and_fails_delete_records() {
-    let node = Node::start_with(&["--http", "127.0.0.1:0", "--set", "broker.heartbeat.interval.ms=100"]);
+    let node =
+        Node::start_with(&["--http", "127.0.0.1:0", "--set", "broker.heartbeat.interval.ms=100"]);
     ok(&node, &["topic", "create", TOPIC], b"");
     let http = http_address(&node);
     let away = node.data().with_extension("away");
     let mut raw = RawConnection::connect(node.address()).unwrap();
     assert_eq!(produce(&mut raw, 10).0, ErrorCode::None);
     std::fs::rename(node.data(), &away).unwrap();
-    assert_eq!(try_delete_before(&mut raw, 1), ErrorCode::KafkaStorageError, "a restart would bring the record back");
+    assert_eq!(
+        try_delete_before(&mut raw, 1),
+        ErrorCode::KafkaStorageError,
+        "a restart would bring the record back"
+    );
     until("it is not ready", TEST_TIMEOUT / 4, || (get(&http, "/readyz").0 == 503).then_some(()));
-    until("the message is logged", TEST_TIMEOUT, || node.stderr().contains("is not writable").then_some(()));
+    until("the message is logged", TEST_TIMEOUT, || {
+        node.stderr().contains("is not writable").then_some(())
+    });
     // An empty mount point must not be mistaken for the data directory.
     std::fs::create_dir(node.data()).unwrap();
-    let topics =
-        vec![k19_create_topics::RequestTopic { name: "new".to_owned(), num_partitions: 1, replication_factor: 1, ..Default::default() }];
+    let topics = vec![k19_create_topics::RequestTopic {
+        name: "new".to_owned(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..Default::default()
+    }];
     raw.call(7, &CreateTopicsRequest { topics, ..CreateTopicsRequest::default() });
     assert!(!node.data().join("new-0").exists(), "records would be acknowledged into it");
     assert_eq!(try_delete_before(&mut raw, 1), ErrorCode::KafkaStorageError);

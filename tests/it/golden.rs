@@ -7,7 +7,10 @@ use klog::wire::header::RequestHeader;
 
 pub fn unhex(text: &str) -> Vec<u8> {
     assert!(text.len().is_multiple_of(2));
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
+    (0..text.len())
+        .step_by(2)
+        .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
+        .collect()
 }
 
 /// Checks one line of `tests/golden/frames/kNN.txt`. Returns whether klog implements its API key.
@@ -24,11 +27,13 @@ fn check(line: &str) -> Result<bool, String> {
     if api == Api::ApiVersions && api.checked_version(header.version).is_err() {
         // KIP-511: an unsupported version gets a v0 response.
         let body = Bytes::from(unhex(words[3])).slice(4..);
-        let encoded = api.reencode_response(0, body.clone()).map_err(|e| format!("response: {e}"))?;
+        let encoded =
+            api.reencode_response(0, body.clone()).map_err(|e| format!("response: {e}"))?;
         assert_eq!(hex(&body), hex(&encoded));
         return Ok(true);
     }
-    let encoded = api.reencode_request(header.version, body.clone()).map_err(|e| format!("request: {e}"))?;
+    let encoded =
+        api.reencode_request(header.version, body.clone()).map_err(|e| format!("request: {e}"))?;
     // librdkafka 2.16 sends bytes after the body of Metadata v13.
     if body[..] != encoded[..] && !body.starts_with(&encoded) {
         return Err(format!("request differs:\n  {}\n  {}", hex(&body), hex(&encoded)));
@@ -38,12 +43,16 @@ fn check(line: &str) -> Result<bool, String> {
     }
     let response = Bytes::from(unhex(words[3]));
     let mut input = Reader::new(response.clone());
-    let correlation = api.read_response_header(header.version, &mut input).map_err(|e| format!("response header: {e}"))?;
+    let correlation = api
+        .read_response_header(header.version, &mut input)
+        .map_err(|e| format!("response header: {e}"))?;
     assert_eq!(correlation, header.correlation_id);
     let body = response.slice(response.len() - input.left()..);
     let mut again = Writer::default();
     api.write_response_header(header.version, correlation, &mut again);
-    let encoded = api.reencode_response(header.version, body.clone()).map_err(|e| format!("response: {e}"))?;
+    let encoded = api
+        .reencode_response(header.version, body.clone())
+        .map_err(|e| format!("response: {e}"))?;
     if body[..] != encoded[..] {
         return Err(format!("response differs:\n  {}\n  {}", hex(&body), hex(&encoded)));
     }
@@ -57,13 +66,18 @@ fn hex(bytes: &[u8]) -> String {
 /// Returns every line of the golden frames with its location.
 pub fn frame_lines() -> Vec<(String, String)> {
     let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/frames");
-    let mut paths: Vec<_> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<_> =
+        std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     let mut lines = Vec::new();
     for path in paths {
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         let text = std::fs::read_to_string(&path).unwrap();
-        lines.extend(text.lines().enumerate().map(|(at, line)| (format!("{name} line {}", at + 1), line.to_owned())));
+        lines.extend(
+            text.lines()
+                .enumerate()
+                .map(|(at, line)| (format!("{name} line {}", at + 1), line.to_owned())),
+        );
     }
     lines
 }
@@ -77,7 +91,10 @@ fn captured_frames_round_trip() {
         lines += 1;
         match check(&line) {
             Ok(ours) => known += usize::from(ours),
-            Err(problem) => wrong.push(format!("{name}: {} {problem}", line.split(' ').take(2).collect::<Vec<_>>().join(" "))),
+            Err(problem) => wrong.push(format!(
+                "{name}: {} {problem}",
+                line.split(' ').take(2).collect::<Vec<_>>().join(" ")
+            )),
         }
     }
     assert!(wrong.is_empty(), "{} of {lines} lines:\n{}", wrong.len(), wrong.join("\n"));

@@ -1,4 +1,5 @@
-//! Batches written by Apache Kafka and its clients decode, match `kafka-dump-log`, and re-encode to the same bytes if uncompressed.
+//! Batches written by Apache Kafka and its clients decode, match `kafka-dump-log`, and re-encode to
+//! the same bytes if uncompressed.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -9,8 +10,8 @@ use klog::wire::api::{ApiKey, k00_produce::ProduceRequest, k01_fetch::FetchRespo
 use klog::wire::codec::{Reader, Wire};
 use klog::wire::header::{RequestHeader, read_response_header};
 use klog::wire::records::{
-    Attributes, BatchBuilder, BatchOptions, BatchView, Compression, ControlType, DecompressedBatch, Header, ProducerStamp, Record,
-    split_batches,
+    Attributes, BatchBuilder, BatchOptions, BatchView, Compression, ControlType, DecompressedBatch,
+    Header, ProducerStamp, Record, split_batches,
 };
 
 use crate::golden::unhex;
@@ -25,19 +26,29 @@ const DECOMPRESSED_MAX: usize = 1 << 24;
 fn rebuild(batch: &BatchView<'_>) -> Vec<u8> {
     let like = batch.header();
     let decompressed = batch.unpack(DECOMPRESSED_MAX).unwrap();
-    let mut builder = BatchBuilder::new(BatchOptions { compression: like.attributes.compression().unwrap(), ..BatchOptions::default() });
+    let mut builder = BatchBuilder::new(BatchOptions {
+        compression: like.attributes.compression().unwrap(),
+        ..BatchOptions::default()
+    });
     builder.set_attributes(like.attributes);
-    builder.set_producer(ProducerStamp { id: like.producer_id, epoch: like.producer_epoch, base_sequence: like.base_sequence });
+    builder.set_producer(ProducerStamp {
+        id: like.producer_id,
+        epoch: like.producer_epoch,
+        base_sequence: like.base_sequence,
+    });
     for record in decompressed.records() {
         let record = record.unwrap();
         let headers: Vec<Header<'_>> = record.headers.collect();
         let timestamp = like.base_timestamp + record.timestamp_delta;
-        builder.append_at(record.offset_delta, timestamp, record.key, record.value, &headers).unwrap();
+        builder
+            .append_at(record.offset_delta, timestamp, record.key, record.value, &headers)
+            .unwrap();
     }
     builder.finish_like(like)
 }
 
-/// Decodes, checks and rebuilds every batch in `blob`. Returns the number of batches, and how many were uncompressed.
+/// Decodes, checks and rebuilds every batch in `blob`. Returns the number of batches, and how many
+/// were uncompressed.
 fn check_blob(name: &str, blob: &[u8]) -> (usize, usize) {
     let mut batches = 0;
     let mut plain = 0;
@@ -52,7 +63,11 @@ fn check_blob(name: &str, blob: &[u8]) -> (usize, usize) {
             // Compressors differ in their output, so compare the decompressed bytes.
             let again = BatchView::first(&rebuilt).unwrap();
             again.check_crc().unwrap();
-            assert_eq!(again.unpack(DECOMPRESSED_MAX).unwrap().bytes(), batch.unpack(DECOMPRESSED_MAX).unwrap().bytes(), "{name}");
+            assert_eq!(
+                again.unpack(DECOMPRESSED_MAX).unwrap().bytes(),
+                batch.unpack(DECOMPRESSED_MAX).unwrap().bytes(),
+                "{name}"
+            );
         }
         batches += 1;
     }
@@ -68,7 +83,12 @@ fn records_of(line: &str) -> Vec<Bytes> {
     let version = api.version(header.version);
     let fields = if api == ApiKey::Produce {
         let request = ProduceRequest::get(version, &mut input).unwrap();
-        request.topic_data.into_iter().flat_map(|topic| topic.partition_data).map(|partition| partition.records).collect::<Vec<_>>()
+        request
+            .topic_data
+            .into_iter()
+            .flat_map(|topic| topic.partition_data)
+            .map(|partition| partition.records)
+            .collect::<Vec<_>>()
     } else {
         if words[3] == "-" {
             return Vec::new();
@@ -76,7 +96,12 @@ fn records_of(line: &str) -> Vec<Bytes> {
         let mut input = Reader::new(Bytes::from(unhex(words[3])));
         read_response_header(api, header.version, &mut input).unwrap();
         let response = FetchResponse::get(version, &mut input).unwrap();
-        response.responses.into_iter().flat_map(|topic| topic.partitions).map(|partition| partition.records).collect()
+        response
+            .responses
+            .into_iter()
+            .flat_map(|topic| topic.partitions)
+            .map(|partition| partition.records)
+            .collect()
     };
     fields.iter().filter_map(|records| records.bytes().cloned()).collect()
 }
@@ -86,7 +111,9 @@ fn batches_in_captured_frames_round_trip() {
     let mut batches = 0;
     let mut plain = 0;
     for key in ["k00", "k01"] {
-        for (number, line) in fs::read_to_string(golden(&format!("frames/{key}.txt"))).unwrap().lines().enumerate() {
+        for (number, line) in
+            fs::read_to_string(golden(&format!("frames/{key}.txt"))).unwrap().lines().enumerate()
+        {
             for blob in records_of(line) {
                 let (all, without_codec) = check_blob(&format!("{key} line {}", number + 1), &blob);
                 batches += all;
@@ -114,22 +141,26 @@ fn batches_in_kafka_segments_round_trip() {
 
 /// Kafka's segment files.
 pub fn segments() -> Vec<PathBuf> {
-    let dirs = fs::read_dir(golden("kafka-data")).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
+    let dirs = fs::read_dir(golden("kafka-data"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.is_dir());
     let files = dirs.flat_map(|dir| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()));
     files.filter(|path| path.extension().is_some_and(|extension| extension == "log")).collect()
 }
 
-/// Formats a batch and its records like `kafka-dump-log.sh --print-data-log`. For internal topics, whose keys Kafka's tool decodes, each
-/// line ends before the key.
+/// Formats a batch and its records like `kafka-dump-log.sh --print-data-log`. For internal topics,
+/// whose keys Kafka's tool decodes, each line ends before the key.
 fn dump(batch: &BatchView<'_>, position: usize, with_data: bool, out: &mut Vec<u8>) {
     let header = batch.header();
     let attributes: Attributes = header.attributes;
     let mut line = String::new();
     write!(
         line,
-        "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} producerEpoch: {} partitionLeaderEpoch: {} \
-         isTransactional: {} isControl: {} deleteHorizonMs: OptionalLong.empty position: {position} CreateTime: {} size: {} magic: 2 \
-         compresscodec: {} crc: {} isvalid: {}",
+        "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} \
+         producerEpoch: {} partitionLeaderEpoch: {} isTransactional: {} isControl: {} \
+         deleteHorizonMs: OptionalLong.empty position: {position} CreateTime: {} size: {} magic: \
+         2 compresscodec: {} crc: {} isvalid: {}",
         header.base_offset,
         header.last_offset(),
         header.records_count,
@@ -156,15 +187,23 @@ fn dump(batch: &BatchView<'_>, position: usize, with_data: bool, out: &mut Vec<u
     }
 }
 
-fn dump_record(decompressed: &DecompressedBatch<'_>, record: &Record<'_>, with_data: bool, out: &mut Vec<u8>) {
+fn dump_record(
+    decompressed: &DecompressedBatch<'_>,
+    record: &Record<'_>,
+    with_data: bool,
+    out: &mut Vec<u8>,
+) {
     let header = decompressed.header();
     let len = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
-    let sequence = if header.base_sequence < 0 { -1 } else { header.base_sequence + record.offset_delta };
-    let keys: Vec<String> = record.headers.map(|header| String::from_utf8(header.key.to_vec()).unwrap()).collect();
+    let sequence =
+        if header.base_sequence < 0 { -1 } else { header.base_sequence + record.offset_delta };
+    let keys: Vec<String> =
+        record.headers.map(|header| String::from_utf8(header.key.to_vec()).unwrap()).collect();
     let mut line = String::new();
     write!(
         line,
-        "| offset: {} CreateTime: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: [{}]",
+        "| offset: {} CreateTime: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: \
+         [{}]",
         decompressed.offset_of(record),
         decompressed.timestamp_of(record),
         len(record.key),
@@ -196,7 +235,8 @@ fn dump_record(decompressed: &DecompressedBatch<'_>, record: &Record<'_>, with_d
 fn kafkas_dump(segment: &str, with_data: bool) -> Vec<u8> {
     let dump = fs::read(golden("kafka-data.dump.txt")).unwrap();
     // A warning on the tool's stderr was interleaved with this line.
-    let remark = b"Non-consecutive offsets in mixed-0/00000000000000000055.log\n  -1 is followed by 55\n";
+    let remark =
+        b"Non-consecutive offsets in mixed-0/00000000000000000055.log\n  -1 is followed by 55\n";
     let at = dump.windows(remark.len()).position(|window| window == remark).unwrap();
     let dump = [&dump[..at], &dump[at + remark.len()..]].concat();
     let title = format!("Dumping {segment}");

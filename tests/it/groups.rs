@@ -1,4 +1,5 @@
-//! Classic consumer groups on a real node, driven by raw requests: rebalances, offsets and restarts.
+//! Classic consumer groups on a real node, driven by raw requests: rebalances, offsets and
+//! restarts.
 
 use bytes::Bytes;
 use klog::wire::api::k03_metadata::MetadataRequest;
@@ -23,9 +24,20 @@ const TOPIC: &str = "read";
 /// Connects to the node, creates the topic and waits for the group's coordinator.
 fn connect(node: &Node) -> RawConnection {
     let mut conn = RawConnection::connect(node.address()).unwrap();
-    let topic = klog::wire::api::k03_metadata::RequestTopic { name: Some(TOPIC.to_owned()), ..Default::default() };
-    conn.call(4, &MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: true, ..Default::default() });
-    let found = conn.call(2, &FindCoordinatorRequest { key: GROUP.to_owned(), ..Default::default() });
+    let topic = klog::wire::api::k03_metadata::RequestTopic {
+        name: Some(TOPIC.to_owned()),
+        ..Default::default()
+    };
+    conn.call(
+        4,
+        &MetadataRequest {
+            topics: Some(vec![topic]),
+            allow_auto_topic_creation: true,
+            ..Default::default()
+        },
+    );
+    let found =
+        conn.call(2, &FindCoordinatorRequest { key: GROUP.to_owned(), ..Default::default() });
     assert_eq!((found.error_code, found.port), (0, i32::from(node.port())));
     committed(&mut conn);
     conn
@@ -39,7 +51,10 @@ fn join(member_id: &str, instance: Option<&str>) -> JoinGroupRequest {
         member_id: member_id.to_owned(),
         group_instance_id: instance.map(str::to_owned),
         protocol_type: "consumer".to_owned(),
-        protocols: vec![RequestProtocol { name: "range".to_owned(), metadata: Bytes::from_static(b"opaque") }],
+        protocols: vec![RequestProtocol {
+            name: "range".to_owned(),
+            metadata: Bytes::from_static(b"opaque"),
+        }],
         reason: None,
     }
 }
@@ -53,10 +68,15 @@ fn joined(conn: &mut RawConnection, instance: Option<&str>) -> JoinGroupResponse
     }
 }
 
-fn sync(generation_id: i32, member_id: &str, assignments: &[(&str, &'static [u8])]) -> SyncGroupRequest {
-    let assignments = assignments
-        .iter()
-        .map(|(member, bytes)| RequestAssignment { member_id: (*member).to_owned(), assignment: Bytes::from_static(bytes) });
+fn sync(
+    generation_id: i32,
+    member_id: &str,
+    assignments: &[(&str, &'static [u8])],
+) -> SyncGroupRequest {
+    let assignments = assignments.iter().map(|(member, bytes)| RequestAssignment {
+        member_id: (*member).to_owned(),
+        assignment: Bytes::from_static(bytes),
+    });
     SyncGroupRequest {
         group_id: GROUP.to_owned(),
         generation_id,
@@ -67,13 +87,31 @@ fn sync(generation_id: i32, member_id: &str, assignments: &[(&str, &'static [u8]
 }
 
 fn heartbeat(conn: &mut RawConnection, generation_id: i32, member_id: &str) -> ErrorCode {
-    let request = HeartbeatRequest { group_id: GROUP.to_owned(), generation_id, member_id: member_id.to_owned(), ..Default::default() };
+    let request = HeartbeatRequest {
+        group_id: GROUP.to_owned(),
+        generation_id,
+        member_id: member_id.to_owned(),
+        ..Default::default()
+    };
     conn.call(3, &request).error_code.into()
 }
 
-fn commit(conn: &mut RawConnection, committed_offset: i64, member_id: &str, generation: i32) -> ErrorCode {
-    let partition = commit::RequestPartition { committed_offset, committed_metadata: Some("é".to_owned()), ..Default::default() };
-    let topic = commit::RequestTopic { name: TOPIC.to_owned(), partitions: vec![partition], ..Default::default() };
+fn commit(
+    conn: &mut RawConnection,
+    committed_offset: i64,
+    member_id: &str,
+    generation: i32,
+) -> ErrorCode {
+    let partition = commit::RequestPartition {
+        committed_offset,
+        committed_metadata: Some("é".to_owned()),
+        ..Default::default()
+    };
+    let topic = commit::RequestTopic {
+        name: TOPIC.to_owned(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
     let request = commit::OffsetCommitRequest {
         group_id: GROUP.to_owned(),
         generation_id_or_member_epoch: generation,
@@ -87,7 +125,11 @@ fn commit(conn: &mut RawConnection, committed_offset: i64, member_id: &str, gene
 /// Returns the committed offset and its metadata, retrying while the coordinator is loading.
 fn committed(conn: &mut RawConnection) -> (i64, String) {
     let topic = fetch::RequestTopic { name: TOPIC.to_owned(), partition_indexes: vec![0] };
-    let request = fetch::OffsetFetchRequest { group_id: GROUP.to_owned(), topics: Some(vec![topic]), ..Default::default() };
+    let request = fetch::OffsetFetchRequest {
+        group_id: GROUP.to_owned(),
+        topics: Some(vec![topic]),
+        ..Default::default()
+    };
     let response = until("the coordinator has loaded", TEST_TIMEOUT, || {
         let response = conn.call(7, &request);
         (response.error_code != ErrorCode::CoordinatorLoadInProgress.code()).then_some(response)
@@ -127,12 +169,21 @@ fn two_members_join_share_and_leave() {
 
     // Its SyncGroup waits for the leader's assignments.
     two.send(3, &sync(2, &second.member_id, &[])).unwrap();
-    let led = one.call(3, &sync(2, &first.member_id, &[(&first.member_id, b"left"), (&second.member_id, b"right")]));
+    let led = one.call(
+        3,
+        &sync(2, &first.member_id, &[(&first.member_id, b"left"), (&second.member_id, b"right")]),
+    );
     let (_, followed) = two.read::<SyncGroupRequest>(3).unwrap().unwrap();
     assert_eq!((&led.assignment[..], &followed.assignment[..]), (&b"left"[..], &b"right"[..]));
     let group = described(&mut one);
-    assert_eq!((group.group_state.as_str(), group.protocol_data.as_str(), group.members.len()), ("Stable", "range", 2));
-    assert_eq!((group.members[0].client_id.as_str(), group.members[0].client_host.as_str()), ("by hand", "/127.0.0.1"));
+    assert_eq!(
+        (group.group_state.as_str(), group.protocol_data.as_str(), group.members.len()),
+        ("Stable", "range", 2)
+    );
+    assert_eq!(
+        (group.members[0].client_id.as_str(), group.members[0].client_host.as_str()),
+        ("by hand", "/127.0.0.1")
+    );
 
     assert_eq!(commit(&mut two, 7, &second.member_id, 2), ErrorCode::None);
     assert_eq!(commit(&mut two, 8, &second.member_id, 1), ErrorCode::IllegalGeneration);
@@ -165,12 +216,16 @@ fn acknowledged_group_state_survives_kill_and_clean_shutdown() {
     assert_eq!(commit(&mut conn, 42, &member.member_id, 1), ErrorCode::None);
     node.kill();
 
-    // The group is loaded without a FindCoordinator request, and the static member gets its assignment back.
+    // The group is loaded without a FindCoordinator request, and the static member gets its
+    // assignment back.
     let mut node = Node::open(&data, &[]);
     let mut conn = RawConnection::connect(node.address()).unwrap();
     assert_eq!(committed(&mut conn), (42, "é".to_owned()));
     let group = described(&mut conn);
-    assert_eq!((group.group_state.as_str(), &group.members[0].member_assignment[..]), ("Stable", &b"mine"[..]));
+    assert_eq!(
+        (group.group_state.as_str(), &group.members[0].member_assignment[..]),
+        ("Stable", &b"mine"[..])
+    );
     let back = joined(&mut conn, Some("i1"));
     assert_eq!((back.error_code, back.generation_id), (0, 1));
     assert_ne!(back.member_id, member.member_id);
@@ -187,7 +242,11 @@ fn acknowledged_group_state_survives_kill_and_clean_shutdown() {
         (listed.error_code == 0).then_some(listed)
     });
     assert_eq!(
-        listed.groups.iter().map(|group| (group.group_id.as_str(), group.group_state.as_str())).collect::<Vec<_>>(),
+        listed
+            .groups
+            .iter()
+            .map(|group| (group.group_id.as_str(), group.group_state.as_str()))
+            .collect::<Vec<_>>(),
         [(GROUP, "Stable")]
     );
     assert_eq!(described(&mut conn).members[0].member_id, back.member_id);
@@ -199,13 +258,21 @@ fn offsets_are_deleted_with_their_topic() {
     let mut conn = connect(&node);
     assert_eq!(commit(&mut conn, 5, "", -1), ErrorCode::None);
     assert_eq!(committed(&mut conn).0, 5);
-    let gone = conn.call(3, &DeleteTopicsRequest { topic_names: vec![TOPIC.to_owned()], timeout_ms: 10_000, ..Default::default() });
+    let gone = conn.call(
+        3,
+        &DeleteTopicsRequest {
+            topic_names: vec![TOPIC.to_owned()],
+            timeout_ms: 10_000,
+            ..Default::default()
+        },
+    );
     assert_eq!(gone.responses[0].error_code, 0);
     until("the offset is gone", TEST_TIMEOUT, || (committed(&mut conn).0 == -1).then_some(()));
     assert_eq!(commit(&mut conn, 6, "", -1), ErrorCode::UnknownTopicOrPartition);
 }
 
-/// Simulates a coordinator that crashed while writing tombstones, so the next one loads a log without them.
+/// Simulates a coordinator that crashed while writing tombstones, so the next one loads a log
+/// without them.
 #[test]
 fn offsets_of_a_topic_deleted_before_loading_are_removed() {
     let dir = tempfile::tempdir().unwrap();
@@ -216,11 +283,20 @@ fn offsets_of_a_topic_deleted_before_loading_are_removed() {
     let mut node = Node::open(&data, &one);
     assert_eq!(commit(&mut connect(&node), 5, "", -1), ErrorCode::None);
     node.stop();
-    assert!(std::process::Command::new("cp").arg("-r").args([&own, &kept]).status().unwrap().success());
+    assert!(
+        std::process::Command::new("cp").arg("-r").args([&own, &kept]).status().unwrap().success()
+    );
 
     let mut node = Node::open(&data, &one);
-    let delete = DeleteTopicsRequest { topic_names: vec![TOPIC.to_owned()], timeout_ms: 10_000, ..Default::default() };
-    assert_eq!(RawConnection::connect(node.address()).unwrap().call(3, &delete).responses[0].error_code, 0);
+    let delete = DeleteTopicsRequest {
+        topic_names: vec![TOPIC.to_owned()],
+        timeout_ms: 10_000,
+        ..Default::default()
+    };
+    assert_eq!(
+        RawConnection::connect(node.address()).unwrap().call(3, &delete).responses[0].error_code,
+        0
+    );
     node.stop();
     std::fs::remove_dir_all(&own).and_then(|()| std::fs::rename(&kept, &own)).unwrap();
 
@@ -235,12 +311,16 @@ fn member_is_removed_when_its_session_expires() {
     let node = Node::start_with(&["--set", "group.min.session.timeout.ms=200"]);
     let mut one = connect(&node);
     let mut two = connect(&node);
-    // Use a static member, which joins in one request. On a busy machine the session could expire between two.
+    // Use a static member, which joins in one request. On a busy machine the session could expire
+    // between two.
     let silent = one.call(7, &JoinGroupRequest { session_timeout_ms: 200, ..join("", Some("i1")) });
     assert_eq!((silent.error_code, silent.generation_id), (0, 1));
-    let synced = ErrorCode::from(one.call(3, &sync(1, &silent.member_id, &[(&silent.member_id, b"all")])).error_code);
+    let synced = ErrorCode::from(
+        one.call(3, &sync(1, &silent.member_id, &[(&silent.member_id, b"all")])).error_code,
+    );
     assert!(matches!(synced, ErrorCode::None | ErrorCode::UnknownMemberId), "{synced}");
-    // This JoinGroup completes when the other member's session expires, long before the rebalance timeout.
+    // This JoinGroup completes when the other member's session expires, long before the rebalance
+    // timeout.
     let other = joined(&mut two, None);
     assert_eq!((other.error_code, other.members.len(), &other.leader), (0, 1, &other.member_id));
     assert_eq!(heartbeat(&mut one, 1, &silent.member_id), ErrorCode::UnknownMemberId);
@@ -251,13 +331,19 @@ fn member_that_disconnects_while_joining_is_removed() {
     let node = Node::start();
     let mut one = connect(&node);
     let mut two = connect(&node);
-    let long_timeouts = JoinGroupRequest { session_timeout_ms: 600_000, rebalance_timeout_ms: 600_000, ..join("", None) };
+    let long_timeouts = JoinGroupRequest {
+        session_timeout_ms: 600_000,
+        rebalance_timeout_ms: 600_000,
+        ..join("", None)
+    };
     let first = one.call(3, &long_timeouts);
     assert_eq!((first.error_code, first.generation_id), (0, 1));
     // This JoinGroup waits for the first member, which never rejoins.
     two.send(3, &long_timeouts).unwrap();
     let members_are = |conn: &mut RawConnection, count| {
-        until("so many members are there", TEST_TIMEOUT, || Some(described(conn).members).filter(|members| members.len() == count))
+        until("so many members are there", TEST_TIMEOUT, || {
+            Some(described(conn).members).filter(|members| members.len() == count)
+        })
     };
     members_are(&mut one, 2);
     drop(two);

@@ -1,11 +1,14 @@
-//! Decoding truncated and mutated golden frames never panics, and allocates in proportion to the frame's size.
+//! Decoding truncated and mutated golden frames never panics, and allocates in proportion to the
+//! frame's size.
 
 use bytes::Bytes;
 use klog::types::limits;
 use klog::wire::api::Api;
 use klog::wire::codec::Reader;
 use klog::wire::header::RequestHeader;
-use klog::wire::records::{BatchView, Compression, RecordError, compress, decompress, split_batches};
+use klog::wire::records::{
+    BatchView, Compression, RecordError, compress, decompress, split_batches,
+};
 
 use crate::allocator::peak_of;
 use crate::golden::{frame_lines, unhex};
@@ -26,7 +29,8 @@ impl Xorshift {
     }
 }
 
-/// Applies one random mutation: a changed byte, an extreme length, a truncation or a duplicated tail.
+/// Applies one random mutation: a changed byte, an extreme length, a truncation or a duplicated
+/// tail.
 pub fn mutate(bytes: &mut Vec<u8>, rng: &mut Xorshift) {
     let at = rng.below(bytes.len());
     let new: &[u8] = match rng.below(9) {
@@ -51,7 +55,8 @@ pub fn mutate(bytes: &mut Vec<u8>, rng: &mut Xorshift) {
     }
 }
 
-/// Decodes and re-encodes a request, or its response if one is given. Errors are expected and ignored.
+/// Decodes and re-encodes a request, or its response if one is given. Errors are expected and
+/// ignored.
 fn decode(request: &Bytes, response: Option<&Bytes>) {
     let mut input = Reader::new(request.clone());
     let Ok(header) = RequestHeader::read(&mut input) else { return };
@@ -89,7 +94,8 @@ fn mutated_golden_frames_allocate_within_the_decode_budget() {
             check(&name, &whole.slice(..len), None);
         }
         let answer = Bytes::from(response.clone());
-        // Requests are truncated at every length. Responses come from trusted brokers, so a sample suffices.
+        // Requests are truncated at every length. Responses come from trusted brokers, so a sample
+        // suffices.
         for len in (0..response.len()).step_by(1 + response.len() / 64) {
             check(&name, &whole, Some(&answer.slice(..len)));
         }
@@ -106,7 +112,8 @@ fn mutated_golden_frames_allocate_within_the_decode_budget() {
 
 #[test]
 fn array_length_without_elements_allocates_nothing() {
-    // Each body declares a huge array, such as 2^31-1 topics or 2^32-2 keys, and contains no elements.
+    // Each body declares a huge array, such as 2^31-1 topics or 2^32-2 keys, and contains no
+    // elements.
     for (api, version, body) in [
         (Api::Metadata, 1, vec![0x7f, 0xff, 0xff, 0xff]),
         (Api::FindCoordinator, 4, vec![0, 0xff, 0xff, 0xff, 0xff, 0x0f]),
@@ -116,7 +123,8 @@ fn array_length_without_elements_allocates_nothing() {
         let peak = peak_of(|| assert!(api.reencode_request(version, body.clone().into()).is_err()));
         assert!(peak < 1000, "{} v{version}: {peak}", api.name());
     }
-    // A 1 MB frame with the largest count that its size allows, for elements that are large in memory.
+    // A 1 MB frame with the largest count that its size allows, for elements that are large in
+    // memory.
     let mut body = 1_000_000i32.to_be_bytes().to_vec();
     body.resize(1_000_000, 0);
     let peak = peak_of(|| drop(Api::Metadata.reencode_request(1, body.clone().into())));
@@ -144,7 +152,8 @@ fn corrupt_batches_are_errors() {
     for path in crate::golden_records::segments() {
         blob.extend(std::fs::read(path).unwrap());
     }
-    let batches: Vec<Vec<u8>> = split_batches(&blob).map(|batch| batch.unwrap().bytes().to_vec()).collect();
+    let batches: Vec<Vec<u8>> =
+        split_batches(&blob).map(|batch| batch.unwrap().bytes().to_vec()).collect();
     for batch in &batches {
         for _ in 0..100 {
             let mut changed = batch.clone();

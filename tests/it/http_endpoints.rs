@@ -7,7 +7,9 @@ use std::os::fd::IntoRawFd as _;
 
 use klog::broker::{ClusterConfig, Server, ServerConfig};
 use klog::client::peer::Secret;
-use klog::wire::api::k45_alter_partition_reassignments::{AlterPartitionReassignmentsRequest, RequestPartition, RequestTopic};
+use klog::wire::api::k45_alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, RequestPartition, RequestTopic,
+};
 use klog::wire::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use crate::cli_records::{lines, ok};
@@ -32,15 +34,28 @@ fn send_request(address: &str, request: &str) -> (u16, String) {
 
 /// The HTTP address of a node that was started with `--http`.
 pub fn http_address(node: &Node) -> String {
-    node.ready_line().split("metrics http://").nth(1).and_then(|rest| rest.split('/').next()).unwrap().to_owned()
+    node.ready_line()
+        .split("metrics http://")
+        .nth(1)
+        .and_then(|rest| rest.split('/').next())
+        .unwrap()
+        .to_owned()
 }
 
 /// Health checks in containers without curl send such requests.
 #[test]
 fn minimal_requests_from_a_shell_are_accepted() {
     let node = Node::start_with(&["--http", "127.0.0.1:0"]);
-    for request in ["GET /healthz HTTP/1.0\n\n", "GET /healthz HTTP/1.1\r\nHost: x\r\n\n", "GET /healthz\n\r\n"] {
-        assert_eq!(send_request(&http_address(&node), request), (200, "ok\n".to_owned()), "{request:?}");
+    for request in [
+        "GET /healthz HTTP/1.0\n\n",
+        "GET /healthz HTTP/1.1\r\nHost: x\r\n\n",
+        "GET /healthz\n\r\n",
+    ] {
+        assert_eq!(
+            send_request(&http_address(&node), request),
+            (200, "ok\n".to_owned()),
+            "{request:?}"
+        );
     }
 }
 
@@ -62,7 +77,10 @@ fn methods_targets_and_oversized_heads_follow_http() {
         stream.write_all(format!("{head}\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
         // The connection is reset after the response if part of the request was not read.
         let _ = stream.read_to_string(&mut response);
-        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")) && response.contains(expected), "{head:.50}: {response}");
+        assert!(
+            response.starts_with(&format!("HTTP/1.1 {status} ")) && response.contains(expected),
+            "{head:.50}: {response}"
+        );
     }
 }
 
@@ -88,11 +106,17 @@ fn metrics_describe_the_broker_topics_and_groups() {
     let mut member = RawConnection::connect(node.address()).unwrap();
     assert_eq!(member.call(1, &joining).error_code, 0);
     until("all are read", TEST_TIMEOUT, || {
-        get(&address, "/metrics").1.contains("klog_consumergroup_unloaded_partitions 0\n").then_some(())
+        get(&address, "/metrics")
+            .1
+            .contains("klog_consumergroup_unloaded_partitions 0\n")
+            .then_some(())
     });
     let (status, page) = get(&address, "/metrics");
     assert_eq!(status, 200);
-    let value = |name: &str| page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok());
+    let value = |name: &str| {
+        page.lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok())
+    };
     for (name, expected) in [
         ("kafka_brokers", 1.0),
         ("klog_has_controller", 1.0),
@@ -104,8 +128,14 @@ fn metrics_describe_the_broker_topics_and_groups() {
         ("kafka_server_replicamanager_leadercount", 52.0),
         ("kafka_topic_partition_current_offset{topic=\"orders\",partition=\"1\"}", 10.0),
         ("kafka_topic_partition_in_sync_replica{topic=\"orders\",partition=\"0\"}", 1.0),
-        ("kafka_consumergroup_current_offset{consumergroup=\"billing\",topic=\"orders\",partition=\"1\"}", 4.0),
-        ("kafka_consumergroup_lag{consumergroup=\"billing\",topic=\"orders\",partition=\"1\"}", 6.0),
+        (
+            "kafka_consumergroup_current_offset{consumergroup=\"billing\",topic=\"orders\",partition=\"1\"}",
+            4.0,
+        ),
+        (
+            "kafka_consumergroup_lag{consumergroup=\"billing\",topic=\"orders\",partition=\"1\"}",
+            6.0,
+        ),
         ("kafka_consumergroup_members{consumergroup=\"billing\"}", 0.0),
         ("kafka_consumergroup_members{consumergroup=\"newer\"}", 1.0),
         ("klog_request_duration_seconds_count{request=\"CreateTopics\"}", 1.0),
@@ -143,7 +173,11 @@ async fn node_waiting_for_its_cluster_is_live_but_not_ready() {
     let ((http, address), (internal_listen, own)) = (bound(), bound());
     let dir = tempfile::tempdir().unwrap();
     // Nothing listens at the other two voters' addresses.
-    let voters = BTreeMap::from([(id(1), own), (id(2), "127.0.0.1:1".to_owned()), (id(3), "127.0.0.1:1".to_owned())]);
+    let voters = BTreeMap::from([
+        (id(1), own),
+        (id(2), "127.0.0.1:1".to_owned()),
+        (id(3), "127.0.0.1:1".to_owned()),
+    ]);
     let config = ServerConfig {
         listen: "127.0.0.1:0".to_owned(),
         data: dir.path().to_owned(),
@@ -153,7 +187,8 @@ async fn node_waiting_for_its_cluster_is_live_but_not_ready() {
     };
     let joining = tokio::spawn(Server::start(config));
     let probe = tokio::task::spawn_blocking(move || {
-        let (status, why) = until("the endpoint responds", TEST_TIMEOUT, || Some(get(&address, "/readyz")));
+        let (status, why) =
+            until("the endpoint responds", TEST_TIMEOUT, || Some(get(&address, "/readyz")));
         assert_eq!((status, why.contains("not joined")), (503, true), "{why}");
         assert_eq!(get(&address, "/healthz").0, 200);
     });
@@ -161,7 +196,8 @@ async fn node_waiting_for_its_cluster_is_live_but_not_ready() {
     joining.abort();
 }
 
-/// Otherwise a rolling restart that waits for readiness would leave partitions with one in-sync replica.
+/// Otherwise a rolling restart that waits for readiness would leave partitions with one in-sync
+/// replica.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_is_ready_only_after_catching_up() {
     let mut nodes = InProcessCluster::prepare(3, &[], "127.0.0.1");
@@ -169,7 +205,11 @@ async fn node_is_ready_only_after_catching_up() {
     nodes.start_prepared(1..=3).await;
     let brokers = nodes.server(1).address().to_string();
     let klog = |words: &str| {
-        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers]).args(words.split(' ')).assert().success();
+        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
+            .args(["-b", &brokers])
+            .args(words.split(' '))
+            .assert()
+            .success();
     };
     klog("topic create t --assign 1:3 -c follower.replication.throttled.replicas=*");
     klog("config set follower.replication.throttled.rate=1");
@@ -177,7 +217,10 @@ async fn node_is_ready_only_after_catching_up() {
     klog("bench produce -t t -c 10 --size 900000");
     nodes.open(3).await;
     let address = nodes.server(3).http_address().unwrap().to_string();
-    assert_eq!(get(&address, "/readyz"), (503, "the node has not caught up with all its partitions yet\n".to_owned()));
+    assert_eq!(
+        get(&address, "/readyz"),
+        (503, "the node has not caught up with all its partitions yet\n".to_owned())
+    );
     klog("config unset follower.replication.throttled.rate");
     until("it is ready", TEST_TIMEOUT, || (get(&address, "/readyz").0 == 200).then_some(()));
 }
@@ -185,13 +228,29 @@ async fn node_is_ready_only_after_catching_up() {
 /// Otherwise a sum over all nodes would count a partition twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_node_reports_no_leaders() {
-    let mut nodes = InProcessCluster::prepare(3, &["broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"], "127.0.0.1");
+    let mut nodes = InProcessCluster::prepare(
+        3,
+        &["broker.heartbeat.interval.ms=100", "broker.session.timeout.ms=4000"],
+        "127.0.0.1",
+    );
     nodes.http = Some("127.0.0.1:0".to_owned());
     nodes.start_prepared(1..=3).await;
     let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    klog.args(["-b", &nodes.server(1).address().to_string(), "topic", "create", "t", "--assign", "1"]).assert().success();
+    klog.args([
+        "-b",
+        &nodes.server(1).address().to_string(),
+        "topic",
+        "create",
+        "t",
+        "--assign",
+        "1",
+    ])
+    .assert()
+    .success();
     let address = nodes.server(1).http_address().unwrap().to_string();
-    let leads = |count: u32| get(&address, "/metrics").1.contains(&format!("leadercount {count}\n")).then_some(());
+    let leads = |count: u32| {
+        get(&address, "/metrics").1.contains(&format!("leadercount {count}\n")).then_some(())
+    };
     until("it leads", TEST_TIMEOUT, || leads(1));
     nodes.isolate(1);
     until("it leads nothing", TEST_TIMEOUT, || leads(0));
@@ -205,8 +264,16 @@ async fn metrics_omit_values_that_the_node_cannot_know() {
     let brokers = nodes.server(1).address().to_string();
     let pages = [1, 2, 3].map(|number| nodes.server(number).http_address().unwrap().to_string());
     let page = |at: usize| get(&pages[at], "/metrics").1;
-    for words in ["topic create t --assign 1,2,3", "topic create u --assign 1:2:3", "group reset g -t t --to 0 -y"] {
-        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", &brokers]).args(words.split(' ')).assert().success();
+    for words in [
+        "topic create t --assign 1,2,3",
+        "topic create u --assign 1:2:3",
+        "group reset g -t t --to 0 -y",
+    ] {
+        assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"))
+            .args(["-b", &brokers])
+            .args(words.split(' '))
+            .assert()
+            .success();
     }
     assert!((0..3).any(|at| page(at).contains("without_lag{consumergroup=\"g\"} 2\n")));
 
@@ -214,14 +281,27 @@ async fn metrics_omit_values_that_the_node_cannot_know() {
     nodes.kill(3);
     let mut writer = RawConnection::connect(&brokers).unwrap();
     writer.send_pipelined(9, &[crate::replication::write("u", -1, 60_000, &["x".into()])]).unwrap();
-    until("bytes are counted before the response is sent", TEST_TIMEOUT, || (!page(0).contains("bytesin_total 0\n")).then_some(()));
-    let alone = until("there is no controller", TEST_TIMEOUT, || Some(page(0)).filter(|page| page.contains("klog_has_controller 0\n")));
-    assert!(!alone.contains("kafka_brokers") && !alone.contains("underreplicated") && !alone.contains("in_sync_replica"), "{alone}");
+    until("bytes are counted before the response is sent", TEST_TIMEOUT, || {
+        (!page(0).contains("bytesin_total 0\n")).then_some(())
+    });
+    let alone = until("there is no controller", TEST_TIMEOUT, || {
+        Some(page(0)).filter(|page| page.contains("klog_has_controller 0\n"))
+    });
+    assert!(
+        !alone.contains("kafka_brokers")
+            && !alone.contains("underreplicated")
+            && !alone.contains("in_sync_replica"),
+        "{alone}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn loading_coordinator_and_reassignment_do_not_skew_metrics() {
-    let mut nodes = InProcessCluster::prepare(3, &["offsets.topic.num.partitions=2", "min.insync.replicas=2"], "127.0.0.1");
+    let mut nodes = InProcessCluster::prepare(
+        3,
+        &["offsets.topic.num.partitions=2", "min.insync.replicas=2"],
+        "127.0.0.1",
+    );
     nodes.http = Some("127.0.0.1:0".to_owned());
     nodes.start_prepared(1..=3).await;
     let brokers = nodes.server(2).address().to_string();
@@ -235,9 +315,15 @@ async fn loading_coordinator_and_reassignment_do_not_skew_metrics() {
             .status
             .success()
     };
-    let shows = |text: &str| until(text, TEST_TIMEOUT, || get(&address, "/metrics").1.contains(text).then_some(()));
+    let shows = |text: &str| {
+        until(text, TEST_TIMEOUT, || get(&address, "/metrics").1.contains(text).then_some(()))
+    };
     // These two groups hash to different partitions.
-    for words in ["topic create t --assign 2", "group reset a -t t --to 0 -y", "topic replicas __consumer_offsets --assign 2:1,3:2 -y"] {
+    for words in [
+        "topic create t --assign 2",
+        "group reset a -t t --to 0 -y",
+        "topic replicas __consumer_offsets --assign 2:1,3:2 -y",
+    ] {
         assert!(klog(words), "{words}");
     }
     until("the preferred ones lead", TEST_TIMEOUT, || klog("cluster elect").then_some(()));
@@ -249,12 +335,24 @@ async fn loading_coordinator_and_reassignment_do_not_skew_metrics() {
     // Topic `t` does not count, because it has only one replica.
     shows("underminisrpartitioncount 1\n");
     let partitions = vec![RequestPartition { partition_index: 0, replicas: Some(vec![2, 3]) }];
-    let moving = AlterPartitionReassignmentsRequest { topics: vec![RequestTopic { name: "t".into(), partitions }], ..<_>::default() };
+    let moving = AlterPartitionReassignmentsRequest {
+        topics: vec![RequestTopic { name: "t".into(), partitions }],
+        ..<_>::default()
+    };
     nodes.call(2, 0, &moving).await;
     shows("kafka_topic_partition_replicas{topic=\"t\",partition=\"0\"} 2\n");
     shows("underreplicatedpartitions 1\n");
     let mut describe = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    describe.args(["-b", &brokers, "topic", "describe", "t", "--health", "under-replicated", "--no-headers"]);
+    describe.args([
+        "-b",
+        &brokers,
+        "topic",
+        "describe",
+        "t",
+        "--health",
+        "under-replicated",
+        "--no-headers",
+    ]);
     until("the reassignment is reported", TEST_TIMEOUT, || {
         describe.output().ok().filter(|output| output.status.success() && output.stdout.is_empty())
     });
@@ -264,9 +362,14 @@ async fn loading_coordinator_and_reassignment_do_not_skew_metrics() {
 fn idle_connections_do_not_delay_probes() {
     let node = Node::start_with(&["--http", "127.0.0.1:0"]);
     let address = http_address(&node);
-    let silent: Vec<_> = (0..2 * klog::types::limits::MONITOR_CALLS_MAX).map(|_| TcpStream::connect(&address).unwrap()).collect();
+    let silent: Vec<_> = (0..2 * klog::types::limits::MONITOR_CALLS_MAX)
+        .map(|_| TcpStream::connect(&address).unwrap())
+        .collect();
     assert_eq!(get(&address, "/healthz").0, 200);
     // The idle connections have not timed out yet.
     silent[0].set_nonblocking(true).unwrap();
-    assert_eq!(silent[0].peek(&mut [0]).map_err(|error| error.kind()), Err(std::io::ErrorKind::WouldBlock));
+    assert_eq!(
+        silent[0].peek(&mut [0]).map_err(|error| error.kind()),
+        Err(std::io::ErrorKind::WouldBlock)
+    );
 }

@@ -1,4 +1,5 @@
-//! Runs a multi-node cluster inside the test process. Ports are reserved first, so that every node knows the others' addresses.
+//! Runs a multi-node cluster inside the test process. Ports are reserved first, so that every node
+//! knows the others' addresses.
 #![allow(dead_code)] // each test file uses its own part
 
 use std::collections::BTreeMap;
@@ -56,7 +57,8 @@ impl Port {
 
     fn free_at(address: &str) -> Port {
         let socket = TcpSocket::new_v4().unwrap();
-        // With `SO_REUSEADDR` on both, another socket can listen on the port as long as this one does not.
+        // With `SO_REUSEADDR` on both, another socket can listen on the port as long as this one
+        // does not.
         socket.set_reuseaddr(true).unwrap();
         socket.bind(address.parse().unwrap()).unwrap();
         let address = socket.local_addr().unwrap();
@@ -87,8 +89,8 @@ impl InProcessCluster {
         nodes
     }
 
-    /// Reserves ports without starting the nodes. They reach each other at `host`. Unless that is 127.0.0.1, client listeners bind to
-    /// 0.0.0.0.
+    /// Reserves ports without starting the nodes. They reach each other at `host`. Unless that is
+    /// 127.0.0.1, client listeners bind to 0.0.0.0.
     pub fn prepare(count: i32, settings: &[&str], host: &str) -> InProcessCluster {
         let mut nodes = InProcessCluster {
             servers: BTreeMap::new(),
@@ -105,7 +107,8 @@ impl InProcessCluster {
             config::set(&mut nodes.settings, setting).unwrap();
         }
         for number in 1..=count {
-            let client = Port::free_at(if host == "127.0.0.1" { "127.0.0.1:0" } else { "0.0.0.0:0" });
+            let client =
+                Port::free_at(if host == "127.0.0.1" { "127.0.0.1:0" } else { "0.0.0.0:0" });
             let internal = Port::free();
             nodes.voters.insert(id(number), format!("{host}:{}", internal.address().port()));
             nodes.addresses.insert(number, client.address());
@@ -114,7 +117,8 @@ impl InProcessCluster {
         nodes
     }
 
-    /// Makes the prepared nodes reach each other at the address that `route` returns for a node and its inter-broker listener.
+    /// Makes the prepared nodes reach each other at the address that `route` returns for a node and
+    /// its inter-broker listener.
     pub fn route_peers(&mut self, route: impl Fn(i32, SocketAddr) -> SocketAddr) {
         for (number, [_, internal]) in &self.ports {
             self.voters.insert(id(*number), route(*number, internal.address()).to_string());
@@ -128,11 +132,17 @@ impl InProcessCluster {
 
     /// Starts the given prepared nodes concurrently and waits until all are ready.
     pub async fn start_prepared(&mut self, numbers: RangeInclusive<i32>) {
-        let sockets: Vec<_> = numbers.map(|number| (number, self.ports[&number].each_ref().map(Port::listen))).collect();
-        let configs = sockets.into_iter().map(|(number, [client, internal])| (number, self.config(number, client, internal)));
-        let starting: Vec<_> = configs.map(|(number, config)| (number, tokio::spawn(Server::start(config)))).collect();
+        let sockets: Vec<_> = numbers
+            .map(|number| (number, self.ports[&number].each_ref().map(Port::listen)))
+            .collect();
+        let configs = sockets
+            .into_iter()
+            .map(|(number, [client, internal])| (number, self.config(number, client, internal)));
+        let starting: Vec<_> =
+            configs.map(|(number, config)| (number, tokio::spawn(Server::start(config)))).collect();
         for (number, starting) in starting {
-            let server = timeout(TEST_TIMEOUT, starting).await.expect("it starts in time").unwrap().unwrap();
+            let server =
+                timeout(TEST_TIMEOUT, starting).await.expect("it starts in time").unwrap().unwrap();
             self.servers.insert(number, server);
         }
     }
@@ -140,9 +150,18 @@ impl InProcessCluster {
     pub fn config(&self, number: i32, listen: String, internal_listen: String) -> ServerConfig {
         let mut settings = self.settings.clone();
         // If `broker.rack` is set, give each node its own rack.
-        settings.entry("broker.rack".to_owned()).and_modify(|rack| rack.push_str(&number.to_string()));
-        let at = self.more_addresses.get(&number).map_or("127.0.0.1:0".to_owned(), SocketAddr::to_string);
-        let more = |name: &&str| ListenerConfig { name: (*name).to_owned(), listen: at.clone(), advertise: None };
+        settings
+            .entry("broker.rack".to_owned())
+            .and_modify(|rack| rack.push_str(&number.to_string()));
+        let at = self
+            .more_addresses
+            .get(&number)
+            .map_or("127.0.0.1:0".to_owned(), SocketAddr::to_string);
+        let more = |name: &&str| ListenerConfig {
+            name: (*name).to_owned(),
+            listen: at.clone(),
+            advertise: None,
+        };
         ServerConfig {
             node_id: id(number),
             listen,
@@ -150,7 +169,11 @@ impl InProcessCluster {
             settings,
             http: self.http.clone(),
             more_listeners: self.more_listeners.iter().map(more).collect(),
-            cluster: Some(ClusterConfig { internal_listen, voters: self.voters.clone(), secret: Secret::new("s").unwrap() }),
+            cluster: Some(ClusterConfig {
+                internal_listen,
+                voters: self.voters.clone(),
+                secret: Secret::new("s").unwrap(),
+            }),
             ..ServerConfig::default()
         }
     }
@@ -180,13 +203,17 @@ impl InProcessCluster {
 
     /// Restarts a node on its previous addresses, or starts a new node as an observer.
     pub async fn open(&mut self, number: i32) {
-        let or_free_port = |address: Option<String>| address.unwrap_or_else(|| "127.0.0.1:0".to_owned());
+        let or_free_port =
+            |address: Option<String>| address.unwrap_or_else(|| "127.0.0.1:0".to_owned());
         let listen = or_free_port(self.addresses.get(&number).map(SocketAddr::to_string));
         let internal_listen = or_free_port(self.voters.get(&id(number)).cloned());
         let config = self.config(number, listen, internal_listen);
         let deadline = Instant::now() + TEST_TIMEOUT;
         let server = loop {
-            match timeout(TEST_TIMEOUT, Server::start(config.clone())).await.expect("it starts in time") {
+            match timeout(TEST_TIMEOUT, Server::start(config.clone()))
+                .await
+                .expect("it starts in time")
+            {
                 Ok(server) => break server,
                 // Threads of the previous incarnation may still hold the directory lock.
                 Err(error) => assert!(Instant::now() < deadline, "{error}"),
@@ -216,7 +243,10 @@ impl InProcessCluster {
 
     /// Starts a node on its data directory without a cluster config.
     pub async fn open_standalone(&mut self, number: i32) {
-        let config = ServerConfig { cluster: None, ..self.config(number, "127.0.0.1:0".to_owned(), String::new()) };
+        let config = ServerConfig {
+            cluster: None,
+            ..self.config(number, "127.0.0.1:0".to_owned(), String::new())
+        };
         self.servers.insert(number, Server::start(config).await.unwrap());
     }
 
@@ -225,7 +255,9 @@ impl InProcessCluster {
         self.stop(number).await;
         let data = self.dir.path().join(format!("node-{number}"));
         // The node's threads may still be writing.
-        until("the disk is empty", TEST_TIMEOUT, || std::fs::remove_dir_all(&data).is_ok().then_some(()));
+        until("the disk is empty", TEST_TIMEOUT, || {
+            std::fs::remove_dir_all(&data).is_ok().then_some(())
+        });
         self.open(number).await;
     }
 
@@ -233,11 +265,19 @@ impl InProcessCluster {
     pub async fn call<R: ApiRequest>(&self, number: i32, version: i16, request: &R) -> R::Response {
         let stream = TcpStream::connect(self.addresses[&number]).await.unwrap();
         let client = PeerConnection::over(stream, id(number), FaultGate::open());
-        timeout(TEST_TIMEOUT, client.call(version, request)).await.expect("a response in time").unwrap()
+        timeout(TEST_TIMEOUT, client.call(version, request))
+            .await
+            .expect("a response in time")
+            .unwrap()
     }
 
     /// Waits until `condition` holds for a node, checking after each metadata change.
-    pub async fn until(&self, number: i32, what: &str, mut condition: impl FnMut(&klog::broker::Node) -> bool) {
+    pub async fn until(
+        &self,
+        number: i32,
+        what: &str,
+        mut condition: impl FnMut(&klog::broker::Node) -> bool,
+    ) {
         let node = self.server(number).node();
         let mut updates = node.metadata.watch();
         let deadline = Instant::now() + TEST_TIMEOUT;
@@ -252,7 +292,8 @@ impl InProcessCluster {
     pub async fn controller(&self) -> i32 {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
-            let known: Vec<_> = self.servers.values().map(|server| server.node().controller()).collect();
+            let known: Vec<_> =
+                self.servers.values().map(|server| server.node().controller()).collect();
             if let Some(Some(first)) = known.first().copied()
                 && known.iter().all(|other| *other == Some(first))
                 && self.servers.contains_key(&first.get())
@@ -264,10 +305,15 @@ impl InProcessCluster {
         }
     }
 
-    /// Blocks all traffic between a node and its peers and clients. Connections hang instead of failing.
+    /// Blocks all traffic between a node and its peers and clients. Connections hang instead of
+    /// failing.
     pub fn isolate(&self, number: i32) {
         let blocked = self.servers.keys().copied().filter(|other| *other != number).collect();
-        self.server(number).node().peers.faults().set(&FaultsRequest { blocked, delay_ms: 0, clients_blocked: true });
+        self.server(number).node().peers.faults().set(&FaultsRequest {
+            blocked,
+            delay_ms: 0,
+            clients_blocked: true,
+        });
     }
 
     /// Undoes [`Self::isolate`].
@@ -276,7 +322,10 @@ impl InProcessCluster {
     }
 
     pub async fn stop_all(mut self) {
-        let stopping: Vec<_> = std::mem::take(&mut self.servers).into_values().map(|server| tokio::spawn(server.stop())).collect();
+        let stopping: Vec<_> = std::mem::take(&mut self.servers)
+            .into_values()
+            .map(|server| tokio::spawn(server.stop()))
+            .collect();
         for stopping in stopping {
             stopping.await.unwrap().unwrap();
         }

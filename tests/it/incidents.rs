@@ -1,4 +1,5 @@
-//! Nodes log the events that affect clients, such as fencing, ISR shrinks, unclean elections and failed authentication.
+//! Nodes log the events that affect clients, such as fencing, ISR shrinks, unclean elections and
+//! failed authentication.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
@@ -16,7 +17,9 @@ fn logs_of(sandbox: &Sandbox, nodes: &[i32]) -> String {
 
 /// Waits until one of `nodes` has logged `words`, and asserts that the line has a timestamp.
 pub fn wait_for_log(sandbox: &Sandbox, nodes: &[i32], words: &str) {
-    let line = until(words, TEST_TIMEOUT, || logs_of(sandbox, nodes).lines().find(|line| line.contains(words)).map(str::to_owned));
+    let line = until(words, TEST_TIMEOUT, || {
+        logs_of(sandbox, nodes).lines().find(|line| line.contains(words)).map(str::to_owned)
+    });
     assert!(line.split(' ').any(|word| word.parse::<jiff::Timestamp>().is_ok()), "{line}");
 }
 
@@ -37,10 +40,18 @@ fn isolation_fencing_and_controller_loss_are_logged() {
 fn isr_shrink_unclean_election_and_truncation_are_logged() {
     let sandbox = Sandbox::new();
     sandbox
-        .cluster(&format!("up -d -n 5 --port auto --set {LONG_SESSION} --set {STABLE_CONTROLLER} --set replica.lag.time.max.ms=1000"))
+        .cluster(&format!(
+            "up -d -n 5 --port auto --set {LONG_SESSION} --set {STABLE_CONTROLLER} --set \
+             replica.lag.time.max.ms=1000"
+        ))
         .assert_success();
     let all = [1, 2, 3, 4, 5];
-    sandbox.run("topic create t --assign 4:5 -c min.insync.replicas=1 -c unclean.leader.election.enable=true").assert_success();
+    sandbox
+        .run(
+            "topic create t --assign 4:5 -c min.insync.replicas=1 -c \
+             unclean.leader.election.enable=true",
+        )
+        .assert_success();
     sandbox.cluster("partition 4 5").assert_success();
     sandbox.produce("t", "a");
     wait_for_log(&sandbox, &all, "removed broker 5 from the ISR of t-0:");
@@ -72,9 +83,12 @@ fn rolling_restart_logs_only_controller_changes() {
 #[test]
 fn restarted_single_node_logs_no_incidents() {
     let sandbox = Sandbox::with_nodes(1);
-    ["restart", "down"].into_iter().for_each(|subcommand| drop(sandbox.cluster(subcommand).assert_success()));
+    ["restart", "down"]
+        .into_iter()
+        .for_each(|subcommand| drop(sandbox.cluster(subcommand).assert_success()));
     assert!(
-        logs_of(&sandbox, &[1]).lines().all(|line| line.contains("ready on") || (line.contains(" INFO ") && !line.contains("event="))),
+        logs_of(&sandbox, &[1]).lines().all(|line| line.contains("ready on")
+            || (line.contains(" INFO ") && !line.contains("event="))),
         "{}",
         logs_of(&sandbox, &[1])
     );
@@ -84,18 +98,32 @@ fn restarted_single_node_logs_no_incidents() {
 fn member_session_timeout_is_logged() {
     let node = Node::start_with(&["--set", "group.min.session.timeout.ms=100"]);
     ok(&node, &["produce", "t"], b"a\n");
-    let words = ["t", "-g", "g", "--protocol", "classic", "-X", "session.timeout.ms=1000", "-X", "heartbeat.interval.ms=100"];
+    let words = [
+        "t",
+        "-g",
+        "g",
+        "--protocol",
+        "classic",
+        "-X",
+        "session.timeout.ms=1000",
+        "-X",
+        "heartbeat.interval.ms=100",
+    ];
     let mut member = crate::cli_consume::ConsumeProcess::start(&node, &words);
     member.expect("a\n");
     member.signal(Signal::SIGKILL);
     node.wait_for_log("from group 'g': session timed out");
 }
 
-const SASL_ARGS: [&str; 4] = ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--first-user", "admin"];
+const SASL_ARGS: [&str; 4] =
+    ["--set", "sasl.enabled.mechanisms=SCRAM-SHA-256", "--first-user", "admin"];
 const PASSWORD: (&str, &str) = ("KLOG_NEW_PASSWORD", "s3cret");
 
 fn fail_authentication(address: &str, mechanism: &str) {
-    let credentials = format!("-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X sasl.username=eve -X sasl.password=x");
+    let credentials = format!(
+        "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism={mechanism} -X sasl.username=eve \
+         -X sasl.password=x"
+    );
     Sandbox::new().run(&format!("topic list -b {address} {credentials}")).assert_failure(1, &[]);
 }
 
@@ -105,7 +133,10 @@ fn failed_authentication_is_logged_without_the_user_name() {
     let node = Node::open_with_env(&dir.path().join("data"), &SASL_ARGS, PASSWORD);
     // Exhaust the rate limit for this kind of message.
     (0..10).for_each(|_| fail_authentication(node.address(), "PLAIN"));
-    node.wait_for_log("authentication from 127.0.0.1 failed: the SASL mechanism is not in sasl.enabled.mechanisms; suppressing similar");
+    node.wait_for_log(
+        "authentication from 127.0.0.1 failed: the SASL mechanism is not in \
+         sasl.enabled.mechanisms; suppressing similar",
+    );
     fail_authentication(node.address(), "SCRAM-SHA-256");
     node.wait_for_log("authentication from 127.0.0.1 failed: wrong user name or password");
     assert!(!node.stderr().contains("'eve'"));
@@ -119,10 +150,18 @@ fn node_stops_even_if_stderr_is_blocked() {
     while stderr.write(b"\n").is_ok() {}
     rustix::io::ioctl_fionbio(&stderr, false).unwrap();
     let mut serve = sandbox.command(&["serve", "--listen", "127.0.0.1:0", "--json", "--data"]);
-    serve.arg(sandbox.path("data")).args(SASL_ARGS).envs([PASSWORD]).stdout(Stdio::piped()).stderr(stderr);
+    serve
+        .arg(sandbox.path("data"))
+        .args(SASL_ARGS)
+        .envs([PASSWORD])
+        .stdout(Stdio::piped())
+        .stderr(stderr);
     let mut node = serve.spawn().unwrap();
     let ready = BufReader::new(node.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-    fail_authentication(serde_json::from_str::<serde_json::Value>(&ready).unwrap()["address"].as_str().unwrap(), "SCRAM-SHA-256");
+    fail_authentication(
+        serde_json::from_str::<serde_json::Value>(&ready).unwrap()["address"].as_str().unwrap(),
+        "SCRAM-SHA-256",
+    );
     kill(Pid::from_raw(node.id().cast_signed()), Signal::SIGTERM).unwrap();
     assert!(until("it has ended", TEST_TIMEOUT, || node.try_wait().unwrap()).success());
 }

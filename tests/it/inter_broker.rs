@@ -9,10 +9,12 @@ use klog::wire::api::k46_list_partition_reassignments::ListPartitionReassignment
 use klog::wire::api::k55_describe_quorum::DescribeQuorumRequest;
 use klog::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
 use klog::wire::api::{
-    k19_create_topics as create, k20_delete_topics as delete, k33_alter_configs as alter, k37_create_partitions as grow,
+    k19_create_topics as create, k20_delete_topics as delete, k33_alter_configs as alter,
+    k37_create_partitions as grow,
 };
 use klog::wire::api::{
-    k44_incremental_alter_configs as incremental, k49_alter_client_quotas as quotas, k51_alter_user_scram_credentials as users,
+    k44_incremental_alter_configs as incremental, k49_alter_client_quotas as quotas,
+    k51_alter_user_scram_credentials as users,
 };
 use klog::wire::codec::Wire as _;
 use klog::wire::error::ErrorCode;
@@ -40,14 +42,22 @@ impl Pair {
     fn arguments(&self, id: usize, configs: &str) -> Vec<String> {
         let own = self.ports[id - 1].address();
         let voter = self.ports[0].address();
-        let flags = [format!("--node-id={id}"), format!("--internal-listen={own}"), format!("--peers=1@{voter}")];
+        let flags = [
+            format!("--node-id={id}"),
+            format!("--internal-listen={own}"),
+            format!("--peers=1@{voter}"),
+        ];
         flags.into_iter().chain(configs.lines().map(|config| format!("--set={config}"))).collect()
     }
 
     /// `configs` has one per line.
     fn start(&self, id: usize, configs: &str) -> Node {
         let arguments = self.arguments(id, configs);
-        Node::open_with_env(&self.dir.path().join(id.to_string()), &Vec::from_iter(arguments.iter().map(String::as_str)), SECRET)
+        Node::open_with_env(
+            &self.dir.path().join(id.to_string()),
+            &Vec::from_iter(arguments.iter().map(String::as_str)),
+            SECRET,
+        )
     }
 
     /// Starts node 2 and returns its warning about TLS.
@@ -55,21 +65,45 @@ impl Pair {
         let log = self.dir.path().join("log");
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
         command.args(["serve", "--listen=127.0.0.1:0", "--data"]).arg(self.dir.path().join("2"));
-        command.args(self.arguments(2, configs)).envs([SECRET]).stdout(Stdio::piped()).stderr(fs::File::create(&log).unwrap());
+        command
+            .args(self.arguments(2, configs))
+            .envs([SECRET])
+            .stdout(Stdio::piped())
+            .stderr(fs::File::create(&log).unwrap());
         let mut child = crate::system::KillOnDrop(command.spawn().unwrap());
-        let find = || fs::read_to_string(&log).unwrap().lines().find(|line| line.contains("peer_tls_failed")).map(str::to_owned);
+        let find = || {
+            fs::read_to_string(&log)
+                .unwrap()
+                .lines()
+                .find(|line| line.contains("peer_tls_failed"))
+                .map(str::to_owned)
+        };
         let warning = until("the handshake fails", TEST_TIMEOUT, find);
         child.signal(nix::sys::signal::SIGTERM);
         until("the node exits", TEST_TIMEOUT, || child.0.try_wait().unwrap());
-        assert_eq!(std::io::read_to_string(child.0.stdout.take().unwrap()).unwrap(), "", "it never became ready");
+        assert_eq!(
+            std::io::read_to_string(child.0.stdout.take().unwrap()).unwrap(),
+            "",
+            "it never became ready"
+        );
         warning
     }
 
     fn stores(&self, own: &str, trusted: &str) -> String {
         let path = self.dir.path().join(own);
-        fs::write(&path, ["-key", ""].map(|part| fs::read(format!("{TLS_FILES}/{own}{part}.pem")).unwrap()).concat()).unwrap();
+        fs::write(
+            &path,
+            ["-key", ""]
+                .map(|part| fs::read(format!("{TLS_FILES}/{own}{part}.pem")).unwrap())
+                .concat(),
+        )
+        .unwrap();
         let prefix = "listener.name.controller.ssl";
-        format!("{prefix}.keystore.location={}\n{prefix}.truststore.location={TLS_FILES}/{trusted}.pem\n", path.display())
+        format!(
+            "{prefix}.keystore.location={}\n\
+             {prefix}.truststore.location={TLS_FILES}/{trusted}.pem\n",
+            path.display()
+        )
     }
 }
 
@@ -78,19 +112,32 @@ fn a_running_cluster_moves_to_tls_one_node_at_a_time() {
     let pair = Pair::new();
     let mut nodes = [1, 2].map(|id| pair.start(id, ""));
     let stores = pair.stores("localhost", "ca");
-    ok(&nodes[1], &["topic", "create", "t", "-p", "1", "-r", "2", "-c", "min.insync.replicas=2"], b"");
+    ok(
+        &nodes[1],
+        &["topic", "create", "t", "-p", "1", "-r", "2", "-c", "min.insync.replicas=2"],
+        b"",
+    );
     let records = format!("{}\n", "x".repeat(300_000)) + &lines(1..=10);
-    for mode in ["inter.broker.tls.mode=accept", "inter.broker.tls.mode=connect", "security.inter.broker.protocol=SSL"] {
+    for mode in [
+        "inter.broker.tls.mode=accept",
+        "inter.broker.tls.mode=connect",
+        "security.inter.broker.protocol=SSL",
+    ] {
         for id in [1, 2] {
             nodes[id - 1].stop();
             nodes[id - 1] = pair.start(id, &format!("{stores}{mode}"));
-            nodes[id - 1].wait_for_log(&format!("protocol_version=3 tls={}", !mode.ends_with("accept")));
+            nodes[id - 1]
+                .wait_for_log(&format!("protocol_version=3 tls={}", !mode.ends_with("accept")));
             ok(&nodes[id - 1], &["produce", "t"], records.as_bytes());
         }
     }
     check(&nodes[1], &["consume", "t", "-e"], &records.repeat(6));
     let request = delete::DeleteTopicsRequest { topic_names: vec!["t".into()], ..<_>::default() };
-    assert_eq!(RawConnection::connect(nodes[1].address()).unwrap().call(5, &request).responses[0].error_code, 0);
+    assert_eq!(
+        RawConnection::connect(nodes[1].address()).unwrap().call(5, &request).responses[0]
+            .error_code,
+        0
+    );
 }
 
 #[test]
@@ -118,12 +165,22 @@ fn plaintext_untrusted_and_misnamed_nodes_cannot_connect() {
 #[test]
 fn a_node_does_not_start_with_incomplete_tls_configs() {
     let pair = Pair::new();
-    let trusts_anyone = pair.stores("localhost", "ca").lines().next().unwrap().to_owned() + "\nssl.endpoint.identification.algorithm=\n";
-    for (configs, expected) in [(String::new(), "needs ssl.keystore.location"), (trusts_anyone, "ssl.truststore.location: required")] {
+    let trusts_anyone = pair.stores("localhost", "ca").lines().next().unwrap().to_owned()
+        + "\nssl.endpoint.identification.algorithm=\n";
+    for (configs, expected) in [
+        (String::new(), "needs ssl.keystore.location"),
+        (trusts_anyone, "ssl.truststore.location: required"),
+    ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["serve", "--listen=127.0.0.1:0"]).args(pair.arguments(1, &(configs + "security.inter.broker.protocol=SSL")));
-        let output = command.current_dir(&pair.dir).envs([SECRET]).timeout(TEST_TIMEOUT).output().unwrap();
-        assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+        command
+            .args(["serve", "--listen=127.0.0.1:0"])
+            .args(pair.arguments(1, &(configs + "security.inter.broker.protocol=SSL")));
+        let output =
+            command.current_dir(&pair.dir).envs([SECRET]).timeout(TEST_TIMEOUT).output().unwrap();
+        assert!(
+            !output.status.success() && String::from_utf8_lossy(&output.stderr).contains(expected),
+            "{output:?}"
+        );
     }
 }
 
@@ -134,7 +191,11 @@ fn the_receiving_node_authorizes_even_if_the_controller_does_not() {
     let mut controller = pair.start(1, &format!("{AUTHORIZER}\nsuper.users=User:ANONYMOUS"));
     ok(&controller, &["topic", "create", "mine", "theirs", "-p", "1"], b"");
     ok(&controller, &["acl", "add", "all", "--user", "ANONYMOUS", "--topic", "mine"], b"");
-    ok(&controller, &["acl", "add", "create", "delete", "--user", "ANONYMOUS", "--topic", "new"], b"");
+    ok(
+        &controller,
+        &["acl", "add", "create", "delete", "--user", "ANONYMOUS", "--topic", "new"],
+        b"",
+    );
     controller.stop();
     let controller = pair.start(1, "");
     let strict = pair.start(2, AUTHORIZER);
@@ -143,26 +204,68 @@ fn the_receiving_node_authorizes_even_if_the_controller_does_not() {
     let denied = ErrorCode::TopicAuthorizationFailed.code();
     let expected = [("mine".to_owned(), 0), ("theirs".to_owned(), denied)];
 
-    let topics = names().map(|name| grow::RequestTopic { name, count: 2, assignments: None }).into();
-    let results = client.call(3, &grow::CreatePartitionsRequest { topics, ..<_>::default() }).results;
+    let topics =
+        names().map(|name| grow::RequestTopic { name, count: 2, assignments: None }).into();
+    let results =
+        client.call(3, &grow::CreatePartitionsRequest { topics, ..<_>::default() }).results;
     assert_eq!(Vec::from_iter(results.into_iter().map(|r| (r.name, r.error_code))), expected);
-    let resources = names().map(|resource_name| alter::RequestResource { resource_type: 2, resource_name, configs: vec![] }).into();
-    let results = client.call(2, &alter::AlterConfigsRequest { resources, validate_only: false }).responses;
-    assert_eq!(Vec::from_iter(results.into_iter().map(|r| (r.resource_name, r.error_code))), expected);
-    let resources = names().map(|resource_name| incremental::RequestResource { resource_type: 2, resource_name, configs: vec![] }).into();
-    let results = client.call(1, &incremental::IncrementalAlterConfigsRequest { resources, validate_only: false }).responses;
-    assert_eq!(Vec::from_iter(results.into_iter().map(|r| (r.resource_name, r.error_code))), expected);
-    let results = client.call(5, &delete::DeleteTopicsRequest { topic_names: names().into(), ..<_>::default() }).responses;
-    assert_eq!(Vec::from_iter(results.into_iter().map(|r| (r.name.unwrap(), r.error_code))), expected);
+    let resources = names()
+        .map(|resource_name| alter::RequestResource {
+            resource_type: 2,
+            resource_name,
+            configs: vec![],
+        })
+        .into();
+    let results =
+        client.call(2, &alter::AlterConfigsRequest { resources, validate_only: false }).responses;
+    assert_eq!(
+        Vec::from_iter(results.into_iter().map(|r| (r.resource_name, r.error_code))),
+        expected
+    );
+    let resources = names()
+        .map(|resource_name| incremental::RequestResource {
+            resource_type: 2,
+            resource_name,
+            configs: vec![],
+        })
+        .into();
+    let results = client
+        .call(1, &incremental::IncrementalAlterConfigsRequest { resources, validate_only: false })
+        .responses;
+    assert_eq!(
+        Vec::from_iter(results.into_iter().map(|r| (r.resource_name, r.error_code))),
+        expected
+    );
+    let results = client
+        .call(5, &delete::DeleteTopicsRequest { topic_names: names().into(), ..<_>::default() })
+        .responses;
+    assert_eq!(
+        Vec::from_iter(results.into_iter().map(|r| (r.name.unwrap(), r.error_code))),
+        expected
+    );
 
-    let topic = |name: &str| create::RequestTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..<_>::default() };
-    let request = create::CreateTopicsRequest { topics: ["new", "other"].map(topic).into(), ..<_>::default() };
+    let topic = |name: &str| create::RequestTopic {
+        name: name.into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        ..<_>::default()
+    };
+    let request = create::CreateTopicsRequest {
+        topics: ["new", "other"].map(topic).into(),
+        ..<_>::default()
+    };
     let created = client.call(7, &request).topics;
-    assert_eq!((created[0].error_code, created[0].topic_config_error_code, created[1].error_code), (0, denied, denied));
+    assert_eq!(
+        (created[0].error_code, created[0].topic_config_error_code, created[1].error_code),
+        (0, denied, denied)
+    );
     let unchecked = RawConnection::connect(controller.address()).unwrap().call(7, &request).topics;
     let other = unchecked.iter().find(|topic| topic.error_code == 0).unwrap();
     for (topic_id, is_allowed) in [(created[0].topic_id, true), (other.topic_id, false)] {
-        let request = delete::DeleteTopicsRequest { topics: vec![delete::RequestTopic { name: None, topic_id }], ..<_>::default() };
+        let request = delete::DeleteTopicsRequest {
+            topics: vec![delete::RequestTopic { name: None, topic_id }],
+            ..<_>::default()
+        };
         assert_eq!(client.call(6, &request).responses[0].error_code == 0, is_allowed);
     }
 
@@ -172,8 +275,24 @@ fn the_receiving_node_authorizes_even_if_the_controller_does_not() {
         client.call(0, &ListPartitionReassignmentsRequest::default()).first_error_code(),
         client.call(0, &DescribeQuorumRequest::default()).first_error_code(),
         client.call(0, &UnregisterBrokerRequest::default()).first_error_code(),
-        client.call(1, &quotas::AlterClientQuotasRequest { entries: vec![<_>::default()], validate_only: false }).first_error_code(),
-        client.call(0, &users::AlterUserScramCredentialsRequest { deletions: vec![<_>::default()], upsertions: vec![] }).first_error_code(),
+        client
+            .call(
+                1,
+                &quotas::AlterClientQuotasRequest {
+                    entries: vec![<_>::default()],
+                    validate_only: false,
+                },
+            )
+            .first_error_code(),
+        client
+            .call(
+                0,
+                &users::AlterUserScramCredentialsRequest {
+                    deletions: vec![<_>::default()],
+                    upsertions: vec![],
+                },
+            )
+            .first_error_code(),
     ];
     assert_eq!(codes, [Some(ErrorCode::ClusterAuthorizationFailed.code()); 7]);
     ok(&controller, &["topic", "describe", "theirs", "other"], b"");

@@ -21,7 +21,8 @@ fn has_ipv6() -> bool {
 
 /// Returns `[::1]` with the port of the first address on 127.0.0.1 in `text`.
 fn over_ipv6(text: &str) -> String {
-    let port: String = text.split_once("127.0.0.1:").unwrap().1.chars().take_while(char::is_ascii_digit).collect();
+    let port: String =
+        text.split_once("127.0.0.1:").unwrap().1.chars().take_while(char::is_ascii_digit).collect();
     format!("[::1]:{port}")
 }
 
@@ -29,14 +30,18 @@ fn over_ipv6(text: &str) -> String {
 fn port_in_use_on_ipv6() -> (Port, TcpListener) {
     until("a port is free in both families", TEST_TIMEOUT, || {
         let port = Port::free();
-        let holder = TcpListener::bind(SocketAddr::from((Ipv6Addr::LOCALHOST, port.address().port()))).ok()?;
+        let holder =
+            TcpListener::bind(SocketAddr::from((Ipv6Addr::LOCALHOST, port.address().port())))
+                .ok()?;
         Some((port, holder))
     })
 }
 
 /// Returns the host that the first broker is advertised under.
 fn advertised_host(address: &str) -> String {
-    RawConnection::connect(address).unwrap().call(12, &MetadataRequest::default()).brokers[0].host.to_string()
+    RawConnection::connect(address).unwrap().call(12, &MetadataRequest::default()).brokers[0]
+        .host
+        .to_string()
 }
 
 #[track_caller]
@@ -54,8 +59,9 @@ fn every_listener_of_a_broker_serves_the_ipv6_loopback() {
     if !has_ipv6() {
         return;
     }
-    let arguments = "--http 127.0.0.1:0 --registry-listen 127.0.0.1:0 --set listeners=PLAINTEXT://127.0.0.1:0,MORE://127.0.0.1:0 \
-                     --set listener.security.protocol.map=MORE:PLAINTEXT";
+    let arguments = "--http 127.0.0.1:0 --registry-listen 127.0.0.1:0 --set \
+         listeners=PLAINTEXT://127.0.0.1:0,MORE://127.0.0.1:0 --set \
+         listener.security.protocol.map=MORE:PLAINTEXT";
     let node = Node::start_with(&arguments.split(' ').collect::<Vec<_>>());
     let listener = |name: &str| over_ipv6(node.ready_line().split_once(name).unwrap().1);
     assert_eq!(advertised_host(node.address()), "127.0.0.1");
@@ -71,11 +77,16 @@ fn a_local_cluster_and_its_services_serve_the_ipv6_loopback() {
         return;
     }
     let sandbox = Sandbox::new();
-    let up = format!("up -d -n 1 --port auto --tls --sasl OAUTHBEARER --with registry --with console --set {LONG_SESSION}");
+    let up = format!(
+        "up -d -n 1 --port auto --tls --sasl OAUTHBEARER --with registry --with console --set \
+         {LONG_SESSION}"
+    );
     let brokers = sandbox.cluster(&up).assert_success().stdout;
     let home = Home::at(&sandbox.clusters().join("dev"));
     let properties = home.folder().join("java.properties");
-    sandbox.run(&format!("topic list -F {} -b {}", properties.display(), over_ipv6(&brokers))).assert_success();
+    sandbox
+        .run(&format!("topic list -F {} -b {}", properties.display(), over_ipv6(&brokers)))
+        .assert_success();
     assert_eq!(home.services().len(), 3);
     for service in home.services() {
         assert_serves_http(&over_ipv6(&service.url.unwrap()));
@@ -123,9 +134,22 @@ fn a_broker_and_a_service_warn_if_their_port_is_in_use_on_ipv6() {
 
     let (port, _holder) = port_in_use_on_ipv6();
     let sandbox = Sandbox::new();
-    let mut command = sandbox.command(&["schema", "serve", "-b", node.address(), "--listen", &port.address().to_string()]);
+    let mut command = sandbox.command(&[
+        "schema",
+        "serve",
+        "-b",
+        node.address(),
+        "--listen",
+        &port.address().to_string(),
+    ]);
     let log = sandbox.path("log");
-    let mut registry = KillOnDrop(command.stdout(Stdio::piped()).stderr(std::fs::File::create(&log).unwrap()).spawn().unwrap());
+    let mut registry = KillOnDrop(
+        command
+            .stdout(Stdio::piped())
+            .stderr(std::fs::File::create(&log).unwrap())
+            .spawn()
+            .unwrap(),
+    );
     BufReader::new(registry.0.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
     assert!(std::fs::read_to_string(&log).unwrap().contains(IN_USE));
     assert_serves_http(&port.address().to_string());
@@ -141,8 +165,12 @@ fn a_port_in_use_on_ipv6_is_busy_unless_the_cluster_has_had_it() {
     let number = port.address().port();
     let address = holder.local_addr().unwrap();
     let up = format!("up -d -n 1 --port {number}");
-    sandbox.cluster(&up).assert_failure(1, &[&number.to_string(), &format!("process {}", std::process::id())]);
-    sandbox.cluster(&format!("up -d -n 1 --port auto --with registry:{number}")).assert_failure(2, &["is in use"]);
+    sandbox
+        .cluster(&up)
+        .assert_failure(1, &[&number.to_string(), &format!("process {}", std::process::id())]);
+    sandbox
+        .cluster(&format!("up -d -n 1 --port auto --with registry:{number}"))
+        .assert_failure(2, &["is in use"]);
     drop(holder);
     // A concurrent test that has forked keeps the socket open until its exec.
     until("the port is free", TEST_TIMEOUT, || TcpStream::connect(address).err());
@@ -153,7 +181,8 @@ fn a_port_in_use_on_ipv6_is_busy_unless_the_cluster_has_had_it() {
     assert_eq!(advertised_host(&port.address().to_string()), "127.0.0.1");
 }
 
-/// In scripts, `serve ARGUMENTS…` replaces the running broker, and `reach ADDRESS…` prints the addresses at which a broker responds.
+/// In scripts, `serve ARGUMENTS…` replaces the running broker, and `reach ADDRESS…` prints the
+/// addresses at which a broker responds.
 const PRELUDE: &str = r#"
 ip link set lo up
 mkfifo ready
@@ -167,20 +196,29 @@ reach() {
 }
 "#;
 
-/// Runs a script in network and process namespaces of its own. Returns its output and the warnings of its brokers.
+/// Runs a script in network and process namespaces of its own. Returns its output and the warnings
+/// of its brokers.
 fn in_private_network(script: &str) -> Option<String> {
     let sandbox = Sandbox::new();
     let run = |script: &str| {
         let mut command = unshare(&["--net", "--pid", "--mount-proc", "--kill-child"]);
-        command.args(["sh", "-fec", script, env!("CARGO_BIN_EXE_klog")]).current_dir(sandbox.dir.path());
-        command.envs(["XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"].map(|name| (name, sandbox.dir.path())));
+        command
+            .args(["sh", "-fec", script, env!("CARGO_BIN_EXE_klog")])
+            .current_dir(sandbox.dir.path());
+        command.envs(
+            ["XDG_DATA_HOME", "XDG_CONFIG_HOME", "TMPDIR"].map(|name| (name, sandbox.dir.path())),
+        );
         command
     };
-    if !run("ip link set lo up; ip address add fd00::7/128 dev lo").output().is_ok_and(|output| output.status.success()) {
+    if !run("ip link set lo up; ip address add fd00::7/128 dev lo")
+        .output()
+        .is_ok_and(|output| output.status.success())
+    {
         skip("network namespaces with IPv6, and the ip program");
         return None;
     }
-    let output = output_within(&mut run(&format!("{PRELUDE}{script}\n! grep WARN log")), TEST_TIMEOUT * 2);
+    let output =
+        output_within(&mut run(&format!("{PRELUDE}{script}\n! grep WARN log")), TEST_TIMEOUT * 2);
     Some(CommandOutput::from_output(&output).assert_success().stdout)
 }
 

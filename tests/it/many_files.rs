@@ -1,4 +1,5 @@
-//! Nodes with more segments or partitions than file descriptors still append, fetch, flush, compact and recover.
+//! Nodes with more segments or partitions than file descriptors still append, fetch, flush, compact
+//! and recover.
 
 use std::fs;
 use std::path::Path;
@@ -17,24 +18,40 @@ const SEGMENTS_COUNT: i64 = 400;
 
 fn node(data: &Path, arguments: &[&str]) -> Node {
     let mut command = Command::new("sh");
-    command.args(["-c", &format!("ulimit -n {DESCRIPTORS_MAX} && exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_klog")]);
+    command.args([
+        "-c",
+        &format!("ulimit -n {DESCRIPTORS_MAX} && exec \"$0\" \"$@\""),
+        env!("CARGO_BIN_EXE_klog"),
+    ]);
     Node::open_with_command(command, data, arguments)
 }
 
-/// Builds one batch for each of the first partitions. All use one key, and the timestamp rolls a new segment for each offset.
+/// Builds one batch for each of the first partitions. All use one key, and the timestamp rolls a
+/// new segment for each offset.
 fn request(partitions_count: i32, offset: i64, value: &[u8]) -> ProduceRequest {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(1_700_000_000_000 + 2000 * offset, Some(b"k"), Some(value), &[]).unwrap();
     let records = Records::Here(builder.finish().into());
-    let partition_data = (0..partitions_count).map(|index| RequestPartitionData { index, records: records.clone() }).collect();
-    let topic_data = vec![RequestTopicData { name: "t".to_owned(), partition_data, ..RequestTopicData::default() }];
+    let partition_data = (0..partitions_count)
+        .map(|index| RequestPartitionData { index, records: records.clone() })
+        .collect();
+    let topic_data = vec![RequestTopicData {
+        name: "t".to_owned(),
+        partition_data,
+        ..RequestTopicData::default()
+    }];
     ProduceRequest { acks: 1, timeout_ms: 10_000, topic_data, ..ProduceRequest::default() }
 }
 
 fn produce(raw: &mut RawConnection, offset: i64) {
     let response = raw.call(9, &request(1, offset, offset.to_string().as_bytes()));
     let response = &response.responses[0].partition_responses[0];
-    assert_eq!((response.error_code, response.base_offset), (0, offset), "{:?}", response.error_message);
+    assert_eq!(
+        (response.error_code, response.base_offset),
+        (0, offset),
+        "{:?}",
+        response.error_message
+    );
 }
 
 fn fill(node: &Node) {
@@ -47,7 +64,8 @@ fn fill(node: &Node) {
 /// Returns the directory of a node that was killed before it checkpointed any segment as flushed.
 fn killed() -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
-    let mut node = Node::open(data.path(), &["--set", "log.flush.offset.checkpoint.interval.ms=3600000"]);
+    let mut node =
+        Node::open(data.path(), &["--set", "log.flush.offset.checkpoint.interval.ms=3600000"]);
     fill(&node);
     node.kill();
     data
@@ -55,11 +73,19 @@ fn killed() -> tempfile::TempDir {
 
 fn segments_count(data: &Path) -> i64 {
     let files = fs::read_dir(data.join("t-0")).unwrap().flatten();
-    files.filter(|file| file.path().extension().is_some_and(|extension| extension == "log")).count().try_into().unwrap()
+    files
+        .filter(|file| file.path().extension().is_some_and(|extension| extension == "log"))
+        .count()
+        .try_into()
+        .unwrap()
 }
 
 fn values(node: &Node) -> Vec<i64> {
-    String::from_utf8(ok(node, &["consume", "t", "-e"], b"")).unwrap().lines().map(|line| line.parse().unwrap()).collect()
+    String::from_utf8(ok(node, &["consume", "t", "-e"], b""))
+        .unwrap()
+        .lines()
+        .map(|line| line.parse().unwrap())
+        .collect()
 }
 
 fn assert_never_lacked_files(node: &Node) {
@@ -102,11 +128,23 @@ fn many_segments_are_compacted() {
     let node = node(data.path(), &["--set", "log.cleaner.backoff.ms=100"]);
     ok(
         &node,
-        &["topic", "config", "set", "t", "cleanup.policy=compact", "min.cleanable.dirty.ratio=0", "max.compaction.lag.ms=3600000"],
+        &[
+            "topic",
+            "config",
+            "set",
+            "t",
+            "cleanup.policy=compact",
+            "min.cleanable.dirty.ratio=0",
+            "max.compaction.lag.ms=3600000",
+        ],
         b"",
     );
-    until("they are merged", TEST_TIMEOUT, || (segments_count(data.path()) < SEGMENTS_COUNT / 2).then_some(()));
-    until("old values are gone", TEST_TIMEOUT, || values(&node).iter().all(|value| *value >= SEGMENTS_COUNT - 2).then_some(()));
+    until("they are merged", TEST_TIMEOUT, || {
+        (segments_count(data.path()) < SEGMENTS_COUNT / 2).then_some(())
+    });
+    until("old values are gone", TEST_TIMEOUT, || {
+        values(&node).iter().all(|value| *value >= SEGMENTS_COUNT - 2).then_some(())
+    });
     assert_eq!(values(&node).last(), Some(&(SEGMENTS_COUNT - 1)));
     assert_never_lacked_files(&node);
 }
@@ -128,9 +166,11 @@ fn full_recovery_keeps_few_files_open() {
 fn many_partitions_work_alongside_many_clients() {
     let data = tempfile::tempdir().unwrap();
     let node = node(data.path(), &["--set", "num.partitions=400"]);
-    let _clients: Vec<_> = (0..DESCRIPTORS_MAX / 2).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
+    let _clients: Vec<_> =
+        (0..DESCRIPTORS_MAX / 2).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
     let keyed: String = (0..3000).map(|number| format!("{number}:{number}\n")).collect();
-    // On a busy machine, auto-creating the partitions takes longer than the producer waits for leaders by default.
+    // On a busy machine, auto-creating the partitions takes longer than the producer waits for
+    // leaders by default.
     ok(&node, &["produce", "t", "-K", ":", "-X", "default.api.timeout.ms=60000"], keyed.as_bytes());
     let mut read = values(&node);
     read.sort_unstable();
@@ -143,7 +183,10 @@ fn many_partitions_work_alongside_many_clients() {
 fn has_read_all(node: &Node) -> bool {
     let sockets = fs::read_to_string("/proc/net/tcp").unwrap();
     let port = format!("0100007F:{:04X} ", node.port());
-    sockets.lines().filter(|line| line.contains(&port)).all(|line| line.split_whitespace().nth(4) == Some("00000000:00000000"))
+    sockets
+        .lines()
+        .filter(|line| line.contains(&port))
+        .all(|line| line.split_whitespace().nth(4) == Some("00000000:00000000"))
 }
 
 /// Batches of this size are buffered for coalescing if the next request has already arrived.
@@ -160,7 +203,11 @@ fn coalesced_batches_leave_no_files_open() {
     until("the node has read that", TEST_TIMEOUT, || has_read_all(&node).then_some(()));
     raw.send_bytes(rest).unwrap();
     let (_, response) = raw.read::<ProduceRequest>(9).unwrap().unwrap();
-    assert!(response.responses[0].partition_responses.iter().all(|response| response.error_code == 0), "{}", node.stderr());
+    assert!(
+        response.responses[0].partition_responses.iter().all(|response| response.error_code == 0),
+        "{}",
+        node.stderr()
+    );
 }
 
 /// Like a busy follower, it fetches many batches per partition at once.
@@ -171,11 +218,17 @@ fn follower_catches_up_on_many_partitions() {
         for round in $(seq 10); do seq 3000 | sed 's/$/:x/' | klog produce t -K :; done
         klog cluster start 3; klog topic config set t min.insync.replicas=3; seq 3000 | sed 's/$/:x/' | klog produce t -K :
         klog cluster logs 3";
-    let script =
-        format!(r#"ulimit -n {DESCRIPTORS_MAX}; exec "$0" cluster run -n 3 --set {LONG_SESSION} --set {STABLE_CONTROLLER} -- sh -c "$1""#);
+    let script = format!(
+        r#"ulimit -n {DESCRIPTORS_MAX}; exec "$0" cluster run -n 3 --set {LONG_SESSION} --set {STABLE_CONTROLLER} -- sh -c "$1""#
+    );
     let mut command = assert_cmd::Command::new("sh");
-    command.args(["-c", &script, env!("CARGO_BIN_EXE_klog"), inner]).env("TMPDIR", temporary.path());
+    command
+        .args(["-c", &script, env!("CARGO_BIN_EXE_klog"), inner])
+        .env("TMPDIR", temporary.path());
     // The timeout covers all steps of the script.
-    let message = String::from_utf8(command.timeout(5 * TEST_TIMEOUT).assert().success().get_output().stdout.clone()).unwrap();
+    let message = String::from_utf8(
+        command.timeout(5 * TEST_TIMEOUT).assert().success().get_output().stdout.clone(),
+    )
+    .unwrap();
     assert!(message.contains("ready on") && !message.contains("Too many open files"), "{message}");
 }

@@ -6,7 +6,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klog::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData, ResponsePartitionResponse};
+use klog::wire::api::k00_produce::{
+    ProduceRequest, RequestPartitionData, RequestTopicData, ResponsePartitionResponse,
+};
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{BatchBuilder, BatchOptions, Compression, ProducerStamp};
@@ -19,7 +21,11 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 fn limited_node(mib: usize, arguments: &[&str]) -> (TempDir, Node) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
-    command.args(["-c", &format!("ulimit -d {}; exec \"$0\" \"$@\"", mib << 10), env!("CARGO_BIN_EXE_klog")]);
+    command.args([
+        "-c",
+        &format!("ulimit -d {}; exec \"$0\" \"$@\"", mib << 10),
+        env!("CARGO_BIN_EXE_klog"),
+    ]);
     // Thread stacks count towards the limit.
     command.env("TOKIO_WORKER_THREADS", "2").env("KLOG_NEW_PASSWORD", "secret");
     let node = Node::open_with_command(command, &dir.path().join("data"), arguments);
@@ -33,21 +39,34 @@ fn is_served(node: &Node, bytes_len: usize) -> bool {
 }
 
 /// Sends one record to each of the first `partitions` partitions of topic `t`.
-fn produce(client: &mut RawConnection, partitions: i32, mut batch: BatchBuilder, value: &[u8]) -> Vec<ResponsePartitionResponse> {
+fn produce(
+    client: &mut RawConnection,
+    partitions: i32,
+    mut batch: BatchBuilder,
+    value: &[u8],
+) -> Vec<ResponsePartitionResponse> {
     batch.append(1, None, Some(value), &[]).unwrap();
     let batch = Bytes::from(batch.finish());
-    let partition_data = (0..partitions).map(|index| RequestPartitionData { index, records: Records::Here(batch.clone()) }).collect();
+    let partition_data = (0..partitions)
+        .map(|index| RequestPartitionData { index, records: Records::Here(batch.clone()) })
+        .collect();
     let topic_data = vec![RequestTopicData { name: "t".into(), partition_data, ..<_>::default() }];
-    client.call(9, &ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..<_>::default() }).responses.remove(0).partition_responses
+    client
+        .call(9, &ProduceRequest { acks: -1, timeout_ms: 30_000, topic_data, ..<_>::default() })
+        .responses
+        .remove(0)
+        .partition_responses
 }
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn partly_received_requests_stay_within_the_budget_with_and_without_sasl() {
-    for arguments in [&[][..], &["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"]] {
+    for arguments in [&[][..], &["--set", "sasl.enabled.mechanisms=PLAIN", "--first-user", "admin"]]
+    {
         let (_dir, node) = limited_node(128, arguments);
         let request = padded_request(250_000);
-        let mut clients: Vec<_> = (0..600).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
+        let mut clients: Vec<_> =
+            (0..600).map(|_| RawConnection::connect(node.address()).unwrap()).collect();
         clients.iter_mut().for_each(|client| client.send_bytes(&request[..20_000]).unwrap());
         assert!(is_served(&node, 16_000), "small requests do not wait");
         node.wait_for_log("too slowly");
@@ -86,7 +105,11 @@ fn a_trickling_client_cannot_keep_the_budget() {
     let request = padded_request(300_000);
     other.set_read_timeout(TEST_TIMEOUT / 2);
     std::thread::scope(|scope| {
-        let trickle = scope.spawn(|| until("the slow client is disconnected", Duration::from_secs(25), || slow.write_all(&[0]).err()));
+        let trickle = scope.spawn(|| {
+            until("the slow client is disconnected", Duration::from_secs(25), || {
+                slow.write_all(&[0]).err()
+            })
+        });
         while !trickle.is_finished() {
             other.send_bytes(&request).unwrap();
             assert!(other.read_frame().unwrap().is_some());
@@ -106,7 +129,8 @@ fn new_producers_are_rejected_at_the_limit_and_known_ones_stay_idempotent() {
         let last = produce(&mut client, 50, batch, b"v").pop().unwrap();
         (ErrorCode::from(last.error_code), last.base_offset)
     };
-    let admitted = (0..2000).find(|id| send(*id, 0).0 != ErrorCode::None).expect("there is a limit");
+    let admitted =
+        (0..2000).find(|id| send(*id, 0).0 != ErrorCode::None).expect("there is a limit");
     assert_eq!(admitted, (128 << 20) / 1600 / 50);
     assert_eq!(send(admitted, 0).0, ErrorCode::KafkaStorageError);
     assert_eq!(send(0, 0), (ErrorCode::None, 0), "a retry is deduplicated");
@@ -114,7 +138,9 @@ fn new_producers_are_rejected_at_the_limit_and_known_ones_stay_idempotent() {
     assert_eq!(send(-1, -1).0, ErrorCode::None);
     node.wait_for_log("too many idempotent producers");
     ok(&node, &["config", "set", "producer.id.expiration.ms=1"], b"");
-    until("expiry frees the budget", TEST_TIMEOUT, || (send(admitted, 0).0 == ErrorCode::None).then_some(()));
+    until("expiry frees the budget", TEST_TIMEOUT, || {
+        (send(admitted, 0).0 == ErrorCode::None).then_some(())
+    });
 }
 
 #[test]
@@ -124,9 +150,14 @@ fn running_out_of_memory_for_a_batch_is_retriable() {
     ok(&node, &["topic", "create", "t", "-c", "max.message.bytes=10000000"], b"");
     let mut client = RawConnection::connect(node.address()).unwrap();
     for compression in [Compression::Gzip, Compression::Snappy, Compression::Zstd] {
-        let batch = || BatchBuilder::new(BatchOptions { compression, level: Some(1), ..<_>::default() });
+        let batch =
+            || BatchBuilder::new(BatchOptions { compression, level: Some(1), ..<_>::default() });
         let response = produce(&mut client, 1, batch(), &vec![0; 97 << 20]).remove(0);
-        assert_eq!(ErrorCode::from(response.error_code), ErrorCode::KafkaStorageError, "{compression}");
+        assert_eq!(
+            ErrorCode::from(response.error_code),
+            ErrorCode::KafkaStorageError,
+            "{compression}"
+        );
         assert!(response.error_message.unwrap().contains("enough memory"));
         assert_eq!(produce(&mut client, 1, batch(), b"small")[0].error_code, 0);
     }

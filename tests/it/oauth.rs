@@ -40,12 +40,17 @@ pub fn now() -> i64 {
 }
 
 fn sign(header: &Value, claims: &Value, seed: u8) -> String {
-    let signed = format!("{}.{}", BASE64.encode(header.to_string()), BASE64.encode(claims.to_string()));
+    let signed =
+        format!("{}.{}", BASE64.encode(header.to_string()), BASE64.encode(claims.to_string()));
     format!("{signed}.{}", BASE64.encode(key(seed).sign(signed.as_bytes())))
 }
 
 fn token(kid: &str, seed: u8) -> String {
-    sign(&json!({ "alg": "EdDSA", "kid": kid }), &json!({ "sub": "alice", "exp": now() + 3600 }), seed)
+    sign(
+        &json!({ "alg": "EdDSA", "kid": kid }),
+        &json!({ "sub": "alice", "exp": now() + 3600 }),
+        seed,
+    )
 }
 
 pub fn token_with(claims: &Value) -> String {
@@ -64,10 +69,16 @@ pub fn broker_with_file(configs: &[&str]) -> (Node, NamedTempFile) {
     (broker(&format!("file://{}", file.path().display()), configs), file)
 }
 
-/// Returns the session lifetime in milliseconds, or `None` once the broker has closed the connection.
+/// Returns the session lifetime in milliseconds, or `None` once the broker has closed the
+/// connection.
 fn exchange(raw: &mut RawConnection, message: &str) -> Option<i64> {
-    assert_eq!(raw.call(1, &SaslHandshakeRequest { mechanism: "OAUTHBEARER".into() }).error_code, 0);
-    let mut send = |message: &str| raw.call(1, &SaslAuthenticateRequest { auth_bytes: message.to_owned().into() });
+    assert_eq!(
+        raw.call(1, &SaslHandshakeRequest { mechanism: "OAUTHBEARER".into() }).error_code,
+        0
+    );
+    let mut send = |message: &str| {
+        raw.call(1, &SaslAuthenticateRequest { auth_bytes: message.to_owned().into() })
+    };
     let mut response = send(message);
     if !response.auth_bytes.is_empty() {
         assert_eq!(response.auth_bytes, r#"{"status":"invalid_token"}"#);
@@ -94,10 +105,15 @@ fn every_algorithm_is_verified() {
     let node = broker(&format!("file:{}", path.display()), &[]);
     let vectors: Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
     let forged = BASE64.encode(json!({ "sub": "admin", "exp": now() + 3600 }).to_string());
-    for algorithm in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"] {
+    for algorithm in
+        ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"]
+    {
         let token = vectors["tokens"][algorithm].as_str().unwrap();
         assert!(accepts(&node, token), "{algorithm}");
-        assert!(!accepts(&node, &token.replace(token.split('.').nth(1).unwrap(), &forged)), "{algorithm}");
+        assert!(
+            !accepts(&node, &token.replace(token.split('.').nth(1).unwrap(), &forged)),
+            "{algorithm}"
+        );
     }
     node.wait_for_log("signature is invalid");
     assert!(!node.stderr().contains(&forged));
@@ -111,9 +127,21 @@ fn keys_may_be_encoded_as_loosely_as_kafka_allows() {
     for (case, encode, members, expected) in [
         ("canonical", canonical, json!({}), true),
         ("standard alphabet", |bytes| STANDARD.encode(bytes), json!({}), true),
-        ("line breaks", |bytes| STANDARD.encode(bytes).chars().map(|c| format!("{c}\r\n")).collect(), json!({}), true),
+        (
+            "line breaks",
+            |bytes| STANDARD.encode(bytes).chars().map(|c| format!("{c}\r\n")).collect(),
+            json!({}),
+            true,
+        ),
         ("sign byte", |bytes| BASE64.encode([&[0], bytes].concat()), json!({}), true),
-        ("trailing bits", |bytes| BASE64.encode([bytes, &[0xff]].concat())[..(bytes.len() * 4).div_ceil(3)].to_owned(), json!({}), true),
+        (
+            "trailing bits",
+            |bytes| {
+                BASE64.encode([bytes, &[0xff]].concat())[..(bytes.len() * 4).div_ceil(3)].to_owned()
+            },
+            json!({}),
+            true,
+        ),
         ("null members", canonical, json!({ "use": null, "alg": null, "key_ops": null }), true),
         ("unregistered algorithm name", canonical, json!({ "alg": "SHA256withRSA" }), true),
         ("another algorithm", canonical, json!({ "alg": "RSA-OAEP" }), false),
@@ -121,14 +149,20 @@ fn keys_may_be_encoded_as_loosely_as_kafka_allows() {
     ] {
         let mut keys = vectors["keys"].clone();
         for key in keys.as_array_mut().unwrap().iter_mut().filter_map(Value::as_object_mut) {
-            for (_, value) in key.iter_mut().filter(|(name, _)| ["n", "e", "x", "y"].contains(&name.as_str())) {
+            for (_, value) in
+                key.iter_mut().filter(|(name, _)| ["n", "e", "x", "y"].contains(&name.as_str()))
+            {
                 *value = encode(&BASE64.decode(value.as_str().unwrap()).unwrap()).into();
             }
             key.extend(members.as_object().unwrap().clone());
         }
         fs::write(&file, json!({ "keys": keys }).to_string()).unwrap();
         for algorithm in ["RS256", "ES256", "ES384"] {
-            assert_eq!(accepts(&node, vectors["tokens"][algorithm].as_str().unwrap()), expected, "{case}: {algorithm}");
+            assert_eq!(
+                accepts(&node, vectors["tokens"][algorithm].as_str().unwrap()),
+                expected,
+                "{case}: {algorithm}"
+            );
         }
     }
 }
@@ -137,16 +171,28 @@ fn keys_may_be_encoded_as_loosely_as_kafka_allows() {
 fn a_coordinate_may_lack_its_leading_zero() {
     let scheme = &ECDSA_P256_SHA256_FIXED_SIGNING;
     let random = SystemRandom::new();
-    let generate = || EcdsaKeyPair::from_pkcs8(scheme, EcdsaKeyPair::generate_pkcs8(scheme, &random).unwrap().as_ref(), &random).unwrap();
+    let generate = || {
+        EcdsaKeyPair::from_pkcs8(
+            scheme,
+            EcdsaKeyPair::generate_pkcs8(scheme, &random).unwrap().as_ref(),
+            &random,
+        )
+        .unwrap()
+    };
     // One key in 256 has such a coordinate.
-    let key = std::iter::repeat_with(generate).find(|key| key.public_key().as_ref()[1] == 0).unwrap();
+    let key =
+        std::iter::repeat_with(generate).find(|key| key.public_key().as_ref()[1] == 0).unwrap();
     let (x, y) = key.public_key().as_ref()[2..].split_at(31);
     let (node, file) = broker_with_file(&[]);
     fs::write(&file, json!({ "keys": [{ "kty": "EC", "crv": "P-256", "x": BASE64.encode(x), "y": BASE64.encode(y) }] }).to_string())
         .unwrap();
-    let signed =
-        [json!({ "alg": "ES256" }), json!({ "sub": "alice", "exp": now() + 3600 })].map(|part| BASE64.encode(part.to_string())).join(".");
-    assert!(accepts(&node, &format!("{signed}.{}", BASE64.encode(key.sign(&random, signed.as_bytes()).unwrap()))));
+    let signed = [json!({ "alg": "ES256" }), json!({ "sub": "alice", "exp": now() + 3600 })]
+        .map(|part| BASE64.encode(part.to_string()))
+        .join(".");
+    assert!(accepts(
+        &node,
+        &format!("{signed}.{}", BASE64.encode(key.sign(&random, signed.as_bytes()).unwrap()))
+    ));
 }
 
 #[test]
@@ -179,11 +225,22 @@ fn claims_are_checked() {
 fn unsigned_and_malformed_input_is_rejected() {
     let (node, _file) = broker_with_file(&[]);
     let claims = json!({ "sub": "alice", "exp": now() + 3600 });
-    for header in [json!({ "alg": "none" }), json!({ "alg": "HS256" }), json!({ "alg": "EdDSA", "crit": ["b64"] }), json!([])] {
+    for header in [
+        json!({ "alg": "none" }),
+        json!({ "alg": "HS256" }),
+        json!({ "alg": "EdDSA", "crit": ["b64"] }),
+        json!([]),
+    ] {
         let token = sign(&header, &claims, 1);
-        assert!(!accepts(&node, &token) && !accepts(&node, &token[..=token.rfind('.').unwrap()]), "{header}");
+        assert!(
+            !accepts(&node, &token) && !accepts(&node, &token[..=token.rfind('.').unwrap()]),
+            "{header}"
+        );
     }
-    assert!(!accepts(&node, &token_with(&json!({ "sub": "alice", "exp": now() + 3600, "aud": "another service" }))));
+    assert!(!accepts(
+        &node,
+        &token_with(&json!({ "sub": "alice", "exp": now() + 3600, "aud": "another service" }))
+    ));
     for (message, expected) in [
         ("n,a=alice,|pool=p|auth=bearer TOKEN||", true),
         ("n,a=admin,|auth=Bearer TOKEN||", false),
@@ -192,22 +249,33 @@ fn unsigned_and_malformed_input_is_rejected() {
         ("", false),
     ] {
         let sent = message.replace('|', "\x01").replace("TOKEN", &token_with(&claims));
-        assert_eq!(exchange(&mut RawConnection::connect(node.address()).unwrap(), &sent).is_some(), expected, "{message}");
+        assert_eq!(
+            exchange(&mut RawConnection::connect(node.address()).unwrap(), &sent).is_some(),
+            expected,
+            "{message}"
+        );
     }
 }
 
 #[test]
 fn a_session_ends_with_its_token_and_cannot_change_user() {
-    let (node, _file) = broker_with_file(&["sasl.oauthbearer.clock.skew.seconds=0", "connections.max.reauth.ms=600000"]);
+    let (node, _file) = broker_with_file(&[
+        "sasl.oauthbearer.clock.skew.seconds=0",
+        "connections.max.reauth.ms=600000",
+    ]);
     let connect = || {
         let mut raw = RawConnection::connect(node.address()).unwrap();
         assert_eq!(authenticate(&mut raw, &token("a", 1)), Some(600_000));
         raw
     };
-    assert_eq!(authenticate(&mut connect(), &token_with(&json!({ "sub": "bob", "exp": now() + 3600 }))), None);
+    assert_eq!(
+        authenticate(&mut connect(), &token_with(&json!({ "sub": "bob", "exp": now() + 3600 }))),
+        None
+    );
     let (mut raw, lifetime) = until("a short-lived token arrives in time", TEST_TIMEOUT, || {
         let mut raw = connect();
-        authenticate(&mut raw, &token_with(&json!({ "sub": "alice", "exp": now() + 1 }))).map(|lifetime| (raw, lifetime))
+        authenticate(&mut raw, &token_with(&json!({ "sub": "alice", "exp": now() + 1 })))
+            .map(|lifetime| (raw, lifetime))
     });
     assert!((1..=1000).contains(&lifetime), "{lifetime}");
     until("the session expires", TEST_TIMEOUT, || {
@@ -227,7 +295,11 @@ fn keys_rotate_in_a_file() {
         (jwks(&[("b", 2)]).replace("\"kid\"", "\"use\":\"enc\",\"kid\""), [false, false]),
     ] {
         fs::write(&file, &text).unwrap();
-        assert_eq!([token("a", 1), token("b", 2)].map(|token| accepts(&node, &token)), expected, "{text}");
+        assert_eq!(
+            [token("a", 1), token("b", 2)].map(|token| accepts(&node, &token)),
+            expected,
+            "{text}"
+        );
     }
     node.wait_for_log("cannot load the JWKS");
 }
@@ -243,13 +315,23 @@ impl Provider {
     fn start() -> (Arc<Provider>, String) {
         let provider = Arc::<Provider>::default();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let started = (Arc::clone(&provider), format!("http://{}/jwks", listener.local_addr().unwrap()));
+        let started =
+            (Arc::clone(&provider), format!("http://{}/jwks", listener.local_addr().unwrap()));
         thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
                 provider.requests.fetch_add(1, Ordering::SeqCst);
-                let (status, body) = provider.body.lock().unwrap().clone().map_or((503, jwks(&[])), |body| (200, body));
-                let _ = write!(stream, "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                let (status, body) = provider
+                    .body
+                    .lock()
+                    .unwrap()
+                    .clone()
+                    .map_or((503, jwks(&[])), |body| (200, body));
+                let _ = write!(
+                    stream,
+                    "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+                    body.len()
+                );
             }
         });
         started
@@ -269,20 +351,34 @@ fn new_keys_are_fetched_on_demand_at_a_limited_rate() {
         provider.publish(Some(&[(kid, seed)]));
         assert!(accepts(&node, &token(kid, seed)) && accepts(&node, &token(kid, seed)));
     }
-    assert_eq!(provider.requests.swap(0, Ordering::SeqCst), 5, "the first fetch is retried once, and known keys are cached");
+    assert_eq!(
+        provider.requests.swap(0, Ordering::SeqCst),
+        5,
+        "the first fetch is retried once, and known keys are cached"
+    );
     provider.publish(None);
     let started = Instant::now();
-    thread::scope(|scope| (0..10).for_each(|_| drop(scope.spawn(|| assert!(!accepts(&node, &token("a", 1)))))));
+    thread::scope(|scope| {
+        (0..10).for_each(|_| drop(scope.spawn(|| assert!(!accepts(&node, &token("a", 1))))))
+    });
     assert!(provider.requests.load(Ordering::SeqCst) <= started.elapsed().as_secs() + 1);
     assert!(accepts(&node, &token("b", 3)), "cached keys outlast an outage");
 }
 
 #[test]
 fn a_failed_fetch_is_retried_unless_the_issuer_asks_for_a_long_wait() {
-    for (failure, expected) in [("503 Unavailable", (true, 2)), ("429 Too Many Requests\r\nRetry-After: 300", (false, 1))] {
-        let issuer = MockServer::start(None, move |count, _| (if count == 0 { failure } else { "200 OK" }, jwks(&[("a", 1)])));
+    for (failure, expected) in
+        [("503 Unavailable", (true, 2)), ("429 Too Many Requests\r\nRetry-After: 300", (false, 1))]
+    {
+        let issuer = MockServer::start(None, move |count, _| {
+            (if count == 0 { failure } else { "200 OK" }, jwks(&[("a", 1)]))
+        });
         let node = broker(&issuer.url, &[]);
-        assert_eq!((accepts(&node, &token("a", 1)), issuer.requests().len()), expected, "{failure}");
+        assert_eq!(
+            (accepts(&node, &token("a", 1)), issuer.requests().len()),
+            expected,
+            "{failure}"
+        );
         assert_eq!(node.stderr().contains("cannot load the JWKS"), !expected.0, "{failure}");
     }
 }
@@ -300,7 +396,10 @@ fn a_withdrawn_key_expires_from_the_cache() {
         assert!(accepts(&node, &token("a", 1)));
         (provider.requests.load(Ordering::SeqCst) > requests).then_some(())
     });
-    assert!(!node.stderr().contains("cannot load"), "the client did not wait for the fetch to time out");
+    assert!(
+        !node.stderr().contains("cannot load"),
+        "the client did not wait for the fetch to time out"
+    );
     drop(hang);
     provider.publish(Some(&[("b", 2)]));
     until("the key is dropped", TEST_TIMEOUT, || (!accepts(&node, &token("a", 1))).then_some(()));
@@ -311,10 +410,20 @@ fn a_broker_without_usable_keys_does_not_start() {
     let sandbox = Sandbox::new();
     fs::write(sandbox.path("symmetric"), r#"{"keys":[{"kty":"oct","k":"AA"}]}"#).unwrap();
     let file = |name| format!("file:{}", sandbox.path(name).display());
-    for (url, error) in
-        [(String::new(), "unsigned tokens"), (file("missing"), "No such file"), (file("symmetric"), "no public signature key")]
-    {
-        let configs = format!("--set sasl.enabled.mechanisms=OAUTHBEARER --set sasl.oauthbearer.jwks.endpoint.url={url}");
-        sandbox.run(&format!("serve --listen 127.0.0.1:0 --data {} {configs}", sandbox.path("data").display())).assert_failure(1, &[error]);
+    for (url, error) in [
+        (String::new(), "unsigned tokens"),
+        (file("missing"), "No such file"),
+        (file("symmetric"), "no public signature key"),
+    ] {
+        let configs = format!(
+            "--set sasl.enabled.mechanisms=OAUTHBEARER --set \
+             sasl.oauthbearer.jwks.endpoint.url={url}"
+        );
+        sandbox
+            .run(&format!(
+                "serve --listen 127.0.0.1:0 --data {} {configs}",
+                sandbox.path("data").display()
+            ))
+            .assert_failure(1, &[error]);
     }
 }

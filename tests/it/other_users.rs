@@ -1,5 +1,5 @@
-//! Other users of the machine cannot read klog's files or plant their own. Tests that impersonate a user need root and are skipped
-//! otherwise.
+//! Other users of the machine cannot read klog's files or plant their own. Tests that impersonate a
+//! user need root and are skipped otherwise.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
@@ -14,7 +14,8 @@ use crate::sandbox::Sandbox;
 
 const NOBODY: u32 = 65534;
 
-/// Makes another user the owner of `path`, and returns whether that worked. The tests may themselves run as [`NOBODY`].
+/// Makes another user the owner of `path`, and returns whether that worked. The tests may
+/// themselves run as [`NOBODY`].
 fn give_away(path: &Path) -> bool {
     geteuid().is_root() && chown(path, Some(NOBODY), None).is_ok()
 }
@@ -43,11 +44,22 @@ fn data_dir_that_another_user_could_have_planted_is_rejected() {
     if !give_away(&planted) {
         return crate::support::skip("root");
     }
-    drop(DataFolder::open(&planted).expect("the owner is trusted if the parent is not world-writable"));
+    drop(
+        DataFolder::open(&planted)
+            .expect("the owner is trusted if the parent is not world-writable"),
+    );
     fs::set_permissions(shared.path(), Permissions::from_mode(0o1777)).unwrap();
     for data in [planted.join("below"), planted.clone()] {
-        let message = crate::serve::startup_error(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
-        assert!(message.contains(&format!("{} belongs to another user", planted.display())), "{message}");
+        let message = crate::serve::startup_error(&[
+            "--listen",
+            "127.0.0.1:0",
+            "--data",
+            data.to_str().unwrap(),
+        ]);
+        assert!(
+            message.contains(&format!("{} belongs to another user", planted.display())),
+            "{message}"
+        );
     }
     assert!(!planted.join("below").exists());
 }
@@ -61,7 +73,10 @@ fn password_is_never_written_to_a_preexisting_file() {
     fs::write(dir.join("read"), "").unwrap();
     symlink("read", dir.join(".config.yaml.new")).unwrap();
     sandbox.run("profile set a -X sasl.password=s3cret").assert_success();
-    assert_eq!((fs::read(dir.join("read")).unwrap(), mode(&dir.join("config.yaml"))), (Vec::new(), 0o600));
+    assert_eq!(
+        (fs::read(dir.join("read")).unwrap(), mode(&dir.join("config.yaml"))),
+        (Vec::new(), 0o600)
+    );
 }
 
 #[test]
@@ -78,7 +93,9 @@ fn process_of_another_user_is_not_mistaken_for_a_node() {
     fs::write(dir.path().join("serve"), "read line").unwrap();
     let mut command = Command::new("sh");
     command.arg0("klog").arg("serve").current_dir(dir.path()).stdin(Stdio::piped()).uid(NOBODY);
-    let Ok(mut other) = command.env("KLOG_CLUSTER_NODE_OF", &home).env("KLOG_CLUSTER_SECRET", &secret).spawn() else {
+    let Ok(mut other) =
+        command.env("KLOG_CLUSTER_NODE_OF", &home).env("KLOG_CLUSTER_SECRET", &secret).spawn()
+    else {
         return crate::support::skip("root");
     };
     let up = sandbox.cluster("up -n 1 -d --port auto");
@@ -99,7 +116,11 @@ fn cluster_dir_that_another_user_could_have_planted_is_rejected() {
     sandbox.cluster("up -n 1 -d --port auto").assert_failure(1, &["belongs to another user"]);
     assert!(crate::cluster_local::is_empty(&sandbox.clusters().join("dev")));
     fs::create_dir_all(sandbox.path("ours/node-1")).unwrap();
-    fs::write(sandbox.clusters().join("dev/data"), sandbox.path("ours").as_os_str().as_encoded_bytes()).unwrap();
+    fs::write(
+        sandbox.clusters().join("dev/data"),
+        sandbox.path("ours").as_os_str().as_encoded_bytes(),
+    )
+    .unwrap();
     sandbox.cluster("rm -y").assert_failure(1, &["belongs to another user"]);
     assert!(sandbox.path("ours/node-1").exists() && !sandbox.clusters().join("dev/lock").exists());
 }
@@ -117,10 +138,16 @@ fn root_leaves_no_root_owned_files_in_a_user_directory() {
         }
     }
     fs::write(partition.join("00000000000000000000.log"), "torn").unwrap();
-    sandbox.run(&format!("log repair -y {}", partition.display())).assert_failure(1, &["sudo -u '#65534'"]);
+    sandbox
+        .run(&format!("log repair -y {}", partition.display()))
+        .assert_failure(1, &["sudo -u '#65534'"]);
     sandbox.run(&format!("log repair --dry-run {}", partition.display())).assert_success();
     assert!(!sandbox.path("data/.lock").exists());
-    let set = sandbox.command(&["profile", "set", "p", "-b", "h:1"]).env("XDG_CONFIG_HOME", sandbox.path("config")).output().unwrap();
+    let set = sandbox
+        .command(&["profile", "set", "p", "-b", "h:1"])
+        .env("XDG_CONFIG_HOME", sandbox.path("config"))
+        .output()
+        .unwrap();
     assert!(set.status.success(), "{set:?}");
     assert_eq!(fs::metadata(config.join("config.yaml")).unwrap().uid(), NOBODY);
 }

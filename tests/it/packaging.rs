@@ -26,15 +26,29 @@ fn words(list: &Value) -> Vec<&str> {
 
 #[track_caller]
 fn stdout(command: Command) -> String {
-    String::from_utf8(assert_cmd::Command::from_std(command).timeout(TEST_TIMEOUT).assert().success().get_output().stdout.clone()).unwrap()
+    String::from_utf8(
+        assert_cmd::Command::from_std(command)
+            .timeout(TEST_TIMEOUT)
+            .assert()
+            .success()
+            .get_output()
+            .stdout
+            .clone(),
+    )
+    .unwrap()
 }
 
-/// Returns a command that runs `server` and, once it is ready, the shell commands of `client`. They have their own network and process
-/// namespaces, so the default ports are free and no process survives. The host name `kafka` is a loopback address other than localhost.
-/// Returns `None`, to skip the test, if namespaces are unavailable.
+/// Returns a command that runs `server` and, once it is ready, the shell commands of `client`. They
+/// have their own network and process namespaces, so the default ports are free and no process
+/// survives. The host name `kafka` is a loopback address other than localhost. Returns `None`, to
+/// skip the test, if namespaces are unavailable.
 fn isolated(directory: &Path, server: &str, client: &str) -> Option<Command> {
     let namespaces = ["--mount", "--net", "--pid", "--kill-child"];
-    if !unshare(&namespaces).args(["ip", "link", "set", "lo", "up"]).status().is_ok_and(|status| status.success()) {
+    if !unshare(&namespaces)
+        .args(["ip", "link", "set", "lo", "up"])
+        .status()
+        .is_ok_and(|status| status.success())
+    {
         skip("network namespaces and the ip program");
         return None;
     }
@@ -46,9 +60,18 @@ fn isolated(directory: &Path, server: &str, client: &str) -> Option<Command> {
          {client}
          kill $!; wait $!"
     );
-    let path = format!("{}:{}", Path::new(KLOG).parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let path = format!(
+        "{}:{}",
+        Path::new(KLOG).parent().unwrap().display(),
+        std::env::var("PATH").unwrap()
+    );
     let mut command = unshare(&namespaces);
-    command.args(["sh", "-ec", &script]).current_dir(directory).env_clear().env("PATH", path).env("HOME", directory);
+    command
+        .args(["sh", "-ec", &script])
+        .current_dir(directory)
+        .env_clear()
+        .env("PATH", path)
+        .env("HOME", directory);
     Some(command)
 }
 
@@ -84,7 +107,8 @@ fn the_unit_stores_data_in_its_working_directory_and_does_not_retry_a_bad_config
     let unit = read("packaging/klog.service");
     let server = line_after(&unit, "ExecStart=/usr/local/bin/").replace("/etc/klog/", "");
     fs::write(directory.path().join("klog.yaml"), "listen: 127.0.0.1:9092\n").unwrap();
-    let client = format!("echo lamp | klog produce orders; echo 'lisen: x' >klog.yaml; {server} || echo $?");
+    let client =
+        format!("echo lamp | klog produce orders; echo 'lisen: x' >klog.yaml; {server} || echo $?");
     let Some(command) = isolated(directory.path(), &server, &client) else { return };
     assert_eq!(stdout(command).trim(), line_after(&unit, "RestartPreventExitStatus="));
     assert!(directory.path().join("klog-data/orders-0").is_dir());

@@ -1,4 +1,5 @@
-//! Inter-broker connections: the handshake on the internal listener, detection of dead peers, and fault injection.
+//! Inter-broker connections: the handshake on the internal listener, detection of dead peers, and
+//! fault injection.
 
 mod relay;
 mod silent_links;
@@ -9,7 +10,10 @@ use std::time::{Duration, Instant};
 
 use klog::broker::peers::Peers;
 use klog::broker::{ClusterConfig, Server, ServerConfig};
-use klog::client::peer::{AcceptedPeer, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError, Secret, admit};
+use klog::client::peer::{
+    AcceptedPeer, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
+    Secret, admit,
+};
 use klog::types::{BrokerId, Uuid};
 use klog::wire::api::k03_metadata::MetadataRequest;
 use klog::wire::api::k30003_faults::FaultsRequest;
@@ -32,7 +36,13 @@ fn secret(text: &str) -> Secret {
 }
 
 fn handshake_config(me: Option<i32>, text: &str) -> HandshakeConfig {
-    HandshakeConfig { me: me.map(id), cluster: Uuid::ZERO, incarnation: Uuid::from_random([4; 16]), address: None, secret: secret(text) }
+    HandshakeConfig {
+        me: me.map(id),
+        cluster: Uuid::ZERO,
+        incarnation: Uuid::from_random([4; 16]),
+        address: None,
+        secret: secret(text),
+    }
 }
 
 /// A single voter with an internal listener.
@@ -61,8 +71,19 @@ impl Node {
         Node { server: Server::start(config).await.unwrap(), internal, _dir: dir }
     }
 
-    async fn open(&self, to: i32, handshake_config: &HandshakeConfig) -> Result<PeerConnection, PeerError> {
-        PeerConnection::open(&self.internal, id(to), PeerConnectionClass::Control, handshake_config, TEST_TIMEOUT).await
+    async fn open(
+        &self,
+        to: i32,
+        handshake_config: &HandshakeConfig,
+    ) -> Result<PeerConnection, PeerError> {
+        PeerConnection::open(
+            &self.internal,
+            id(to),
+            PeerConnectionClass::Control,
+            handshake_config,
+            TEST_TIMEOUT,
+        )
+        .await
     }
 }
 
@@ -73,13 +94,18 @@ async fn internal_listener_requires_the_cluster_secret() {
         Err(PeerError::Refused(why)) => why,
         other => panic!("{other:?}"),
     };
-    assert_eq!(rejected(node.open(1, &handshake_config(Some(2), "t")).await), HandshakeError::Secret);
+    assert_eq!(
+        rejected(node.open(1, &handshake_config(Some(2), "t")).await),
+        HandshakeError::Secret
+    );
     assert_eq!(rejected(node.open(3, &handshake_config(Some(2), "s")).await), HandshakeError::Node);
-    let other_cluster = HandshakeConfig { cluster: Uuid::from_random([9; 16]), ..handshake_config(Some(2), "s") };
+    let other_cluster =
+        HandshakeConfig { cluster: Uuid::from_random([9; 16]), ..handshake_config(Some(2), "s") };
     assert_eq!(rejected(node.open(1, &other_cluster).await), HandshakeError::Cluster);
     // Idle sockets must not crowd out real peers.
-    let _crowd: Vec<_> =
-        (0..klog::types::limits::PENDING_CONNECTIONS_MAX).map(|_| std::net::TcpStream::connect(&node.internal).unwrap()).collect();
+    let _crowd: Vec<_> = (0..klog::types::limits::PENDING_CONNECTIONS_MAX)
+        .map(|_| std::net::TcpStream::connect(&node.internal).unwrap())
+        .collect();
     let internal = node.open(1, &handshake_config(Some(2), "s")).await.unwrap();
     assert!(!internal.call(12, &MetadataRequest::default()).await.unwrap().brokers.is_empty());
     node.server.stop().await.unwrap();
@@ -91,8 +117,12 @@ async fn client_listener_rejects_internal_api_keys() {
     let stream = TcpStream::connect(node.server.address()).await.unwrap();
     let client = PeerConnection::over(stream, id(1), klog::client::peer::FaultGate::open());
     assert!(client.call(12, &MetadataRequest::default()).await.is_ok());
-    let rejected =
-        timeout(TEST_TIMEOUT, client.call(0, &FaultsRequest { clients_blocked: true, ..FaultsRequest::default() })).await.unwrap();
+    let rejected = timeout(
+        TEST_TIMEOUT,
+        client.call(0, &FaultsRequest { clients_blocked: true, ..FaultsRequest::default() }),
+    )
+    .await
+    .unwrap();
     assert!(matches!(rejected, Err(PeerError::Ended)), "{rejected:?}");
     node.server.stop().await.unwrap();
 }
@@ -108,7 +138,10 @@ async fn injected_faults_delay_messages_without_losing_them() {
     let client = PeerConnection::over(stream, id(1), klog::client::peer::FaultGate::open());
     peer.call(12, &request).await.unwrap();
 
-    operator.call(0, &FaultsRequest { blocked: vec![2], delay_ms: 0, clients_blocked: true }).await.unwrap();
+    operator
+        .call(0, &FaultsRequest { blocked: vec![2], delay_ms: 0, clients_blocked: true })
+        .await
+        .unwrap();
     let mut held = Box::pin(peer.call(12, &request));
     let mut held_client = Box::pin(client.call(12, &request));
     assert!(timeout(SHORT, &mut held).await.is_err(), "a blocked node was answered");
@@ -119,12 +152,18 @@ async fn injected_faults_delay_messages_without_losing_them() {
     timeout(TEST_TIMEOUT, held_client).await.unwrap().unwrap();
 
     let delay = Duration::from_millis(150);
-    operator.call(0, &FaultsRequest { blocked: Vec::new(), delay_ms: 150, clients_blocked: false }).await.unwrap();
+    operator
+        .call(0, &FaultsRequest { blocked: Vec::new(), delay_ms: 150, clients_blocked: false })
+        .await
+        .unwrap();
     let started = Instant::now();
     timeout(TEST_TIMEOUT, peer.call(12, &request)).await.unwrap().unwrap();
     assert!(delay <= started.elapsed(), "{:?}", started.elapsed());
 
-    operator.call(0, &FaultsRequest { delay_ms: 600_000, ..FaultsRequest::default() }).await.unwrap();
+    operator
+        .call(0, &FaultsRequest { delay_ms: 600_000, ..FaultsRequest::default() })
+        .await
+        .unwrap();
     let mut held = Box::pin(peer.call(12, &request));
     assert!(timeout(SHORT, &mut held).await.is_err(), "the response was not delayed");
     operator.call(0, &FaultsRequest::default()).await.unwrap();
@@ -136,7 +175,9 @@ async fn injected_faults_delay_messages_without_losing_them() {
 async fn admitted(listener: &TcpListener) -> TcpStream {
     loop {
         let (mut stream, _) = listener.accept().await.unwrap();
-        if let Ok(AcceptedPeer { peer: Some(_), .. }) = admit(&mut stream, id(2), &handshake_config(Some(2), "s")).await {
+        if let Ok(AcceptedPeer { peer: Some(_), .. }) =
+            admit(&mut stream, id(2), &handshake_config(Some(2), "s")).await
+        {
             return stream;
         }
     }
@@ -155,21 +196,36 @@ async fn peer_is_dead_only_if_connections_are_refused() {
     });
     let mut reach = peers.reach();
     let stream = timeout(TEST_TIMEOUT, admitted(&listener)).await.unwrap();
-    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2)))).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2))))
+        .await
+        .unwrap()
+        .unwrap();
 
     assert_eq!(peers.incarnation(id(2)), Some(Uuid::from_random([4; 16])));
 
     // A stalled peer: the kernel still accepts connections for it.
     drop(stream);
-    timeout(TEST_TIMEOUT, reach.wait_for(|reach| !reach.connected.contains(&id(2)))).await.unwrap().unwrap();
-    assert!(timeout(SHORT, reach.wait_for(|reach| reach.dead.contains(&id(2)))).await.is_err(), "a paused process was taken for dead");
+    timeout(TEST_TIMEOUT, reach.wait_for(|reach| !reach.connected.contains(&id(2))))
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(
+        timeout(SHORT, reach.wait_for(|reach| reach.dead.contains(&id(2)))).await.is_err(),
+        "a paused process was taken for dead"
+    );
     let stream = timeout(TEST_TIMEOUT, admitted(&listener)).await.unwrap();
-    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2)))).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2))))
+        .await
+        .unwrap()
+        .unwrap();
 
     // A dead peer: all its sockets are closed.
     drop(listener);
     drop(stream);
-    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.dead.contains(&id(2)))).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.dead.contains(&id(2))))
+        .await
+        .unwrap()
+        .unwrap();
     assert!(peers.is_dead(id(2)));
 
     // A message from the peer proves that it is alive again.
@@ -177,7 +233,10 @@ async fn peer_is_dead_only_if_connections_are_refused() {
     peers.heard(id(2));
     assert!(!peers.is_dead(id(2)));
     let _stream = timeout(TEST_TIMEOUT, admitted(&listener)).await.unwrap();
-    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2)))).await.unwrap().unwrap();
+    timeout(TEST_TIMEOUT, reach.wait_for(|reach| reach.connected.contains(&id(2))))
+        .await
+        .unwrap()
+        .unwrap();
     watching.abort();
 }
 

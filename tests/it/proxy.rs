@@ -1,4 +1,5 @@
-//! A node behind a TCP proxy that delays, modifies or drops requests and mocks responses, to reproduce races deterministically.
+//! A node behind a TCP proxy that delays, modifies or drops requests and mocks responses, to
+//! reproduce races deterministically.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -7,7 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
-use klog::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestTopicData, ResponsePartitionResponse, ResponseTopic};
+use klog::wire::api::k00_produce::{
+    ProduceRequest, ProduceResponse, RequestTopicData, ResponsePartitionResponse, ResponseTopic,
+};
 use klog::wire::api::{ApiKey, Request};
 use klog::wire::codec::{Reader, Wire as _, Writer};
 use klog::wire::error::ErrorCode;
@@ -15,20 +18,22 @@ use klog::wire::header::{RequestHeader, encode_request, write_response_header};
 
 use crate::support::{Node, TEST_TIMEOUT, until};
 
-/// Runs before a request is forwarded. It gets the request, a function that runs `klog` against the node, and the client's connection. It
-/// may modify the request; clearing it closes the connection.
+/// Runs before a request is forwarded. It gets the request, a function that runs `klog` against the
+/// node, and the client's connection. It may modify the request; clearing it closes the connection.
 type Hook = Box<dyn FnOnce(&mut Vec<u8>, &dyn Fn(&[&str]), &TcpStream) + Send>;
 
 /// Pending hooks, in the order in which they must run.
 type Hooks = Mutex<Vec<(ApiKey, Hook)>>;
 
-/// Maps a request to a response frame without its length prefix. `None` forwards the request to the node.
+/// Maps a request to a response frame without its length prefix. `None` forwards the request to the
+/// node.
 type Mock = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send>;
 
 /// Each mock with its API key and its remaining number of uses.
 type Mocks = Mutex<Vec<(ApiKey, usize, Mock)>>;
 
-/// A node that advertises the proxy's address, so that clients send everything after the bootstrap through the proxy.
+/// A node that advertises the proxy's address, so that clients send everything after the bootstrap
+/// through the proxy.
 pub struct ProxiedNode {
     pub node: Node,
     /// The proxy's address.
@@ -56,7 +61,9 @@ impl ProxiedNode {
     fn launch(advertised: Option<&str>, arguments: &[&str]) -> ProxiedNode {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let node = Node::start_with(&[&["--advertise", advertised.unwrap_or(&address)], arguments].concat());
+        let node = Node::start_with(
+            &[&["--advertise", advertised.unwrap_or(&address)], arguments].concat(),
+        );
         let hooks = Arc::<Hooks>::default();
         let is_disconnected = Arc::<AtomicBool>::default();
         let mocks = Arc::<Mocks>::default();
@@ -87,17 +94,24 @@ impl ProxiedNode {
     }
 
     /// Runs `event` before the next `api` request is forwarded, once all earlier hooks have run.
-    pub fn before(&self, api: ApiKey, event: impl FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send + 'static) {
+    pub fn before(
+        &self,
+        api: ApiKey,
+        event: impl FnOnce(&mut Vec<u8>, &dyn Fn(&[&str])) + Send + 'static,
+    ) {
         self.hooks.lock().unwrap().push((api, Box::new(|request, klog, _| event(request, klog))));
     }
 
-    /// Holds the next `api` request until the client sends more bytes or disconnects. The receiver gets `true` if the client sent more.
+    /// Holds the next `api` request until the client sends more bytes or disconnects. The receiver
+    /// gets `true` if the client sent more.
     pub fn hold_next(&self, api: ApiKey) -> mpsc::Receiver<bool> {
         let (sender, receiver) = mpsc::channel();
-        self.hooks
-            .lock()
-            .unwrap()
-            .push((api, Box::new(move |_, _, client| _ = sender.send(client.peek(&mut [0]).is_ok_and(|len| len == 1)))));
+        self.hooks.lock().unwrap().push((
+            api,
+            Box::new(move |_, _, client| {
+                _ = sender.send(client.peek(&mut [0]).is_ok_and(|len| len == 1))
+            }),
+        ));
         receiver
     }
 
@@ -106,8 +120,8 @@ impl ProxiedNode {
         self.execute_copy_then(api, Vec::clear);
     }
 
-    /// Lets the node execute a copy of the next `api` request and discards the response. `then` receives the original, which is still to be
-    /// forwarded.
+    /// Lets the node execute a copy of the next `api` request and discards the response. `then`
+    /// receives the original, which is still to be forwarded.
     pub fn execute_copy_then(&self, api: ApiKey, then: fn(&mut Vec<u8>)) {
         let to = self.node.address().to_owned();
         self.before(api, move |request, _| {
@@ -118,7 +132,8 @@ impl ProxiedNode {
         });
     }
 
-    /// Modifies the next request of type `R`, to provoke a response that the node would not otherwise send.
+    /// Modifies the next request of type `R`, to provoke a response that the node would not
+    /// otherwise send.
     pub fn modify_next<R: Request>(&self, change: impl FnOnce(&mut R) + Send + 'static) {
         self.before(R::KEY, |bytes, _| {
             let (header, mut request) = decode_request::<R>(bytes);
@@ -127,7 +142,8 @@ impl ProxiedNode {
         });
     }
 
-    /// Responds to all further requests of type `R` with `response` instead of forwarding them. The client must not pipeline requests.
+    /// Responds to all further requests of type `R` with `response` instead of forwarding them. The
+    /// client must not pipeline requests.
     pub fn mock<R: Request>(&self, response: R::Response)
     where
         R::Response: Send + 'static,
@@ -140,12 +156,17 @@ impl ProxiedNode {
     where
         R::Response: Send + 'static,
     {
-        let answer = move |request: &[u8]| Some(encode_response::<R>(&decode_request::<R>(request).0, &response));
+        let answer = move |request: &[u8]| {
+            Some(encode_response::<R>(&decode_request::<R>(request).0, &response))
+        };
         self.mocks.lock().unwrap().push((R::KEY, count, Box::new(answer)));
     }
 
     /// Responds to each further request of type `R` for which `respond` returns a response.
-    pub fn mock_with<R: Request>(&self, respond: impl Fn(R) -> Option<R::Response> + Send + 'static) {
+    pub fn mock_with<R: Request>(
+        &self,
+        respond: impl Fn(R) -> Option<R::Response> + Send + 'static,
+    ) {
         let response = move |request: &[u8]| {
             let (header, request) = decode_request::<R>(request);
             Some(encode_response::<R>(&header, &respond(request)?))
@@ -153,20 +174,32 @@ impl ProxiedNode {
         self.mocks.lock().unwrap().push((R::KEY, usize::MAX, Box::new(response)));
     }
 
-    /// Rejects every further Produce request with `NOT_ENOUGH_REPLICAS` for partition 0. The receiver gets a message per rejection.
+    /// Rejects every further Produce request with `NOT_ENOUGH_REPLICAS` for partition 0. The
+    /// receiver gets a message per rejection.
     pub fn reject_produce(&self) -> mpsc::Receiver<()> {
         let (sender, receiver) = mpsc::channel();
         self.mock_with(move |request: ProduceRequest| {
             let RequestTopicData { name, topic_id, .. } = request.topic_data.into_iter().next()?;
-            let partition_responses = vec![ResponsePartitionResponse { error_code: ErrorCode::NotEnoughReplicas.code(), ..<_>::default() }];
+            let partition_responses = vec![ResponsePartitionResponse {
+                error_code: ErrorCode::NotEnoughReplicas.code(),
+                ..<_>::default()
+            }];
             sender.send(()).unwrap_or_default();
-            Some(ProduceResponse { responses: vec![ResponseTopic { name, topic_id, partition_responses }], ..<_>::default() })
+            Some(ProduceResponse {
+                responses: vec![ResponseTopic { name, topic_id, partition_responses }],
+                ..<_>::default()
+            })
         });
         receiver
     }
 
-    /// Simulates a deposed leader or coordinator: `respond` supplies stale responses until the client sends an `api` request.
-    pub fn mock_until<R: Request>(&self, api: ApiKey, respond: impl Fn(R) -> R::Response + Send + 'static) {
+    /// Simulates a deposed leader or coordinator: `respond` supplies stale responses until the
+    /// client sends an `api` request.
+    pub fn mock_until<R: Request>(
+        &self,
+        api: ApiKey,
+        respond: impl Fn(R) -> R::Response + Send + 'static,
+    ) {
         let is_detected = Arc::<AtomicBool>::default();
         let detected = Arc::clone(&is_detected);
         self.mock_with(move |request| (!detected.load(Ordering::SeqCst)).then(|| respond(request)));
@@ -178,10 +211,13 @@ impl ProxiedNode {
         self.is_disconnected.store(is_disconnected, Ordering::Relaxed);
     }
 
-    /// Waits until every connection has ended, so that no request of an earlier client can trigger a later hook.
+    /// Waits until every connection has ended, so that no request of an earlier client can trigger
+    /// a later hook.
     pub fn wait_until_idle(&self) {
         // The proxy and its listener hold one reference each, and so does every connection.
-        until("the proxy's connections end", TEST_TIMEOUT, || (Arc::strong_count(&self.hooks) == 2).then_some(()));
+        until("the proxy's connections end", TEST_TIMEOUT, || {
+            (Arc::strong_count(&self.hooks) == 2).then_some(())
+        });
     }
 
     /// Whether all hooks have run.
@@ -190,7 +226,8 @@ impl ProxiedNode {
     }
 }
 
-/// Forwards one connection's requests, applying hooks and mocks. A request frame starts with its API key.
+/// Forwards one connection's requests, applying hooks and mocks. A request frame starts with its
+/// API key.
 fn forward(
     mut client: TcpStream,
     mut broker: &TcpStream,
@@ -205,13 +242,24 @@ fn forward(
         let mut request = vec![0; u32::from_be_bytes(len) as usize];
         client.read_exact(&mut request)?;
         let mut waiting = hooks.lock().unwrap();
-        let is_next = waiting.first().is_some_and(|(api, _)| request.starts_with(&api.number().to_be_bytes()));
+        let is_next = waiting
+            .first()
+            .is_some_and(|(api, _)| request.starts_with(&api.number().to_be_bytes()));
         let event = is_next.then(|| waiting.remove(0));
         drop(waiting);
         if let Some((_, event)) = event {
             let klog = |words: &[&str]| {
                 let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-                assert!(command.args(["-b", to]).args(words).stdout(Stdio::null()).status().unwrap().success(), "{words:?}");
+                assert!(
+                    command
+                        .args(["-b", to])
+                        .args(words)
+                        .stdout(Stdio::null())
+                        .status()
+                        .unwrap()
+                        .success(),
+                    "{words:?}"
+                );
             };
             event(&mut request, &klog, &client);
         }
@@ -219,7 +267,9 @@ fn forward(
             return Ok(());
         }
         let mut mocks = mocks.lock().unwrap();
-        let mock = mocks.iter_mut().find(|(api, count, _)| *count > 0 && request.starts_with(&api.number().to_be_bytes()));
+        let mock = mocks
+            .iter_mut()
+            .find(|(api, count, _)| *count > 0 && request.starts_with(&api.number().to_be_bytes()));
         let response = mock.and_then(|(_, count, respond)| {
             *count -= 1;
             respond(&request)

@@ -1,4 +1,5 @@
-//! The controller quorum: metadata propagation, failover, membership changes and request forwarding.
+//! The controller quorum: metadata propagation, failover, membership changes and request
+//! forwarding.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,7 +14,9 @@ use klog::wire::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::wire::api::k37_create_partitions::{self as k37, CreatePartitionsRequest};
 use klog::wire::api::k43_elect_leaders::{self as k43, ElectLeadersRequest};
 use klog::wire::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
-use klog::wire::api::k51_alter_user_scram_credentials::{self as k51, AlterUserScramCredentialsRequest};
+use klog::wire::api::k51_alter_user_scram_credentials::{
+    self as k51, AlterUserScramCredentialsRequest,
+};
 use klog::wire::api::k55_describe_quorum as k55;
 use klog::wire::api::k60_describe_cluster::DescribeClusterRequest;
 use klog::wire::api::k64_unregister_broker::UnregisterBrokerRequest;
@@ -31,8 +34,17 @@ use crate::in_process::{InProcessCluster, id};
 use crate::support::{STABLE_CONTROLLER, TEST_TIMEOUT, until};
 
 fn new_topic(name: &str, replication_factor: i16) -> CreateTopicsRequest {
-    let topic = RequestTopic { name: name.into(), num_partitions: 3, replication_factor, ..RequestTopic::default() };
-    CreateTopicsRequest { topics: vec![topic], timeout_ms: 30_000, ..CreateTopicsRequest::default() }
+    let topic = RequestTopic {
+        name: name.into(),
+        num_partitions: 3,
+        replication_factor,
+        ..RequestTopic::default()
+    };
+    CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        ..CreateTopicsRequest::default()
+    }
 }
 
 async fn metadata(nodes: &InProcessCluster, number: i32) -> MetadataResponse {
@@ -55,10 +67,13 @@ async fn topic_created_through_any_node_reaches_all_nodes() {
         let shown = metadata(&nodes, through).await;
         assert!(shown.topics.iter().any(|topic| topic.name.as_deref() == Some(&name)), "{shown:?}");
         for number in 1..=3 {
-            nodes.until(number, "the topic is there", |node| node.image().topic(&name).is_some()).await;
+            nodes
+                .until(number, "the topic is there", |node| node.image().topic(&name).is_some())
+                .await;
         }
     }
-    let all: Vec<MetadataResponse> = [metadata(&nodes, 1).await, metadata(&nodes, 2).await, metadata(&nodes, 3).await].into();
+    let all: Vec<MetadataResponse> =
+        [metadata(&nodes, 1).await, metadata(&nodes, 2).await, metadata(&nodes, 3).await].into();
     for shown in &all {
         assert_eq!(shown.brokers.len(), 3, "{shown:?}");
         assert_eq!(shown.brokers, all[0].brokers);
@@ -71,35 +86,68 @@ async fn topic_created_through_any_node_reaches_all_nodes() {
             }
         }
     }
-    let cluster = nodes.call(2, 2, &DescribeClusterRequest { endpoint_type: 1, ..DescribeClusterRequest::default() }).await;
+    let cluster = nodes
+        .call(
+            2,
+            2,
+            &DescribeClusterRequest { endpoint_type: 1, ..DescribeClusterRequest::default() },
+        )
+        .await;
     assert_eq!((cluster.brokers.len(), cluster.controller_id), (3, controller));
     let partition = k55::RequestPartition { partition_index: 0 };
-    let topic = k55::RequestTopic { topic_name: "__cluster_metadata".into(), partitions: vec![partition] };
+    let topic =
+        k55::RequestTopic { topic_name: "__cluster_metadata".into(), partitions: vec![partition] };
     let quorum = nodes.call(3, 2, &k55::DescribeQuorumRequest { topics: vec![topic] }).await;
     let quorum = &quorum.topics[0].partitions[0];
-    assert_eq!((quorum.error_code, quorum.leader_id, quorum.current_voters.len()), (0, controller, 3));
+    assert_eq!(
+        (quorum.error_code, quorum.leader_id, quorum.current_voters.len()),
+        (0, controller, 3)
+    );
     nodes.stop_all().await;
 }
 
 /// Asks a node for the coordinators of twenty groups.
 async fn coordinators(nodes: &InProcessCluster, number: i32) -> Vec<ResponseCoordinator> {
     let coordinator_keys = (0..20).map(|group| format!("g{group}")).collect();
-    nodes.call(number, 4, &FindCoordinatorRequest { coordinator_keys, ..FindCoordinatorRequest::default() }).await.coordinators
+    nodes
+        .call(
+            number,
+            4,
+            &FindCoordinatorRequest { coordinator_keys, ..FindCoordinatorRequest::default() },
+        )
+        .await
+        .coordinators
 }
 
-/// A client that sees two addresses for a node assumes that it moved, closes its connection and resends in-flight requests.
+/// A client that sees two addresses for a node assumes that it moved, closes its connection and
+/// resends in-flight requests.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_advertise_the_same_address_for_a_node() {
     let mut nodes = InProcessCluster::prepare(3, &[], "localhost");
     nodes.start_prepared(1..=3).await;
     let mut message = BTreeSet::new();
     for number in 1..=3 {
-        nodes.until(number, "all are there", |node| node.image().brokers().filter(|broker| !broker.fenced).count() == 3).await;
-        message.extend(metadata(&nodes, number).await.brokers.into_iter().map(|broker| (broker.node_id, broker.host, broker.port)));
+        nodes
+            .until(number, "all are there", |node| {
+                node.image().brokers().filter(|broker| !broker.fenced).count() == 3
+            })
+            .await;
+        message.extend(
+            metadata(&nodes, number)
+                .await
+                .brokers
+                .into_iter()
+                .map(|broker| (broker.node_id, broker.host, broker.port)),
+        );
         let found = coordinators(&nodes, number).await.into_iter();
-        message.extend(found.filter(|found| found.error_code == 0).map(|found| (found.node_id, found.host, found.port)));
+        message.extend(
+            found
+                .filter(|found| found.error_code == 0)
+                .map(|found| (found.node_id, found.host, found.port)),
+        );
     }
-    let names: Vec<(i32, &str)> = message.iter().map(|(id, host, _)| (*id, host.as_str())).collect();
+    let names: Vec<(i32, &str)> =
+        message.iter().map(|(id, host, _)| (*id, host.as_str())).collect();
     assert_eq!(names, [(1, "localhost"), (2, "localhost"), (3, "localhost")]);
     nodes.stop_all().await;
 }
@@ -110,14 +158,26 @@ async fn consumer_offsets_is_created_only_when_enough_voters_are_up() {
     let mut nodes = InProcessCluster::prepare(3, &[], "127.0.0.1");
     nodes.start_prepared(1..=2).await;
     let early = coordinators(&nodes, 1).await;
-    assert!(early.iter().all(|found| ErrorCode::from(found.error_code) == ErrorCode::CoordinatorNotAvailable), "{early:?}");
+    assert!(
+        early
+            .iter()
+            .all(|found| ErrorCode::from(found.error_code) == ErrorCode::CoordinatorNotAvailable),
+        "{early:?}"
+    );
     nodes.start_prepared(3..=3).await;
     let deadline = Instant::now() + TEST_TIMEOUT;
     while coordinators(&nodes, 1).await.iter().any(|found| found.error_code != 0) {
         assert!(Instant::now() < deadline, "no coordinators in time");
     }
     let image = nodes.server(1).node().image();
-    assert!(image.topic("__consumer_offsets").unwrap().partitions.iter().all(|partition| partition.replicas.len() == 3));
+    assert!(
+        image
+            .topic("__consumer_offsets")
+            .unwrap()
+            .partitions
+            .iter()
+            .all(|partition| partition.replicas.len() == 3)
+    );
     nodes.stop_all().await;
 }
 
@@ -128,18 +188,33 @@ async fn metadata_for_an_unknown_topic_returns_promptly_without_a_controller() {
     nodes.kill(3);
     nodes.until(1, "there is no controller", |node| node.controller().is_none()).await;
     let started = Instant::now();
-    let topic = k03::RequestTopic { name: Some("missing".to_owned()), ..k03::RequestTopic::default() };
-    let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: true, ..MetadataRequest::default() };
+    let topic =
+        k03::RequestTopic { name: Some("missing".to_owned()), ..k03::RequestTopic::default() };
+    let request = MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: true,
+        ..MetadataRequest::default()
+    };
     let shown = nodes.call(1, 12, &request).await;
     assert_eq!(ErrorCode::from(shown.topics[0].error_code), ErrorCode::UnknownTopicOrPartition);
     // Pipelined requests wait behind this response, so it must not take the full 30 s timeout.
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 
-    // A dying node's last vote may have made this node the controller briefly, long enough to log the requested topic.
+    // A dying node's last vote may have made this node the controller briefly, long enough to log
+    // the requested topic.
     nodes.until(1, "there is no controller", |node| node.controller().is_none()).await;
-    // A request that waited for a controller is its first attempt, not a retry that may already have been applied.
-    let client = PeerConnection::over(TcpStream::connect(nodes.server(1).address()).await.unwrap(), id(1), FaultGate::open());
-    let delete = DeleteTopicsRequest { topic_names: vec!["never".into()], timeout_ms: 30_000, ..DeleteTopicsRequest::default() };
+    // A request that waited for a controller is its first attempt, not a retry that may already
+    // have been applied.
+    let client = PeerConnection::over(
+        TcpStream::connect(nodes.server(1).address()).await.unwrap(),
+        id(1),
+        FaultGate::open(),
+    );
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["never".into()],
+        timeout_ms: 30_000,
+        ..DeleteTopicsRequest::default()
+    };
     let requested = tokio::spawn(async move {
         loop {
             match ErrorCode::from(client.call(5, &delete).await.unwrap().responses[0].error_code) {
@@ -149,31 +224,45 @@ async fn metadata_for_an_unknown_topic_returns_promptly_without_a_controller() {
         }
     });
     nodes.open(2).await;
-    assert_eq!(timeout(TEST_TIMEOUT, requested).await.expect("a response in time").unwrap(), ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(
+        timeout(TEST_TIMEOUT, requested).await.expect("a response in time").unwrap(),
+        ErrorCode::UnknownTopicOrPartition
+    );
     nodes.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn controller_fails_over_immediately_when_it_dies() {
-    let mut nodes = InProcessCluster::start(3, &["broker.session.timeout.ms=600000", STABLE_CONTROLLER]).await;
+    let mut nodes =
+        InProcessCluster::start(3, &["broker.session.timeout.ms=600000", STABLE_CONTROLLER]).await;
     create(&nodes, 1, "before", 3).await;
     let dead = nodes.controller().await;
     for number in 1..=3 {
-        nodes.until(number, "the topic is there", |node| node.image().topic("before").is_some()).await;
+        nodes
+            .until(number, "the topic is there", |node| node.image().topic("before").is_some())
+            .await;
     }
     nodes.kill(dead);
     let requested = nodes.running()[0];
     create(&nodes, requested, "after", 2).await;
     assert_ne!(nodes.controller().await, dead);
-    // Neither the session nor the election timeout has expired, so the closed sockets caused the failover and the fencing.
+    // Neither the session nor the election timeout has expired, so the closed sockets caused the
+    // failover and the fencing.
     for number in nodes.running() {
-        nodes.until(number, "the dead node is fenced", |node| node.image().broker(id(dead)).is_some_and(|broker| broker.fenced)).await;
+        nodes
+            .until(number, "the dead node is fenced", |node| {
+                node.image().broker(id(dead)).is_some_and(|broker| broker.fenced)
+            })
+            .await;
         nodes
             .until(number, "others lead", |node| {
                 let image = node.image();
-                image
-                    .topics()
-                    .all(|topic| topic.partitions.iter().all(|partition| partition.leader.is_some_and(|leader| leader != id(dead))))
+                image.topics().all(|topic| {
+                    topic
+                        .partitions
+                        .iter()
+                        .all(|partition| partition.leader.is_some_and(|leader| leader != id(dead)))
+                })
             })
             .await;
     }
@@ -182,37 +271,81 @@ async fn controller_fails_over_immediately_when_it_dies() {
     // The dead node rejoins.
     nodes.open(dead).await;
     for number in 1..=3 {
-        nodes.until(number, "all are there", |node| node.image().brokers().all(|broker| !broker.fenced)).await;
-        nodes.until(number, "the topics are there", |node| node.image().topic("after").is_some()).await;
+        nodes
+            .until(number, "all are there", |node| {
+                node.image().brokers().all(|broker| !broker.fenced)
+            })
+            .await;
+        nodes
+            .until(number, "the topics are there", |node| node.image().topic("after").is_some())
+            .await;
     }
     nodes.stop_all().await;
 }
 
-/// librdkafka's producers wait forever for a coordinator that is missing from the metadata, while admin clients fail on a listed broker
-/// that is down.
+/// librdkafka's producers wait forever for a coordinator that is missing from the metadata, while
+/// admin clients fail on a listed broker that is down.
 #[tokio::test(flavor = "multi_thread")]
 async fn stopped_node_is_listed_only_to_librdkafka_and_only_with_transactions() {
     let mut nodes = InProcessCluster::start(3, &["transaction.state.log.num.partitions=1"]).await;
     nodes.open(4).await;
-    nodes.until(1, "all brokers are unfenced", |node| node.image().brokers().filter(|broker| !broker.fenced).count() == 4).await;
+    nodes
+        .until(1, "all brokers are unfenced", |node| {
+            node.image().brokers().filter(|broker| !broker.fenced).count() == 4
+        })
+        .await;
     let named = |nodes: &InProcessCluster, by: i32, software: &str, version: &str| {
         let mut conn = crate::moved_partitions::connect(nodes, by);
-        conn.call(3, &ApiVersionsRequest { client_software_name: software.into(), client_software_version: version.into() });
-        conn.call(12, &MetadataRequest::default()).brokers.iter().map(|broker| broker.node_id).collect::<Vec<_>>()
+        conn.call(
+            3,
+            &ApiVersionsRequest {
+                client_software_name: software.into(),
+                client_software_version: version.into(),
+            },
+        );
+        conn.call(12, &MetadataRequest::default())
+            .brokers
+            .iter()
+            .map(|broker| broker.node_id)
+            .collect::<Vec<_>>()
     };
     nodes.stop(3).await;
-    nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
+    nodes
+        .until(1, "the node is fenced", |node| {
+            node.image().broker(id(3)).is_some_and(|broker| broker.fenced)
+        })
+        .await;
     assert_eq!(named(&nodes, 1, "librdkafka", "2"), [1, 2, 4]);
-    nodes.call(1, 2, &FindCoordinatorRequest { key: "x".into(), key_type: 1, ..FindCoordinatorRequest::default() }).await;
-    nodes.until(1, "there are transactions", |node| node.image().topic("__transaction_state").is_some()).await;
-    for (software, version) in [("librdkafka", "2"), ("confluent-kafka-python", "2"), ("karafka", "v2-librdkafka-v2")] {
+    nodes
+        .call(
+            1,
+            2,
+            &FindCoordinatorRequest {
+                key: "x".into(),
+                key_type: 1,
+                ..FindCoordinatorRequest::default()
+            },
+        )
+        .await;
+    nodes
+        .until(1, "there are transactions", |node| {
+            node.image().topic("__transaction_state").is_some()
+        })
+        .await;
+    for (software, version) in
+        [("librdkafka", "2"), ("confluent-kafka-python", "2"), ("karafka", "v2-librdkafka-v2")]
+    {
         assert_eq!(named(&nodes, 1, software, version), [1, 2, 3, 4], "to {software}");
     }
     assert_eq!(named(&nodes, 1, "apache-kafka-java", "4"), [1, 2, 4]);
 
     // A node that was down does not know how long another has been fenced.
     nodes.stop(4).await;
-    nodes.until(1, "the node is fenced", |node| node.image().broker(id(4)).is_some_and(|broker| broker.fenced)).await;
+    nodes
+        .until(1, "the node is fenced", |node| {
+            node.image().broker(id(4)).is_some_and(|broker| broker.fenced)
+        })
+        .await;
     let away = nodes.server(1).node().image();
     nodes.open(3).await;
     assert_eq!(named(&nodes, 3, "apache-kafka-java", "4"), [1, 2, 3]);
@@ -220,17 +353,30 @@ async fn stopped_node_is_listed_only_to_librdkafka_and_only_with_transactions() 
 
     // A response may be built from an old image while the node rejoins.
     nodes.open(4).await;
-    nodes.until(1, "the node is back", |node| node.image().broker(id(4)).is_some_and(|broker| !broker.fenced)).await;
+    nodes
+        .until(1, "the node is back", |node| {
+            node.image().broker(id(4)).is_some_and(|broker| !broker.fenced)
+        })
+        .await;
     assert!(nodes.server(1).node().metadata.is_named(away.broker(id(4)).unwrap(), true));
     nodes.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lagging_and_new_nodes_catch_up_from_a_snapshot() {
-    let mut nodes = InProcessCluster::start(3, &["metadata.log.max.record.bytes.between.snapshots=2000"]).await;
-    nodes.until(1, "the node serves", |node| node.image().broker(id(3)).is_some_and(|broker| !broker.fenced)).await;
+    let mut nodes =
+        InProcessCluster::start(3, &["metadata.log.max.record.bytes.between.snapshots=2000"]).await;
+    nodes
+        .until(1, "the node serves", |node| {
+            node.image().broker(id(3)).is_some_and(|broker| !broker.fenced)
+        })
+        .await;
     nodes.stop(3).await;
-    nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
+    nodes
+        .until(1, "the node is fenced", |node| {
+            node.image().broker(id(3)).is_some_and(|broker| broker.fenced)
+        })
+        .await;
     for number in 0..40 {
         create(&nodes, 1 + number % 2, &format!("t{number}"), 2).await;
     }
@@ -239,23 +385,32 @@ async fn lagging_and_new_nodes_catch_up_from_a_snapshot() {
     nodes.open(4).await;
     nodes.until(4, "it has caught up", |node| node.image().topics().len() == 40).await;
     for number in 1..=4 {
-        nodes.until(number, "all four are there", |node| node.image().brokers().filter(|broker| !broker.fenced).count() == 4).await;
+        nodes
+            .until(number, "all four are there", |node| {
+                node.image().brokers().filter(|broker| !broker.fenced).count() == 4
+            })
+            .await;
     }
     create(&nodes, 4, "four", 4).await;
     nodes.stop_all().await;
 }
 
-/// The two empty nodes are a majority of their configured voters, and the existing quorum does not contact them.
+/// The two empty nodes are a majority of their configured voters, and the existing quorum does not
+/// contact them.
 #[tokio::test(flavor = "multi_thread")]
 async fn empty_nodes_do_not_bootstrap_a_cluster_beside_one_with_data() {
-    let mut nodes = InProcessCluster::prepare(3, &["controller.quorum.election.timeout.ms=500"], "127.0.0.1");
+    let mut nodes =
+        InProcessCluster::prepare(3, &["controller.quorum.election.timeout.ms=500"], "127.0.0.1");
     nodes.open_standalone(3).await;
     nodes.server(3).node().create_on_demand(&["old"]).await.unwrap();
     nodes.stop(3).await;
     nodes.open(3).await;
     nodes.start_prepared(1..=2).await;
     for number in 1..=2 {
-        assert!(nodes.server(number).node().image().topic("old").is_some(), "node {number} is in a cluster of its own");
+        assert!(
+            nodes.server(number).node().image().topic("old").is_some(),
+            "node {number} is in a cluster of its own"
+        );
     }
     until_voters(&nodes, 1, &[1, 2, 3]).await;
     nodes.stop_all().await;
@@ -266,7 +421,11 @@ async fn empty_nodes_do_not_bootstrap_a_cluster_beside_one_with_data() {
 async fn voter_removed_while_down_rejoins() {
     let mut nodes = InProcessCluster::start(3, &[]).await;
     nodes.stop(3).await;
-    nodes.until(1, "the node is fenced", |node| node.image().broker(id(3)).is_some_and(|broker| broker.fenced)).await;
+    nodes
+        .until(1, "the node is fenced", |node| {
+            node.image().broker(id(3)).is_some_and(|broker| broker.fenced)
+        })
+        .await;
     assert_eq!(nodes.call(1, 0, &UnregisterBrokerRequest { broker_id: 3 }).await.error_code, 0);
     until_voters(&nodes, nodes.controller().await, &[1, 2]).await;
     nodes.open(3).await;
@@ -316,9 +475,14 @@ async fn leaderless_partition_is_described_without_an_error() {
     let mut nodes = InProcessCluster::start(3, &[]).await;
     create(&nodes, 1, "t", 1).await;
     nodes.stop(3).await;
-    nodes.until(1, "one has no leader", |node| node.image().topic("t").unwrap().partitions.iter().any(|one| one.leader.is_none())).await;
+    nodes
+        .until(1, "one has no leader", |node| {
+            node.image().topic("t").unwrap().partitions.iter().any(|one| one.leader.is_none())
+        })
+        .await;
     let described = nodes.call(1, 0, &DescribeTopicPartitionsRequest::default()).await;
-    let leaderless = described.topics[0].partitions.iter().filter(|partition| partition.leader_id == -1);
+    let leaderless =
+        described.topics[0].partitions.iter().filter(|partition| partition.leader_id == -1);
     assert_eq!(leaderless.map(|partition| partition.error_code).collect::<Vec<_>>(), [0]);
     nodes.stop_all().await;
 }
@@ -338,7 +502,8 @@ async fn voter_restarted_on_a_new_address_restores_the_majority() {
     nodes.stop_all().await;
 }
 
-/// This happens during a rolling change of addresses. The voter leads partitions and may become the controller.
+/// This happens during a rolling change of addresses. The voter leads partitions and may become the
+/// controller.
 #[tokio::test(flavor = "multi_thread")]
 async fn voter_on_a_new_address_is_reachable_on_all_connections() {
     let mut nodes = InProcessCluster::start(3, &[]).await;
@@ -346,7 +511,11 @@ async fn voter_on_a_new_address_is_reachable_on_all_connections() {
     nodes.open_on_new_address(3).await;
     for number in [1, 2] {
         let peers = &nodes.server(number).node().peers;
-        nodes.until(number, "it has its connection", |_| peers.reach().borrow().connected.contains(&id(3))).await;
+        nodes
+            .until(number, "it has its connection", |_| {
+                peers.reach().borrow().connected.contains(&id(3))
+            })
+            .await;
         assert!(peers.may_live(id(3)).await, "through a connection that is opened on demand");
     }
     nodes.stop_all().await;
@@ -361,14 +530,24 @@ async fn second_process_with_the_same_node_id_is_not_mistaken_for_the_node() {
     let real = until("it is reached", TEST_TIMEOUT, || peers.incarnation(id(4)));
     let callers = peers.callers();
     let config = nodes.config(4, "127.0.0.1:0".into(), "127.0.0.1:0".into());
-    let second =
-        tokio::spawn(klog::broker::Server::start(klog::broker::ServerConfig { data: config.data.with_extension("second"), ..config }));
+    let second = tokio::spawn(klog::broker::Server::start(klog::broker::ServerConfig {
+        data: config.data.with_extension("second"),
+        ..config
+    }));
     until("both processes have connected", TEST_TIMEOUT, || {
         (callers.borrow().iter().filter(|caller| caller.id == id(4)).count() == 2).then_some(())
     });
     // Let some time pass between the second process's call and the next connection.
     create(&nodes, controller, "t", 1).await;
-    peers.call(id(4), PeerConnectionClass::Ping, 0, &klog::wire::api::k18_api_versions::ApiVersionsRequest::default()).await.unwrap();
+    peers
+        .call(
+            id(4),
+            PeerConnectionClass::Ping,
+            0,
+            &klog::wire::api::k18_api_versions::ApiVersionsRequest::default(),
+        )
+        .await
+        .unwrap();
     assert_eq!(peers.incarnation(id(4)), Some(real));
     second.abort();
     nodes.stop_all().await;
@@ -379,10 +558,15 @@ async fn unregistered_controller_leaves_the_voters_and_logs_it() {
     let mut nodes = InProcessCluster::start(3, &[]).await;
     nodes.open(4).await;
     let leaving = nodes.controller().await;
-    assert_eq!(nodes.call(4, 0, &UnregisterBrokerRequest { broker_id: leaving }).await.error_code, 0);
+    assert_eq!(
+        nodes.call(4, 0, &UnregisterBrokerRequest { broker_id: leaving }).await.error_code,
+        0
+    );
     until_voters(&nodes, 4, &(1..=4).filter(|number| *number != leaving).collect::<Vec<_>>()).await;
     let notices = nodes.server(leaving).node().partitions.notices();
-    until("the message is logged", TEST_TIMEOUT, || notices.take().into_iter().find(|message| message.contains("was unregistered")));
+    until("the message is logged", TEST_TIMEOUT, || {
+        notices.take().into_iter().find(|message| message.contains("was unregistered"))
+    });
     nodes.stop_all().await;
 }
 
@@ -404,15 +588,27 @@ async fn node_with_a_replaced_disk_catches_up_and_votes_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_controller_is_replaced_fenced_and_rejoins() {
-    let settings = ["controller.quorum.election.timeout.ms=400", "broker.heartbeat.interval.ms=200", "broker.session.timeout.ms=4000"];
+    let settings = [
+        "controller.quorum.election.timeout.ms=400",
+        "broker.heartbeat.interval.ms=200",
+        "broker.session.timeout.ms=4000",
+    ];
     let nodes = InProcessCluster::start(3, &settings).await;
     create(&nodes, 1, "before", 3).await;
     let alone = nodes.controller().await;
     let others: Vec<i32> = nodes.running().into_iter().filter(|number| *number != alone).collect();
     nodes.isolate(alone);
     for number in &others {
-        nodes.until(*number, "another leads", |node| node.controller().is_some_and(|leader| leader != id(alone))).await;
-        nodes.until(*number, "it is fenced", |node| node.image().broker(id(alone)).is_some_and(|broker| broker.fenced)).await;
+        nodes
+            .until(*number, "another leads", |node| {
+                node.controller().is_some_and(|leader| leader != id(alone))
+            })
+            .await;
+        nodes
+            .until(*number, "it is fenced", |node| {
+                node.image().broker(id(alone)).is_some_and(|broker| broker.fenced)
+            })
+            .await;
     }
     // It steps down without hearing from the others.
     nodes.until(alone, "it has stepped down", |node| node.controller() != Some(id(alone))).await;
@@ -420,19 +616,27 @@ async fn isolated_controller_is_replaced_fenced_and_rejoins() {
     assert!(nodes.server(alone).node().image().topic("meanwhile").is_none());
     nodes.heal(alone);
     for number in 1..=3 {
-        nodes.until(number, "all are there", |node| node.image().brokers().all(|broker| !broker.fenced)).await;
-        nodes.until(number, "the topic is there", |node| node.image().topic("meanwhile").is_some()).await;
+        nodes
+            .until(number, "all are there", |node| {
+                node.image().brokers().all(|broker| !broker.fenced)
+            })
+            .await;
+        nodes
+            .until(number, "the topic is there", |node| node.image().topic("meanwhile").is_some())
+            .await;
     }
     nodes.stop_all().await;
 }
 
-/// An ACL that the new controller created would survive, while the client was told that nothing matched.
+/// An ACL that the new controller created would survive, while the client was told that nothing
+/// matched.
 #[tokio::test(flavor = "multi_thread")]
 async fn isolated_controller_does_not_confirm_a_no_op() {
     let nodes = InProcessCluster::start(3, &[]).await;
     let alone = nodes.controller().await;
     nodes.isolate(alone);
-    let response = nodes.server(alone).node().control(klog::controller::Command::DeleteAcls(Vec::new())).await;
+    let response =
+        nodes.server(alone).node().control(klog::controller::Command::DeleteAcls(Vec::new())).await;
     assert!(response.is_err(), "{response:?}");
     nodes.heal(alone);
     nodes.stop_all().await;
@@ -446,7 +650,9 @@ async fn controlled_shutdown_moves_leadership_first() {
     for number in 1..=3 {
         nodes.until(number, "the topic is there", |node| node.image().topic("t").is_some()).await;
     }
-    let epoch = |node: &klog::broker::Node| node.image().topic("t").map(|topic| topic.partitions[0].partition_epoch);
+    let epoch = |node: &klog::broker::Node| {
+        node.image().topic("t").map(|topic| topic.partitions[0].partition_epoch)
+    };
     let before = epoch(nodes.server(leaving).node());
     nodes.stop(leaving).await;
     let other = nodes.running()[0];
@@ -454,7 +660,10 @@ async fn controlled_shutdown_moves_leadership_first() {
         .until(other, "others lead", |node| {
             let image = node.image();
             let topic = image.topic("t").unwrap();
-            topic.partitions.iter().all(|partition| partition.leader.is_some_and(|leader| leader != id(leaving)))
+            topic
+                .partitions
+                .iter()
+                .all(|partition| partition.leader.is_some_and(|leader| leader != id(leaving)))
         })
         .await;
     assert!(before <= epoch(nodes.server(other).node()));
@@ -462,10 +671,18 @@ async fn controlled_shutdown_moves_leadership_first() {
     nodes.stop_all().await;
 }
 
-/// Forwards a request to node `to` as another node would. `name` identifies the request, and `earlier_count` is the number of earlier
-/// attempts.
-async fn forwarded<R: Request>(nodes: &InProcessCluster, to: i32, version: i16, request: &R, name: u8, earlier_count: u16) -> R::Response {
-    let header = RequestHeader { key: R::KEY.number(), version, correlation_id: 1, client_id: None };
+/// Forwards a request to node `to` as another node would. `name` identifies the request, and
+/// `earlier_count` is the number of earlier attempts.
+async fn forwarded<R: Request>(
+    nodes: &InProcessCluster,
+    to: i32,
+    version: i16,
+    request: &R,
+    name: u8,
+    earlier_count: u16,
+) -> R::Response {
+    let header =
+        RequestHeader { key: R::KEY.number(), version, correlation_id: 1, client_id: None };
     let request = ForwardRequest {
         frame: encode_request(&header, request).bytes.into(),
         client_host: "/127.0.0.1".to_owned(),
@@ -476,7 +693,13 @@ async fn forwarded<R: Request>(nodes: &InProcessCluster, to: i32, version: i16, 
     let through = nodes.running().into_iter().find(|number| *number != to).unwrap();
     let deadline = Instant::now() + TEST_TIMEOUT;
     let response = loop {
-        let response = nodes.server(through).node().peers.call(id(to), PeerConnectionClass::Forward, 0, &request).await.unwrap();
+        let response = nodes
+            .server(through)
+            .node()
+            .peers
+            .call(id(to), PeerConnectionClass::Forward, 0, &request)
+            .await
+            .unwrap();
         // The others may learn of a new controller just before it becomes active.
         if response.outcome == ANSWERED || deadline < Instant::now() {
             break response;
@@ -488,11 +711,12 @@ async fn forwarded<R: Request>(nodes: &InProcessCluster, to: i32, version: i16, 
     R::Response::get(R::KEY.version(version), &mut input).unwrap()
 }
 
-/// The controller applies a request and dies before responding. The forwarding node retries with the new controller, which must report
-/// success rather than a conflict.
+/// The controller applies a request and dies before responding. The forwarding node retries with
+/// the new controller, which must report success rather than a conflict.
 #[tokio::test(flavor = "multi_thread")]
 async fn forwarded_retry_succeeds_if_the_lost_controller_applied_it() {
-    let mut nodes = InProcessCluster::start(3, &["broker.session.timeout.ms=600000", STABLE_CONTROLLER]).await;
+    let mut nodes =
+        InProcessCluster::start(3, &["broker.session.timeout.ms=600000", STABLE_CONTROLLER]).await;
     let lost = nodes.controller().await;
     create(&nodes, lost, "grown", 2).await;
     create(&nodes, lost, "deleted", 2).await;
@@ -501,16 +725,38 @@ async fn forwarded_retry_succeeds_if_the_lost_controller_applied_it() {
         let topic = k37::RequestTopic { name: "grown".into(), count, assignments: None };
         CreatePartitionsRequest { topics: vec![topic], timeout_ms: 30_000, validate_only: false }
     };
-    let delete = DeleteTopicsRequest { topic_names: vec!["deleted".into()], timeout_ms: 30_000, ..DeleteTopicsRequest::default() };
+    let delete = DeleteTopicsRequest {
+        topic_names: vec!["deleted".into()],
+        timeout_ms: 30_000,
+        ..DeleteTopicsRequest::default()
+    };
 
     let forget = k51::RequestDeletion { name: "gone".into(), mechanism: 1 };
-    let forget = AlterUserScramCredentialsRequest { deletions: vec![forget], ..AlterUserScramCredentialsRequest::default() };
+    let forget = AlterUserScramCredentialsRequest {
+        deletions: vec![forget],
+        ..AlterUserScramCredentialsRequest::default()
+    };
     let partition = k43::RequestTopicPartition { topic: "grown".into(), partitions: vec![0] };
-    let elect = ElectLeadersRequest { topic_partitions: Some(vec![partition]), timeout_ms: 30_000, ..ElectLeadersRequest::default() };
-    for (earlier_count, expected) in [(0, [ErrorCode::ResourceNotFound, ErrorCode::ElectionNotNeeded]), (1, [ErrorCode::None; 2])] {
-        let forgotten = forwarded(&nodes, lost, 0, &forget, 6, earlier_count).await.results[0].error_code;
-        let elected = forwarded(&nodes, lost, 2, &elect, 7, earlier_count).await.replica_election_results[0].partition_result[0].error_code;
-        assert_eq!([forgotten, elected].map(ErrorCode::from), expected, "sent {earlier_count} times before");
+    let elect = ElectLeadersRequest {
+        topic_partitions: Some(vec![partition]),
+        timeout_ms: 30_000,
+        ..ElectLeadersRequest::default()
+    };
+    for (earlier_count, expected) in [
+        (0, [ErrorCode::ResourceNotFound, ErrorCode::ElectionNotNeeded]),
+        (1, [ErrorCode::None; 2]),
+    ] {
+        let forgotten =
+            forwarded(&nodes, lost, 0, &forget, 6, earlier_count).await.results[0].error_code;
+        let elected =
+            forwarded(&nodes, lost, 2, &elect, 7, earlier_count).await.replica_election_results[0]
+                .partition_result[0]
+                .error_code;
+        assert_eq!(
+            [forgotten, elected].map(ErrorCode::from),
+            expected,
+            "sent {earlier_count} times before"
+        );
     }
 
     let message = forwarded(&nodes, lost, 7, &own, 1, 0).await.topics.remove(0);
@@ -523,16 +769,33 @@ async fn forwarded_retry_succeeds_if_the_lost_controller_applied_it() {
     assert_eq!(forwarded(&nodes, next, 3, &grow(5), 2, 1).await.results[0].error_code, 0);
     assert_eq!(forwarded(&nodes, next, 5, &delete, 3, 1).await.responses[0].error_code, 0);
 
-    // A retry of an unapplied change, and another client's identical request, get the normal errors.
-    assert_eq!(ErrorCode::from(forwarded(&nodes, next, 3, &grow(4), 4, 1).await.results[0].error_code), ErrorCode::InvalidPartitions);
-    assert_eq!(ErrorCode::from(forwarded(&nodes, next, 7, &own, 5, 0).await.topics[0].error_code), ErrorCode::TopicAlreadyExists);
-    assert_eq!(ErrorCode::from(nodes.call(next, 7, &own).await.topics[0].error_code), ErrorCode::TopicAlreadyExists);
-    assert_eq!(ErrorCode::from(nodes.call(next, 3, &grow(5)).await.results[0].error_code), ErrorCode::InvalidPartitions);
-    assert_eq!(ErrorCode::from(nodes.call(next, 5, &delete).await.responses[0].error_code), ErrorCode::UnknownTopicOrPartition);
+    // A retry of an unapplied change, and another client's identical request, get the normal
+    // errors.
+    assert_eq!(
+        ErrorCode::from(forwarded(&nodes, next, 3, &grow(4), 4, 1).await.results[0].error_code),
+        ErrorCode::InvalidPartitions
+    );
+    assert_eq!(
+        ErrorCode::from(forwarded(&nodes, next, 7, &own, 5, 0).await.topics[0].error_code),
+        ErrorCode::TopicAlreadyExists
+    );
+    assert_eq!(
+        ErrorCode::from(nodes.call(next, 7, &own).await.topics[0].error_code),
+        ErrorCode::TopicAlreadyExists
+    );
+    assert_eq!(
+        ErrorCode::from(nodes.call(next, 3, &grow(5)).await.results[0].error_code),
+        ErrorCode::InvalidPartitions
+    );
+    assert_eq!(
+        ErrorCode::from(nodes.call(next, 5, &delete).await.responses[0].error_code),
+        ErrorCode::UnknownTopicOrPartition
+    );
     nodes.stop_all().await;
 }
 
-/// The client's request opens the node's connection to the controller, which all forwarded requests share.
+/// The client's request opens the node's connection to the controller, which all forwarded requests
+/// share.
 #[tokio::test(flavor = "multi_thread")]
 async fn client_that_does_not_read_does_not_block_forwarding() {
     let mut nodes = InProcessCluster::prepare(3, &[STABLE_CONTROLLER], "127.0.0.1");
@@ -541,22 +804,43 @@ async fn client_that_does_not_read_does_not_block_forwarding() {
     let controller = nodes.controller().await;
     let other = controller % 3 + 1;
     let frame = |key: ApiKey, version, encode: &dyn Fn(&RequestHeader) -> Vec<u8>| {
-        let bytes = encode(&RequestHeader { key: key.number(), version, correlation_id: 0, client_id: None });
+        let bytes = encode(&RequestHeader {
+            key: key.number(),
+            version,
+            correlation_id: 0,
+            client_id: None,
+        });
         [&u32::try_from(bytes.len()).unwrap().to_be_bytes()[..], &bytes].concat()
     };
     // Prepare a small request whose response is cheap to build and larger than the socket buffers.
     for number in 0..6 {
         let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        klog.args(["-b", &nodes.server(controller).address().to_string(), "quota", "set", "producer_byte_rate=1", "--client-id"]);
+        klog.args([
+            "-b",
+            &nodes.server(controller).address().to_string(),
+            "quota",
+            "set",
+            "producer_byte_rate=1",
+            "--client-id",
+        ]);
         klog.arg(format!("{number:030000}")).assert().success();
     }
     nodes.call(controller, 5, &new_topic("later", 1)).await;
-    nodes.until(other, "the node has applied the changes", |node| node.image().topic("later").is_some()).await;
-    let filler = frame(ApiKey::DescribeClientQuotas, 0, &|header| encode_request(header, &DescribeClientQuotasRequest::default()).bytes);
-    let last = frame(ApiKey::CreateTopics, 5, &|header| encode_request(header, &new_topic("unread", 1)).bytes);
+    nodes
+        .until(other, "the node has applied the changes", |node| {
+            node.image().topic("later").is_some()
+        })
+        .await;
+    let filler = frame(ApiKey::DescribeClientQuotas, 0, &|header| {
+        encode_request(header, &DescribeClientQuotasRequest::default()).bytes
+    });
+    let last = frame(ApiKey::CreateTopics, 5, &|header| {
+        encode_request(header, &new_topic("unread", 1)).bytes
+    });
     let mut stalled_clients = Vec::new();
-    // The broker normally starts the last request before it writes the first response. If the machine stalls just then, the connection
-    // blocks on the write instead, so retry with another client.
+    // The broker normally starts the last request before it writes the first response. If the
+    // machine stalls just then, the connection blocks on the write instead, so retry with another
+    // client.
     loop {
         assert!(stalled_clients.len() < 20, "its request does not go on");
         let socket = TcpSocket::new_v4().unwrap();
@@ -564,7 +848,8 @@ async fn client_that_does_not_read_does_not_block_forwarding() {
         let mut client = socket.connect(nodes.server(other).address()).await.unwrap();
         client.write_all(&[&filler[..], &last].concat()).await.unwrap();
         stalled_clients.push(client);
-        let created = nodes.until(other, "its request goes on", |node| node.image().topic("unread").is_some());
+        let created = nodes
+            .until(other, "its request goes on", |node| node.image().topic("unread").is_some());
         if tokio::time::timeout(Duration::from_secs(2), created).await.is_ok() {
             break;
         }
@@ -572,10 +857,12 @@ async fn client_that_does_not_read_does_not_block_forwarding() {
     assert_eq!(nodes.call(other, 5, &new_topic("t", 1)).await.topics[0].error_code, 0);
 }
 
-/// After the network heals, the abandoned request would be applied on top of whatever was done instead.
+/// After the network heals, the abandoned request would be applied on top of whatever was done
+/// instead.
 #[tokio::test(flavor = "multi_thread")]
 async fn abandoned_request_is_not_sent_after_the_network_heals() {
-    let nodes = InProcessCluster::start(3, &["broker.session.timeout.ms=600000", STABLE_CONTROLLER]).await;
+    let nodes =
+        InProcessCluster::start(3, &["broker.session.timeout.ms=600000", STABLE_CONTROLLER]).await;
     let controller = nodes.controller().await;
     let number = controller % 3 + 1;
     let node = nodes.server(number).node();

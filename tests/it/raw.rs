@@ -47,7 +47,12 @@ impl RawConnection {
     pub fn read_frame(&mut self) -> io::Result<Option<Bytes>> {
         let mut length = [0; 4];
         match self.stream.read_exact(&mut length) {
-            Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+                ) =>
+            {
                 return Ok(None);
             }
             other => other?,
@@ -67,14 +72,22 @@ impl RawConnection {
     /// Sends a request and returns its correlation id.
     pub fn send<R: ApiRequest>(&mut self, version: i16, request: &R) -> io::Result<i32> {
         self.correlation_id += 1;
-        let header =
-            RequestHeader { key: R::API.number(), version, correlation_id: self.correlation_id, client_id: Some("by hand".to_owned()) };
+        let header = RequestHeader {
+            key: R::API.number(),
+            version,
+            correlation_id: self.correlation_id,
+            client_id: Some("by hand".to_owned()),
+        };
         self.send_frame(&encode_request(&header, request).bytes)?;
         Ok(self.correlation_id)
     }
 
     /// Sends requests in one write and returns their correlation ids.
-    pub fn send_pipelined<R: ApiRequest>(&mut self, version: i16, requests: &[R]) -> io::Result<Vec<i32>> {
+    pub fn send_pipelined<R: ApiRequest>(
+        &mut self,
+        version: i16,
+        requests: &[R],
+    ) -> io::Result<Vec<i32>> {
         let (bytes, ids) = self.frames(version, requests);
         self.send_bytes(&bytes).map(|()| ids)
     }
@@ -86,8 +99,12 @@ impl RawConnection {
         for request in requests {
             self.correlation_id += 1;
             ids.push(self.correlation_id);
-            let header =
-                RequestHeader { key: R::API.number(), version, correlation_id: self.correlation_id, client_id: Some("by hand".to_owned()) };
+            let header = RequestHeader {
+                key: R::API.number(),
+                version,
+                correlation_id: self.correlation_id,
+                client_id: Some("by hand".to_owned()),
+            };
             let frame = encode_request(&header, request).bytes;
             bytes.extend_from_slice(&i32::try_from(frame.len()).unwrap().to_be_bytes());
             bytes.extend_from_slice(&frame);
@@ -95,7 +112,8 @@ impl RawConnection {
         (bytes, ids)
     }
 
-    /// Reads the next response and its correlation id. Returns `None` if the peer has closed the connection.
+    /// Reads the next response and its correlation id. Returns `None` if the peer has closed the
+    /// connection.
     pub fn read<R: ApiRequest>(&mut self, version: i16) -> io::Result<Option<(i32, R::Response)>> {
         let Some(frame) = self.read_frame()? else { return Ok(None) };
         let mut input = Reader::new(frame);
@@ -108,13 +126,16 @@ impl RawConnection {
     /// Sends a request and reads its response.
     pub fn call<R: ApiRequest>(&mut self, version: i16, request: &R) -> R::Response {
         let sent = self.send(version, request).unwrap();
-        let (correlation_id, response) = self.read::<R>(version).unwrap().expect("the node closed the connection");
+        let (correlation_id, response) =
+            self.read::<R>(version).unwrap().expect("the node closed the connection");
         assert_eq!(correlation_id, sent);
         response
     }
 }
 
-/// Builds an ApiVersions frame of `bytes_len` bytes, with its length prefix. Its version is unknown, so the broker ignores the body.
+/// Builds an ApiVersions frame of `bytes_len` bytes, with its length prefix. Its version is
+/// unknown, so the broker ignores the body.
 pub fn padded_request(bytes_len: usize) -> Vec<u8> {
-    [&u32::try_from(bytes_len).unwrap().to_be_bytes()[..], &[0, 18, 0, 99], &vec![0; bytes_len - 4]].concat()
+    [&u32::try_from(bytes_len).unwrap().to_be_bytes()[..], &[0, 18, 0, 99], &vec![0; bytes_len - 4]]
+        .concat()
 }

@@ -1,4 +1,5 @@
-//! `klog cluster fault`, checked with single requests. The lane `request-faults` checks how real clients react.
+//! `klog cluster fault`, checked with single requests. The lane `request-faults` checks how real
+//! clients react.
 
 mod apis;
 mod trace;
@@ -32,11 +33,15 @@ impl Fixture {
     fn new(nodes_count: usize) -> Fixture {
         let sandbox = Sandbox::with_nodes(nodes_count);
         sandbox.run("topic create orders -p 2 -r 1").assert_success();
-        let addresses: Vec<String> = sandbox.status()["brokers"].as_str().unwrap().split(',').map(str::to_owned).collect();
+        let addresses: Vec<String> =
+            sandbox.status()["brokers"].as_str().unwrap().split(',').map(str::to_owned).collect();
         let mut connection = RawConnection::connect(&addresses[0]).unwrap();
         let topic_id = until("node 1 knows the topic", TEST_TIMEOUT, || {
             let topics = connection.call(12, &MetadataRequest::default()).topics;
-            topics.iter().find(|topic| topic.name.as_deref() == Some("orders")).map(|topic| topic.topic_id)
+            topics
+                .iter()
+                .find(|topic| topic.name.as_deref() == Some("orders"))
+                .map(|topic| topic.topic_id)
         });
         Fixture { sandbox, addresses, topic_id }
     }
@@ -88,11 +93,16 @@ fn produce(acks: i16, partitions: &[i32]) -> ProduceRequest {
 
 fn produce_errors(connection: &mut RawConnection, partitions: &[i32]) -> Vec<ErrorCode> {
     let response = connection.call(9, &produce(-1, partitions));
-    response.responses[0].partition_responses.iter().map(|partition| partition.error_code.into()).collect()
+    response.responses[0]
+        .partition_responses
+        .iter()
+        .map(|partition| partition.error_code.into())
+        .collect()
 }
 
 fn list_groups_fails(connection: &mut RawConnection) -> bool {
-    connection.call(4, &ListGroupsRequest::default()).error_code == ErrorCode::PolicyViolation.code()
+    connection.call(4, &ListGroupsRequest::default()).error_code
+        == ErrorCode::PolicyViolation.code()
 }
 
 #[test]
@@ -109,9 +119,15 @@ fn errors_fail_only_matching_partitions_and_take_turns() {
     for expected in [first, first, ok, second, ok, ok] {
         assert_eq!(produce_errors(&mut connection, &[0, 1]), [ok, expected]);
     }
-    assert_eq!((fixture.hits(), fixture.end_offset(0), fixture.end_offset(1)), (vec![0, 0, 2, 1], 6, 3));
+    assert_eq!(
+        (fixture.hits(), fixture.end_offset(0), fixture.end_offset(1)),
+        (vec![0, 0, 2, 1], 6, 3)
+    );
     let list = fixture.sandbox.cluster("fault list").stdout;
-    assert!(list.contains("3\tapi=Produce topic=orders partition=1\terror NOT_ENOUGH_REPLICAS\t2\t2\n"), "{list}");
+    assert!(
+        list.contains("3\tapi=Produce topic=orders partition=1\terror NOT_ENOUGH_REPLICAS\t2\t2\n"),
+        "{list}"
+    );
 
     fixture.sandbox.cluster("fault remove 1 9").assert_failure(1, &["fault 9", "does not exist"]);
     assert_eq!(fixture.sandbox.cluster("fault remove 1 --json").json(), json!({ "removed": [1] }));
@@ -128,14 +144,21 @@ fn errors_fail_only_matching_partitions_and_take_turns() {
 #[test]
 fn closing_faults_store_only_what_they_should() {
     let fixture = Fixture::new(1);
-    // The second of three pipelined requests is hit. The first still gets its response, and the third is never read.
-    for (action, acks, stored_count) in [("--drop-response", -1, 2), ("--disconnect", -1, 1), ("--error CORRUPT_MESSAGE", 0, 1)] {
+    // The second of three pipelined requests is hit. The first still gets its response, and the
+    // third is never read.
+    for (action, acks, stored_count) in
+        [("--drop-response", -1, 2), ("--disconnect", -1, 1), ("--error CORRUPT_MESSAGE", 0, 1)]
+    {
         fixture.add(&format!("--api Produce --every 2 --times 1 {action}"));
         let before = fixture.end_offset(0);
         let mut connection = fixture.connect(1);
         connection.send_pipelined(9, &vec![produce(acks, &[0]); 3]).unwrap();
         let responses_count = std::iter::from_fn(|| connection.read_frame().unwrap()).count();
-        assert_eq!((responses_count, fixture.end_offset(0) - before), (usize::from(acks != 0), stored_count), "{action}");
+        assert_eq!(
+            (responses_count, fixture.end_offset(0) - before),
+            (usize::from(acks != 0), stored_count),
+            "{action}"
+        );
     }
 }
 
@@ -151,7 +174,10 @@ fn a_delay_holds_the_request_until_its_fault_is_removed() {
     assert!(connection.read::<ProduceRequest>(9).unwrap().is_some());
     fixture.add("--api Produce --delay 5ms");
     fixture.add("--throttle 7ms");
-    assert_eq!((connection.call(9, &produce(1, &[0])).throttle_time_ms, fixture.hits()), (7, vec![1, 1]));
+    assert_eq!(
+        (connection.call(9, &produce(1, &[0])).throttle_time_ms, fixture.hits()),
+        (7, vec![1, 1])
+    );
     assert_eq!(fixture.end_offset(0), 2);
 }
 
@@ -164,10 +190,24 @@ fn a_fetch_session_reports_the_error_of_an_idle_partition() {
     (0..2).for_each(|index| add(&mut request.topics[0].partitions).partition = index);
     let session_id = connection.call(16, &request).session_id;
     let mut fetch = |session_epoch, max_wait_ms| {
-        let response =
-            connection.call(16, &FetchRequest { session_id, session_epoch, max_wait_ms, min_bytes: 1, ..FetchRequest::default() });
+        let response = connection.call(
+            16,
+            &FetchRequest {
+                session_id,
+                session_epoch,
+                max_wait_ms,
+                min_bytes: 1,
+                ..FetchRequest::default()
+            },
+        );
         assert_eq!(response.error_code, 0);
-        Vec::from_iter(response.responses.iter().flat_map(|topic| &topic.partitions).map(|it| (it.partition_index, it.error_code)))
+        Vec::from_iter(
+            response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .map(|it| (it.partition_index, it.error_code)),
+        )
     };
     assert_eq!((fetch(1, 0), fetch(2, 0)), (vec![], vec![]));
     fixture.add("--api Fetch -t orders -p 1 --error OFFSET_OUT_OF_RANGE --times 1");
@@ -189,8 +229,18 @@ fn forwarded_requests_fail_in_part_and_count_once() {
             topic.replication_factor = 1;
         }
         let response = fixture.connect(node).call(7, &request);
-        let results: Vec<_> = response.topics.iter().map(|topic| (topic.name.clone(), ErrorCode::from(topic.error_code))).collect();
-        assert_eq!(results, [(format!("allowed-{node}"), ErrorCode::None), ("denied".to_owned(), ErrorCode::PolicyViolation)]);
+        let results: Vec<_> = response
+            .topics
+            .iter()
+            .map(|topic| (topic.name.clone(), ErrorCode::from(topic.error_code)))
+            .collect();
+        assert_eq!(
+            results,
+            [
+                (format!("allowed-{node}"), ErrorCode::None),
+                ("denied".to_owned(), ErrorCode::PolicyViolation)
+            ]
+        );
         assert_eq!(response.throttle_time_ms, 3);
     }
     assert_eq!(fixture.hits(), [3, 3]);
@@ -207,7 +257,10 @@ fn times_is_exact_across_nodes_kills_and_pauses() {
     };
     fixture.add("--api ListGroups --error POLICY_VIOLATION --times 250");
     let total: usize = std::thread::scope(|scope| {
-        let threads: Vec<_> = [1, 1, 2, 2, 3, 3].into_iter().map(|node| scope.spawn(move || failures(node, 100))).collect();
+        let threads: Vec<_> = [1, 1, 2, 2, 3, 3]
+            .into_iter()
+            .map(|node| scope.spawn(move || failures(node, 100)))
+            .collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).sum()
     });
     assert_eq!(total, 250);
@@ -235,15 +288,22 @@ fn times_is_exact_across_nodes_kills_and_pauses() {
 fn replication_the_launcher_and_its_services_never_match() {
     let sandbox = Sandbox::new();
     fs::write(sandbox.path("seed"), "one\n").unwrap();
-    let file = "nodes: 3\nport: auto\nwith: registry\nsettings: {broker.session.timeout.ms: 20000}\n\
-                topics: {orders: {partitions: 1, replicas: 3}}\nseeds: [{topic: orders, file: seed}]\n\
-                faults:\n  - {api: Produce, error: INVALID_RECORD, times: 1}\n  - {api: Fetch, disconnect: true}\n";
+    let file = "nodes: 3\nport: auto\nwith: registry\n\
+         settings: {broker.session.timeout.ms: 20000}\n\
+         topics: {orders: {partitions: 1, replicas: 3}}\n\
+         seeds: [{topic: orders, file: seed}]\n\
+         faults:\n  - {api: Produce, error: INVALID_RECORD, times: 1}\n  - {api: Fetch, \
+         disconnect: true}\n";
     fs::write(sandbox.path("cluster.yaml"), file).unwrap();
     for _ in 0..2 {
-        sandbox.cluster(&format!("up -d -f {}", sandbox.path("cluster.yaml").display())).assert_success();
+        sandbox
+            .cluster(&format!("up -d -f {}", sandbox.path("cluster.yaml").display()))
+            .assert_success();
         assert_eq!(hits(&sandbox), [0, 0]);
     }
-    sandbox.run(&format!("produce orders -l {}", sandbox.path("seed").display())).assert_failure(1, &["INVALID_RECORD"]);
+    sandbox
+        .run(&format!("produce orders -l {}", sandbox.path("seed").display()))
+        .assert_failure(1, &["INVALID_RECORD"]);
     sandbox.produce("orders", "two");
     sandbox.cluster("fault add --disconnect").assert_success();
     sandbox.cluster("restart 2").assert_success();
@@ -273,8 +333,11 @@ fn invalid_faults_are_usage_errors() {
     ] {
         sandbox.cluster(&format!("fault add {flags}")).assert_failure(2, &[expected]);
     }
-    fs::write(sandbox.path("cluster.yaml"), "port: auto\nfaults: [{api: Fetsh, delay: 1s}]").unwrap();
-    sandbox.cluster(&format!("up -d -f {}", sandbox.path("cluster.yaml").display())).assert_failure(2, &["faults[0]", "Fetch?"]);
+    fs::write(sandbox.path("cluster.yaml"), "port: auto\nfaults: [{api: Fetsh, delay: 1s}]")
+        .unwrap();
+    sandbox
+        .cluster(&format!("up -d -f {}", sandbox.path("cluster.yaml").display()))
+        .assert_failure(2, &["faults[0]", "Fetch?"]);
     for words in ["fault add --disconnect", "fault list", "trace"] {
         sandbox.cluster(words).assert_failure(1, &["local cluster"]);
     }

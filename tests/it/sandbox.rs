@@ -1,4 +1,5 @@
-//! Runs the klog binary with temporary XDG directories, so that each test has its own local clusters and profiles.
+//! Runs the klog binary with temporary XDG directories, so that each test has its own local
+//! clusters and profiles.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -31,7 +32,11 @@ impl CommandOutput {
     /// A process that was killed by a signal gets code -1.
     pub fn from_output(output: &Output) -> CommandOutput {
         let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-        CommandOutput { code: output.status.code().unwrap_or(-1), stdout: text(&output.stdout), stderr: text(&output.stderr) }
+        CommandOutput {
+            code: output.status.code().unwrap_or(-1),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
     }
 
     /// Asserts that the command succeeded.
@@ -62,7 +67,9 @@ impl Sandbox {
     /// Creates a sandbox with a running cluster of `count` nodes and a long broker session timeout.
     pub fn with_nodes(count: usize) -> Sandbox {
         let sandbox = Sandbox::new();
-        sandbox.cluster(&format!("up -d -n {count} --port auto --set {LONG_SESSION}")).assert_success();
+        sandbox
+            .cluster(&format!("up -d -n {count} --port auto --set {LONG_SESSION}"))
+            .assert_success();
         sandbox
     }
 
@@ -76,7 +83,11 @@ impl Sandbox {
 
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(words).stdin(Stdio::null()).env("XDG_DATA_HOME", self.dir.path()).env("XDG_CONFIG_HOME", self.dir.path());
+        command
+            .args(words)
+            .stdin(Stdio::null())
+            .env("XDG_DATA_HOME", self.dir.path())
+            .env("XDG_CONFIG_HOME", self.dir.path());
         for name in ["KLOG_BROKERS", "KLOG_CLUSTER", "BOOTSTRAP_SERVERS"] {
             command.env_remove(name);
         }
@@ -95,7 +106,8 @@ impl Sandbox {
     /// Produces one line with `klog produce WORDS…` and asserts success.
     pub fn produce(&self, words: &str, line: &str) {
         fs::write(self.path("line"), line).unwrap();
-        self.run(&format!("produce -q {words} -l {}", self.path("line").display())).assert_success();
+        self.run(&format!("produce -q {words} -l {}", self.path("line").display()))
+            .assert_success();
     }
 
     /// Runs `klog cluster WORDS…`.
@@ -106,16 +118,24 @@ impl Sandbox {
     /// Finds the `klog serve` processes whose command line mentions this sandbox.
     pub fn nodes(&self) -> Vec<Pid> {
         let dir = self.dir.path().to_str().unwrap();
-        let is_node = |args: Vec<String>| args.iter().any(|arg| arg == "serve") && args.iter().any(|arg| arg.contains(dir));
+        let is_node = |args: Vec<String>| {
+            args.iter().any(|arg| arg == "serve") && args.iter().any(|arg| arg.contains(dir))
+        };
         sys::all_pids().filter(|pid| is_node(sys::command_line(*pid))).map(Pid::from_raw).collect()
     }
 
-    /// Returns `klog cluster status --json`, retrying until every node that is not hidden or isolated has responded.
+    /// Returns `klog cluster status --json`, retrying until every node that is not hidden or
+    /// isolated has responded.
     pub fn status(&self) -> Value {
-        let is_reachable = |node: &Value| node["hidden"] != true && node["cut_from"] == serde_json::json!([]);
+        let is_reachable =
+            |node: &Value| node["hidden"] != true && node["cut_from"] == serde_json::json!([]);
         until("every reachable node responds", TEST_TIMEOUT, || {
             let status = self.cluster("status --json").json();
-            let silent = status["nodes"].as_array().into_iter().flatten().any(|node| node["answers"] == false && is_reachable(node));
+            let silent = status["nodes"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .any(|node| node["answers"] == false && is_reachable(node));
             (!silent).then_some(status)
         })
     }
@@ -133,7 +153,15 @@ impl Sandbox {
     pub fn foreign_data(&self, parent: &str, id: i32) -> PathBuf {
         let data = self.path(parent).join(format!("node-{id}"));
         let other = (id + 70).to_string();
-        let mut node = self.command(&["serve", "--node-id", &other, "--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
+        let mut node = self.command(&[
+            "serve",
+            "--node-id",
+            &other,
+            "--listen",
+            "127.0.0.1:0",
+            "--data",
+            data.to_str().unwrap(),
+        ]);
         let mut node = node.stdout(Stdio::piped()).spawn().unwrap();
         let mut line = String::new();
         BufReader::new(node.stdout.take().unwrap()).read_line(&mut line).unwrap();
@@ -146,13 +174,25 @@ impl Sandbox {
 
 impl Drop for Sandbox {
     fn drop(&mut self) {
-        let homes = fs::read_dir(self.clusters()).into_iter().flatten().flatten().map(|entry| klog::cluster::Home::at(&entry.path()));
-        let services = homes.flat_map(|home| home.services()).filter_map(|service| service.pid.map(Pid::from_raw));
+        let homes = fs::read_dir(self.clusters())
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| klog::cluster::Home::at(&entry.path()));
+        let services = homes
+            .flat_map(|home| home.services())
+            .filter_map(|service| service.pid.map(Pid::from_raw));
         for pid in services.chain(self.nodes()) {
             let _ = kill(pid, Signal::SIGKILL);
         }
-        let files = fs::read_dir(self.clusters().join("dev")).into_iter().flatten().flatten().map(|entry| entry.path());
-        for log in files.filter(|path| thread::panicking() && path.extension().is_some_and(|extension| extension == "log")) {
+        let files = fs::read_dir(self.clusters().join("dev"))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        for log in files.filter(|path| {
+            thread::panicking() && path.extension().is_some_and(|extension| extension == "log")
+        }) {
             eprintln!("--- {}:\n{}", log.display(), fs::read_to_string(&log).unwrap_or_default());
         }
     }

@@ -1,4 +1,5 @@
-//! `klog serve` as a process: readiness, shutdown, rejected configs and directories, and durability across restarts.
+//! `klog serve` as a process: readiness, shutdown, rejected configs and directories, and durability
+//! across restarts.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -65,14 +66,21 @@ fn node_serves_even_if_stdout_is_unwritable() {
     let full = fs::File::options().write(true).open("/dev/full").unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["serve", "-q", "--listen", "127.0.0.1:0", "--data"]).arg(dir.path().join("data"));
-    let mut node = command.stdin(Stdio::null()).stdout(full).stderr(Stdio::piped()).spawn().unwrap();
+    let mut node =
+        command.stdin(Stdio::null()).stdout(full).stderr(Stdio::piped()).spawn().unwrap();
     let mut message = String::new();
     BufReader::new(node.stderr.as_mut().unwrap()).read_line(&mut message).unwrap();
     let address = message.trim_end().rsplit(' ').next().unwrap();
-    let listed = Command::new(env!("CARGO_BIN_EXE_klog")).args(["-b", address, "topic", "list"]).output().unwrap();
+    let listed = Command::new(env!("CARGO_BIN_EXE_klog"))
+        .args(["-b", address, "topic", "list"])
+        .output()
+        .unwrap();
     node.kill().unwrap();
     node.wait().unwrap();
-    assert!(message.contains("cannot write to stdout") && listed.status.success(), "{message}{listed:?}");
+    assert!(
+        message.contains("cannot write to stdout") && listed.status.success(),
+        "{message}{listed:?}"
+    );
 }
 
 #[test]
@@ -86,7 +94,14 @@ fn idle_node_uses_little_memory() {
 /// Runs a `klog serve` that must fail without printing a ready line, and returns its stderr.
 pub fn startup_error(arguments: &[&str]) -> String {
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    let output = command.arg("serve").args(arguments).timeout(TEST_TIMEOUT).assert().failure().get_output().clone();
+    let output = command
+        .arg("serve")
+        .args(arguments)
+        .timeout(TEST_TIMEOUT)
+        .assert()
+        .failure()
+        .get_output()
+        .clone();
     assert!(output.stdout.is_empty());
     String::from_utf8(output.stderr).unwrap()
 }
@@ -96,7 +111,14 @@ pub fn startup_error(arguments: &[&str]) -> String {
 fn descriptor_that_was_not_inherited_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     for number in 3..20 {
-        let text = startup_error(&["--listen", "127.0.0.1:0", "--http", &format!("fd:{number}"), "--data", dir.path().to_str().unwrap()]);
+        let text = startup_error(&[
+            "--listen",
+            "127.0.0.1:0",
+            "--http",
+            &format!("fd:{number}"),
+            "--data",
+            dir.path().to_str().unwrap(),
+        ]);
         assert!(text.contains(&format!("fd:{number}")), "{text}");
     }
 }
@@ -108,7 +130,10 @@ fn second_process_on_the_same_data_dir_is_rejected() {
     assert!(text.contains(node.data().to_str().unwrap()), "{text}");
     // An operator might delete the lock file, thinking that it is stale.
     fs::remove_file(node.data().join(".lock")).unwrap();
-    assert!(startup_error(&["--listen", "127.0.0.1:0", "--data", node.data().to_str().unwrap()]).contains("in use"));
+    assert!(
+        startup_error(&["--listen", "127.0.0.1:0", "--data", node.data().to_str().unwrap()])
+            .contains("in use")
+    );
     fill(&node, "untouched", 1);
 }
 
@@ -116,17 +141,29 @@ fn second_process_on_the_same_data_dir_is_rejected() {
 fn inconsistent_configs_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     for (settings, message) in [
-        (&["log.cleaner.min.compaction.lag.ms=2", "log.cleaner.max.compaction.lag.ms=1"][..], "must not be more than"),
-        (&["group.consumer.session.timeout.ms=3000"], "at least 45000 (group.consumer.min.session.timeout.ms)"),
+        (
+            &["log.cleaner.min.compaction.lag.ms=2", "log.cleaner.max.compaction.lag.ms=1"][..],
+            "must not be more than",
+        ),
+        (
+            &["group.consumer.session.timeout.ms=3000"],
+            "at least 45000 (group.consumer.min.session.timeout.ms)",
+        ),
         (
             &["group.consumer.min.session.timeout.ms=1", "group.consumer.session.timeout.ms=5000"],
             "more than consumer.heartbeat.interval.ms",
         ),
-        (&["group.min.session.timeout.ms=2000000"], "must not be more than group.max.session.timeout.ms"),
+        (
+            &["group.min.session.timeout.ms=2000000"],
+            "must not be more than group.max.session.timeout.ms",
+        ),
         (&["default.replication.factor=0"], "at least 1"),
         (&["group.consumer.assignors=com.example.Mine"], "one of: uniform, range"),
         (&["principal.builder.class=com.example.Mine"], "DefaultKafkaPrincipalBuilder"),
-        (&["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"], "unsupported authorizer com.example"),
+        (
+            &["authorizer.class.name=com.example.StandardAuthorizer", "super.users=User:a"],
+            "unsupported authorizer com.example",
+        ),
         (&["listener.security.protocol.map=PLAINTEXT:SASL_SSL"], "PLAINTEXT uses SASL_SSL"),
         (&["max.connections.per.ip=0"], "allows at least one address"),
         (&["offsets.topic.num.partitions=10001"], "no more than 10000"),
@@ -162,17 +199,22 @@ fn node_that_cannot_join_logs_why() {
         &format!("1@{port}"),
     ]);
     second.arg("--data").arg(dir.path().join("second")).env("KLOG_CLUSTER_SECRET", "another");
-    let mut second = second.stdout(Stdio::null()).stderr(fs::File::create(&message).unwrap()).spawn().unwrap();
+    let mut second =
+        second.stdout(Stdio::null()).stderr(fs::File::create(&message).unwrap()).spawn().unwrap();
     let result = std::panic::catch_unwind(|| {
-        for words in ["failed: the cluster secrets differ", "waiting for a majority of the voters"] {
-            until(words, TEST_TIMEOUT / 4, || fs::read_to_string(&message).unwrap().contains(words).then_some(()));
+        for words in ["failed: the cluster secrets differ", "waiting for a majority of the voters"]
+        {
+            until(words, TEST_TIMEOUT / 4, || {
+                fs::read_to_string(&message).unwrap().contains(words).then_some(())
+            });
         }
     });
     second.kill().and_then(|()| second.wait()).unwrap();
     result.unwrap();
 }
 
-/// Shutdown must not wait for long operations such as compaction. The supervisor would kill the node, or find its directory still locked.
+/// Shutdown must not wait for long operations such as compaction. The supervisor would kill the
+/// node, or find its directory still locked.
 #[test]
 fn node_blocked_on_disk_io_still_stops_on_sigterm() {
     let dir = tempfile::tempdir().unwrap();
@@ -180,7 +222,9 @@ fn node_blocked_on_disk_io_still_stops_on_sigterm() {
     mkfifo(&certificate, Mode::S_IRUSR | Mode::S_IWUSR).unwrap();
     let setting = format!("ssl.keystore.location={}", certificate.display());
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["serve", "--listen", "127.0.0.1:0", "--set", &setting, "--data"]).arg(dir.path().join("data"));
+    command
+        .args(["serve", "--listen", "127.0.0.1:0", "--set", &setting, "--data"])
+        .arg(dir.path().join("data"));
     let mut node = command.stdout(Stdio::null()).spawn().unwrap();
     // Opening the FIFO succeeds once the node reads it, and the read blocks while it stays open.
     let reading = fs::OpenOptions::new().write(true).open(&certificate).unwrap();
@@ -195,10 +239,21 @@ fn node_blocked_on_disk_io_still_stops_on_sigterm() {
 fn deleted_topic_leaves_no_files() {
     let node = Node::start();
     fill(&node, "gone", 10);
-    let found = || fs::read_dir(node.data()).unwrap().any(|entry| entry.unwrap().file_name().to_str().unwrap().starts_with("gone-"));
+    let found = || {
+        fs::read_dir(node.data())
+            .unwrap()
+            .any(|entry| entry.unwrap().file_name().to_str().unwrap().starts_with("gone-"))
+    };
     assert!(found());
-    let request = DeleteTopicsRequest { topic_names: vec!["gone".to_owned()], timeout_ms: 30_000, ..DeleteTopicsRequest::default() };
-    assert_eq!(RawConnection::connect(node.address()).unwrap().call(5, &request).responses[0].error_code, 0);
+    let request = DeleteTopicsRequest {
+        topic_names: vec!["gone".to_owned()],
+        timeout_ms: 30_000,
+        ..DeleteTopicsRequest::default()
+    };
+    assert_eq!(
+        RawConnection::connect(node.address()).unwrap().call(5, &request).responses[0].error_code,
+        0
+    );
     until("the files are gone", TEST_TIMEOUT, || (!found()).then_some(()));
 }
 
@@ -207,7 +262,8 @@ fn port_in_use_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let text = startup_error(&["--listen", &address, "--data", dir.path().join("data").to_str().unwrap()]);
+    let text =
+        startup_error(&["--listen", &address, "--data", dir.path().join("data").to_str().unwrap()]);
     assert!(text.contains(&address), "{text}");
 }
 
@@ -217,11 +273,19 @@ fn data_dir_of_another_node_is_rejected() {
     let data = dir.path().join("data");
     let mut node = Node::open(&data, &["--node-id", "7"]);
     node.stop();
-    let text = startup_error(&["--listen", "127.0.0.1:0", "--node-id", "8", "--data", data.to_str().unwrap()]);
+    let text = startup_error(&[
+        "--listen",
+        "127.0.0.1:0",
+        "--node-id",
+        "8",
+        "--data",
+        data.to_str().unwrap(),
+    ]);
     assert!(text.contains('7') && text.contains('8'), "{text}");
 }
 
-/// A node treats partitions that are missing from the metadata as deleted. Without metadata, that would be all of them.
+/// A node treats partitions that are missing from the metadata as deleted. Without metadata, that
+/// would be all of them.
 #[test]
 fn partitions_without_metadata_prevent_startup_and_are_kept() {
     let dir = tempfile::tempdir().unwrap();
@@ -265,14 +329,20 @@ fn truncated_metadata_log_prevents_startup_and_keeps_partitions() {
     // Repeated attempts must keep failing.
     for _ in 0..3 {
         let text = startup_error(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap()]);
-        assert!(text.contains("corrupt or missing") && text.contains("klog-applied and klog-broker-epoch"), "{text}");
+        assert!(
+            text.contains("corrupt or missing")
+                && text.contains("klog-applied and klog-broker-epoch"),
+            "{text}"
+        );
     }
     assert!(fs::read(&log).unwrap() == truncated, "a failed startup changes nothing");
     fs::write(&log, &whole).unwrap();
     assert_eq!(end_offset(&Node::open(&data, &[]), "second"), 3);
     // An operator without a backup can continue with what is left.
     fs::write(&log, truncated).unwrap();
-    ["klog-applied", "klog-broker-epoch"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
+    ["klog-applied", "klog-broker-epoch"]
+        .iter()
+        .for_each(|name| fs::remove_file(data.join(name)).unwrap());
     assert_eq!(end_offset(&Node::open(&data, &[]), "first"), 1);
 }
 
@@ -280,15 +350,21 @@ fn truncated_metadata_log_prevents_startup_and_keeps_partitions() {
 fn metadata_log_inconsistent_with_its_snapshot_is_rejected_without_a_panic() {
     let dir = tempfile::tempdir().unwrap();
     let [own, other] = ["own", "other"].map(|name| dir.path().join(name));
-    let mut node = Node::open(&own, &["--set", "metadata.log.max.record.bytes.between.snapshots=1"]);
+    let mut node =
+        Node::open(&own, &["--set", "metadata.log.max.record.bytes.between.snapshots=1"]);
     ["t", "a", "b", "c"].iter().for_each(|topic| drop(ok(&node, &["topic", "create", topic], b"")));
     node.stop();
     let mut node = Node::open(&other, &[]);
-    ["a", "b", "c", "d", "e", "f", "t"].iter().for_each(|topic| drop(ok(&node, &["topic", "create", topic], b"")));
+    ["a", "b", "c", "d", "e", "f", "t"]
+        .iter()
+        .for_each(|topic| drop(ok(&node, &["topic", "create", topic], b"")));
     node.stop();
     fs::copy(other.join("klog-quorum/raft.log"), own.join("klog-quorum/raft.log")).unwrap();
     let text = startup_error(&["--listen", "127.0.0.1:0", "--data", own.to_str().unwrap()]);
-    assert!(text.contains("is inconsistent with earlier entries") && !text.contains("panicked"), "{text}");
+    assert!(
+        text.contains("is inconsistent with earlier entries") && !text.contains("panicked"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -302,7 +378,9 @@ fn producer_id_block_lost_from_the_metadata_is_not_reused() {
     ok(&node, &["produce", "t"], b"first\n");
     node.kill();
     fs::write(&log, before).unwrap();
-    ["klog-applied", "klog-broker-epoch"].iter().for_each(|name| fs::remove_file(data.join(name)).unwrap());
+    ["klog-applied", "klog-broker-epoch"]
+        .iter()
+        .for_each(|name| fs::remove_file(data.join(name)).unwrap());
     let node = Node::open(&data, &[]);
     ok(&node, &["produce", "t"], b"second\n");
     assert_eq!(end_offset(&node, "t"), 2);
@@ -338,14 +416,22 @@ fn failed_flush_at_shutdown_exits_with_an_error() {
 fn unknown_config_key_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let text = startup_error(&["--listen", "127.0.0.1:0", "--data", data.to_str().unwrap(), "--set", "num.partitons=3"]);
+    let text = startup_error(&[
+        "--listen",
+        "127.0.0.1:0",
+        "--data",
+        data.to_str().unwrap(),
+        "--set",
+        "num.partitons=3",
+    ]);
     assert!(text.contains("num.partitons"), "{text}");
     assert!(!data.exists() || fs::read_dir(&data).unwrap().next().is_none(), "nothing was made");
 }
 
 #[test]
 fn repeated_compaction_failure_is_logged_once() {
-    let settings = ["log.cleaner.backoff.ms=20", "log.cleanup.policy=compact", "log.segment.bytes=1048576"];
+    let settings =
+        ["log.cleaner.backoff.ms=20", "log.cleanup.policy=compact", "log.segment.bytes=1048576"];
     let node = Node::start_with(settings.map(|setting| ["--set", setting]).as_flattened());
     let send = || ok(&node, &["produce", "t", "-k", "k", "-z", "none"], &vec![b'x'; 600_000]);
     send();
@@ -353,7 +439,8 @@ fn repeated_compaction_failure_is_logged_once() {
     let in_the_way = node.data().join("t-0/compacting");
     fs::write(&in_the_way, "").unwrap();
     send();
-    let wait_for_log = |words: &str| until(words, TEST_TIMEOUT, || node.stderr().contains(words).then_some(()));
+    let wait_for_log =
+        |words: &str| until(words, TEST_TIMEOUT, || node.stderr().contains(words).then_some(()));
     wait_for_log(&format!("compaction failed and will be retried: {}", in_the_way.display()));
     fs::remove_file(&in_the_way).unwrap();
     wait_for_log("compaction has recovered");
@@ -364,11 +451,14 @@ fn repeated_compaction_failure_is_logged_once() {
 #[test]
 fn oversized_rack_is_truncated_for_old_versions() {
     let node = Node::start_with(&["--set", &format!("broker.rack={}", "é".repeat(20_000))]);
-    let response = RawConnection::connect(node.address()).unwrap().call(1, &klog::wire::api::k03_metadata::MetadataRequest::default());
+    let response = RawConnection::connect(node.address())
+        .unwrap()
+        .call(1, &klog::wire::api::k03_metadata::MetadataRequest::default());
     assert_eq!(response.brokers[0].rack.as_ref().map(String::len), Some(32_766));
 }
 
-/// Each malloc arena keeps freed memory and reserves 64 MiB of address space, so the virtual size counts them.
+/// Each malloc arena keeps freed memory and reserves 64 MiB of address space, so the virtual size
+/// counts them.
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
 fn many_threads_share_few_malloc_arenas() {
@@ -383,7 +473,8 @@ fn many_threads_share_few_malloc_arenas() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn listen_backlog_holds_hundreds_of_connections() {
-    let allowed: usize = fs::read_to_string("/proc/sys/net/core/somaxconn").map_or(128, |text| text.trim().parse().unwrap());
+    let allowed: usize = fs::read_to_string("/proc/sys/net/core/somaxconn")
+        .map_or(128, |text| text.trim().parse().unwrap());
     let node = Node::start();
     node.pause();
     for waiting in 0..allowed.min(500) {
@@ -395,10 +486,15 @@ fn listen_backlog_holds_hundreds_of_connections() {
 
 #[test]
 fn listen_host_name_prefers_ipv4() {
-    let (dir, Some(mut command)) = (tempfile::tempdir().unwrap(), in_mount_namespace()) else { return };
+    let (dir, Some(mut command)) = (tempfile::tempdir().unwrap(), in_mount_namespace()) else {
+        return;
+    };
     let hosts = dir.path().join("hosts");
     fs::write(&hosts, "::1 both\n127.0.0.1 both\n").unwrap();
-    command.args(["sh", "-c", "mount --bind \"$0\" /etc/hosts && exec \"$@\""]).arg(hosts).arg(env!("CARGO_BIN_EXE_klog"));
+    command
+        .args(["sh", "-c", "mount --bind \"$0\" /etc/hosts && exec \"$@\""])
+        .arg(hosts)
+        .arg(env!("CARGO_BIN_EXE_klog"));
     let node = Node::open_with_command(command, &dir.path().join("data"), &["--listen", "both:0"]);
     assert!(node.address().starts_with("127.0.0.1:"), "{}", node.address());
 }
@@ -408,6 +504,15 @@ fn listen_host_name_prefers_ipv4() {
 async fn embedded_server_rejects_a_misspelled_config() {
     let dir = tempfile::tempdir().unwrap();
     let settings = [("sasl.enabled.mechanism".to_owned(), "PLAIN".to_owned())].into();
-    let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: dir.path().join("data"), settings, ..ServerConfig::default() };
-    assert!(Server::start(config).await.is_err_and(|error| error.to_string().contains("sasl.enabled.mechanism")));
+    let config = ServerConfig {
+        listen: "127.0.0.1:0".to_owned(),
+        data: dir.path().join("data"),
+        settings,
+        ..ServerConfig::default()
+    };
+    assert!(
+        Server::start(config)
+            .await
+            .is_err_and(|error| error.to_string().contains("sasl.enabled.mechanism"))
+    );
 }

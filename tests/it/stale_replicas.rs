@@ -1,4 +1,5 @@
-//! A node that is restored, replaced or misconfigured, or whose clock is wrong, changes no data when it leads.
+//! A node that is restored, replaced or misconfigured, or whose clock is wrong, changes no data
+//! when it leads.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,7 +19,8 @@ use crate::sandbox::Sandbox;
 use crate::support::{LONG_SESSION, STABLE_CONTROLLER, TEST_TIMEOUT, until};
 use crate::txn_offsets::TOPIC;
 
-const EAGER: &str = "-c cleanup.policy=compact -c segment.ms=1 -c delete.retention.ms=0 -c min.cleanable.dirty.ratio=0";
+const EAGER: &str = "-c cleanup.policy=compact -c segment.ms=1 -c delete.retention.ms=0 -c \
+     min.cleanable.dirty.ratio=0";
 
 /// Three nodes. Node 3 is the preferred leader of topic `t`.
 struct Cluster(Sandbox);
@@ -26,10 +28,15 @@ struct Cluster(Sandbox);
 impl Cluster {
     fn start(topic_configs: &str, more_configs: &str) -> Cluster {
         let sandbox = Sandbox::new();
-        let configs = "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 --set log.cleaner.backoff.ms=50 \
-                       --set log.retention.check.interval.ms=100 --set replica.fetch.wait.max.ms=100";
-        sandbox.cluster(&format!("up -d --port auto --set {LONG_SESSION} {configs} {more_configs}")).assert_success();
-        sandbox.run(format!("topic create t --assign 3:1:2 {topic_configs}").trim_end()).assert_success();
+        let configs = "--set offsets.topic.num.partitions=1 --set \
+             transaction.state.log.num.partitions=1 --set log.cleaner.backoff.ms=50 --set \
+             log.retention.check.interval.ms=100 --set replica.fetch.wait.max.ms=100";
+        sandbox
+            .cluster(&format!("up -d --port auto --set {LONG_SESSION} {configs} {more_configs}"))
+            .assert_success();
+        sandbox
+            .run(format!("topic create t --assign 3:1:2 {topic_configs}").trim_end())
+            .assert_success();
         Cluster(sandbox)
     }
 
@@ -68,13 +75,23 @@ impl Cluster {
         until("the preferred replica leads", TEST_TIMEOUT, || {
             self.0.cluster("elect");
             let described = self.0.run(&format!("topic describe {topic} --no-headers")).stdout;
-            (described.split_whitespace().nth(2) == Some(&node.to_string()) && self.0.status()["under_replicated"] == 0).then_some(())
+            (described.split_whitespace().nth(2) == Some(&node.to_string())
+                && self.0.status()["under_replicated"] == 0)
+                .then_some(())
         });
     }
 
     fn back_up_node_3(&self) {
         self.0.cluster("stop 3").assert_success();
-        assert!(Command::new("cp").arg("-a").arg(self.data(3)).arg(self.0.path("backup")).status().unwrap().success());
+        assert!(
+            Command::new("cp")
+                .arg("-a")
+                .arg(self.data(3))
+                .arg(self.0.path("backup"))
+                .status()
+                .unwrap()
+                .success()
+        );
         self.0.cluster("start 3").assert_success();
         self.wait_for_leader("t", 3);
     }
@@ -97,41 +114,74 @@ impl Cluster {
         self.0.cluster("restart 3").assert_success();
     }
 
-    /// Restarts node 3 with a clock that is wrong by `days` whenever the file [`Cluster::skew_flag`] exists.
+    /// Restarts node 3 with a clock that is wrong by `days` whenever the file
+    /// [`Cluster::skew_flag`] exists.
     fn restart_node_3_with_skew(&self, days: i32) {
         let library = self.0.path("skew.so");
         let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", &format!("-DFLAG={:?}", self.skew_flag()), &format!("-DDAYS={days}"), "-o"]).arg(&library);
-        assert!(cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/skewed_clock.c"), "-ldl"]).status().unwrap().success());
+        cc.args([
+            "-shared",
+            "-fPIC",
+            &format!("-DFLAG={:?}", self.skew_flag()),
+            &format!("-DDAYS={days}"),
+            "-o",
+        ])
+        .arg(&library);
+        assert!(
+            cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/skewed_clock.c"), "-ldl"])
+                .status()
+                .unwrap()
+                .success()
+        );
         self.0.cluster("stop 3").assert_success();
-        assert!(self.0.command(&["cluster", "start", "3"]).env("LD_PRELOAD", &library).output().unwrap().status.success());
+        assert!(
+            self.0
+                .command(&["cluster", "start", "3"])
+                .env("LD_PRELOAD", &library)
+                .output()
+                .unwrap()
+                .status
+                .success()
+        );
     }
 
     fn skew_flag(&self) -> PathBuf {
         self.0.path("skewed")
     }
 
-    /// Asserts that a topic has records, and that all their timestamps are within an hour of the true time.
+    /// Asserts that a topic has records, and that all their timestamps are within an hour of the
+    /// true time.
     fn assert_stamped_now(&self, topic: &str) {
         let now = WallMs::from(SystemTime::now());
         let stamps = self.0.run(&format!("consume {topic} -e -f %T\\n")).assert_success().stdout;
         assert!(!stamps.is_empty(), "{topic} is empty");
         for stamp in stamps.lines() {
-            assert!(stamp.parse::<i64>().unwrap().abs_diff(now.0) < 3_600_000, "{topic}: {stamp} at {now:?}");
+            assert!(
+                stamp.parse::<i64>().unwrap().abs_diff(now.0) < 3_600_000,
+                "{topic}: {stamp} at {now:?}"
+            );
         }
     }
 
     fn wait_for_log(&self, node: i32, text: &str) {
-        until(text, TEST_TIMEOUT, || self.0.cluster(&format!("logs {node}")).stdout.contains(text).then_some(()));
+        until(text, TEST_TIMEOUT, || {
+            self.0.cluster(&format!("logs {node}")).stdout.contains(text).then_some(())
+        });
     }
 
     /// Returns once a node has run a whole retention check: it empties a topic by size twice.
     fn wait_for_retention_on(&self, node: i32) {
         let topic = format!("witness-{node}");
-        self.0.run(&format!("topic create {topic} --if-not-exists --assign {node} -c retention.bytes=0")).assert_success();
+        self.0
+            .run(&format!(
+                "topic create {topic} --if-not-exists --assign {node} -c retention.bytes=0"
+            ))
+            .assert_success();
         for _ in 0..2 {
             self.0.produce(&topic, "x");
-            until("retention runs", TEST_TIMEOUT, || self.0.run(&format!("consume {topic} -e")).stdout.is_empty().then_some(()));
+            until("retention runs", TEST_TIMEOUT, || {
+                self.0.run(&format!("consume {topic} -e")).stdout.is_empty().then_some(())
+            });
         }
     }
 }
@@ -140,9 +190,12 @@ fn segments_hold(dir: &Path, text: &str) -> bool {
     loop {
         let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
         // Compaction may remove a segment after it was listed.
-        let segments: Result<Vec<_>, _> = files.filter(|file| file.extension() == Some("log".as_ref())).map(fs::read).collect();
+        let segments: Result<Vec<_>, _> =
+            files.filter(|file| file.extension() == Some("log".as_ref())).map(fs::read).collect();
         if let Ok(segments) = segments {
-            return segments.iter().any(|bytes| memchr::memmem::find(bytes, text.as_bytes()).is_some());
+            return segments
+                .iter()
+                .any(|bytes| memchr::memmem::find(bytes, text.as_bytes()).is_some());
         }
     }
 }
@@ -168,11 +221,16 @@ fn a_restored_node_keeps_a_key_deleted() {
     until("the old files are deleted", TEST_TIMEOUT, || (!copy.exists()).then_some(()));
 }
 
-/// Without the abort marker, the next transaction would commit the aborted record. Without that one, consumers would block.
+/// Without the abort marker, the next transaction would commit the aborted record. Without that
+/// one, consumers would block.
 #[test]
 fn a_node_restored_amid_a_transaction_keeps_it_aborted() {
     let cluster = Cluster::start(EAGER, "");
-    let producer = BlockingProducer::connect(&cluster.0.brokers(), Some("id"), &[("transaction.timeout.ms", "600000")]);
+    let producer = BlockingProducer::connect(
+        &cluster.0.brokers(),
+        Some("id"),
+        &[("transaction.timeout.ms", "600000")],
+    );
     producer.begin_with("t", "aborted", "1");
     cluster.back_up_node_3();
     // The first batch of a leader epoch is never removed.
@@ -182,17 +240,21 @@ fn a_node_restored_amid_a_transaction_keeps_it_aborted() {
     producer.commit();
     // The key of an abort marker is four zero bytes, and its value has six more.
     let has_abort_marker = |node| cluster.holds(node, "\x08\0\0\0\0\x0c");
-    until("the abort marker is replicated", TEST_TIMEOUT, || (1..=3).all(has_abort_marker).then_some(()));
+    until("the abort marker is replicated", TEST_TIMEOUT, || {
+        (1..=3).all(has_abort_marker).then_some(())
+    });
     cluster.churn("the marker expires", || !(1..=3).any(has_abort_marker));
     cluster.restore_node_3();
     cluster.wait_for_leader("t", 3);
     assert_eq!(cluster.keys(), ["committed", "filler"]);
 }
 
-/// Otherwise an emptied node could fetch the values from node 1, and then miss their tombstones on the next leader.
+/// Otherwise an emptied node could fetch the values from node 1, and then miss their tombstones on
+/// the next leader.
 #[test]
 fn a_tombstone_stays_until_every_replica_has_compacted_its_key() {
-    let cluster = Cluster::start("-c cleanup.policy=compact -c segment.ms=1 -c delete.retention.ms=0", "");
+    let cluster =
+        Cluster::start("-c cleanup.policy=compact -c segment.ms=1 -c delete.retention.ms=0", "");
     cluster.0.run("config set log.cleaner.min.cleanable.ratio=0").assert_success();
     cluster.0.run("config set log.cleaner.min.cleanable.ratio=1 --broker 1").assert_success();
     cluster.put("erased:secret\nkept:1");
@@ -213,7 +275,9 @@ fn an_outage_does_not_force_a_rebuild() {
     cluster.put("erased:secret\nkept:1");
     cluster.0.cluster("stop 3").assert_success();
     cluster.put("erased:");
-    cluster.churn("the value is compacted away", || !cluster.holds(1, "secret") && !cluster.holds(2, "secret"));
+    cluster.churn("the value is compacted away", || {
+        !cluster.holds(1, "secret") && !cluster.holds(2, "secret")
+    });
     cluster.0.cluster("start 3").assert_success();
     cluster.wait_for_leader("t", 3);
     cluster.churn("the tombstone expires", || (1..=3).all(|node| !cluster.holds(node, "erased")));
@@ -229,7 +293,9 @@ fn a_follower_deletes_only_what_its_leader_has_deleted() {
     cluster.wait_for_retention_on(1);
     assert!(cluster.holds(1, "kept"));
     cluster.0.run("topic config set t retention.ms=1").assert_success();
-    until("every replica deletes the record", TEST_TIMEOUT, || (1..=3).all(|node| !cluster.holds(node, "kept")).then_some(()));
+    until("every replica deletes the record", TEST_TIMEOUT, || {
+        (1..=3).all(|node| !cluster.holds(node, "kept")).then_some(())
+    });
 }
 
 #[test]
@@ -277,14 +343,19 @@ fn a_leader_whose_clock_jumps_back_stamps_with_the_cluster_time() {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn a_node_that_starts_with_a_fast_clock_stamps_and_expires_by_the_cluster_time() {
     let cluster = Cluster::start("", "");
-    cluster.0.run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime").assert_success();
+    cluster
+        .0
+        .run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime")
+        .assert_success();
     cluster.0.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
     cluster.0.produce("own", "before");
     fs::write(cluster.skew_flag(), "").unwrap();
     cluster.restart_node_3_with_skew(8);
     cluster.0.produce("own", "after");
     cluster.0.produce("brief", "x");
-    until("retention runs", TEST_TIMEOUT, || cluster.0.run("consume brief -e").assert_success().stdout.is_empty().then_some(()));
+    until("retention runs", TEST_TIMEOUT, || {
+        cluster.0.run("consume brief -e").assert_success().stdout.is_empty().then_some(())
+    });
     assert_eq!(cluster.0.run("consume own -e").stdout, "before\nafter\n");
     cluster.assert_stamped_now("own");
 }
@@ -293,25 +364,35 @@ fn a_node_that_starts_with_a_fast_clock_stamps_and_expires_by_the_cluster_time()
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn without_a_majority_of_clocks_a_slow_node_serves_and_expires_nothing() {
     let cluster = Cluster::start("", "");
-    cluster.0.run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime").assert_success();
+    cluster
+        .0
+        .run("topic create own --assign 3 -c message.timestamp.type=LogAppendTime")
+        .assert_success();
     cluster.0.run("topic create brief --assign 3 -c retention.ms=1").assert_success();
     cluster.0.cluster("stop 2").assert_success();
     fs::write(cluster.skew_flag(), "").unwrap();
     cluster.restart_node_3_with_skew(-8);
     cluster.0.produce("own", "x");
-    // By the node's own clock, this record is further in the future than `message.timestamp.after.max.ms` allows.
+    // By the node's own clock, this record is further in the future than
+    // `message.timestamp.after.max.ms` allows.
     cluster.0.produce("brief", "x");
     cluster.wait_for_log(3, "no majority of the nodes' clocks");
     cluster.wait_for_retention_on(3);
     assert_eq!(cluster.0.run("consume brief -e").stdout, "x\n");
     cluster.assert_stamped_now("own");
     cluster.0.cluster("start 2").assert_success();
-    until("retention resumes", TEST_TIMEOUT, || cluster.0.run("consume brief -e").assert_success().stdout.is_empty().then_some(()));
+    until("retention resumes", TEST_TIMEOUT, || {
+        cluster.0.run("consume brief -e").assert_success().stdout.is_empty().then_some(())
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_metric_names_the_dead_replica_that_holds_back_tombstones() {
-    let mut nodes = InProcessCluster::prepare(3, &[STABLE_CONTROLLER, "log.cleaner.backoff.ms=50"], "127.0.0.1");
+    let mut nodes = InProcessCluster::prepare(
+        3,
+        &[STABLE_CONTROLLER, "log.cleaner.backoff.ms=50"],
+        "127.0.0.1",
+    );
     nodes.http = Some("127.0.0.1:0".to_owned());
     nodes.start_prepared(1..=3).await;
     let sandbox = Sandbox::new();
@@ -324,7 +405,9 @@ async fn a_metric_names_the_dead_replica_that_holds_back_tombstones() {
         until("the metric changes", TEST_TIMEOUT, || {
             put("filler:x");
             let page = get(&http, "/metrics").1;
-            let samples = page.lines().filter_map(|line| line.strip_prefix("klog_log_tombstone_removal_blocked"));
+            let samples = page
+                .lines()
+                .filter_map(|line| line.strip_prefix("klog_log_tombstone_removal_blocked"));
             samples.eq(expected.iter().copied()).then_some(())
         });
     };
@@ -339,9 +422,21 @@ fn a_warning_names_the_dead_replica_that_holds_back_tombstones() {
     let cluster = Cluster::start(EAGER, "");
     cluster.0.cluster("stop 2").assert_success();
     cluster.put("erased:old\nerased:");
-    let warnings = || cluster.0.cluster("logs 3").stdout.lines().filter(|line| line.contains("tombstone_removal_blocked")).count();
+    let warnings = || {
+        cluster
+            .0
+            .cluster("logs 3")
+            .stdout
+            .lines()
+            .filter(|line| line.contains("tombstone_removal_blocked"))
+            .count()
+    };
     cluster.churn("the leader warns", || warnings() > 0);
-    cluster.wait_for_log(3, "node 2 holds back the removal of expired tombstones and transaction markers in 1 partition(s), such as t-0");
+    cluster.wait_for_log(
+        3,
+        "node 2 holds back the removal of expired tombstones and transaction markers in 1 \
+         partition(s), such as t-0",
+    );
     cluster.0.cluster("start 2").assert_success();
     cluster.churn("the tombstone expires", || !cluster.holds(3, "erased"));
     assert_eq!(warnings(), 1);
@@ -349,8 +444,11 @@ fn a_warning_names_the_dead_replica_that_holds_back_tombstones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_reaches_the_controller_but_no_follower_resigns() {
-    let nodes =
-        InProcessCluster::start(5, &[LONG_SESSION, STABLE_CONTROLLER, "replica.lag.time.max.ms=4000", "min.insync.replicas=2"]).await;
+    let nodes = InProcessCluster::start(
+        5,
+        &[LONG_SESSION, STABLE_CONTROLLER, "replica.lag.time.max.ms=4000", "min.insync.replicas=2"],
+    )
+    .await;
     let controller = nodes.controller().await;
     let [leader, first, second] = [1, 2, 3].map(|step| (controller + step - 1) % 5 + 1);
     create(&nodes, &[&[leader, first, second]]).await;
@@ -361,7 +459,8 @@ async fn a_leader_that_reaches_the_controller_but_no_follower_resigns() {
     assert_eq!(produce(leader, -1).await, ErrorCode::None);
     block(&nodes, leader, &[first, second]);
     assert_eq!(produce(leader, 1).await, ErrorCode::None);
-    let partition = |node: &klog::broker::Node| node.image().topic(TOPIC).unwrap().partitions[0].clone();
+    let partition =
+        |node: &klog::broker::Node| node.image().topic(TOPIC).unwrap().partitions[0].clone();
     nodes.until(first, "the ISR shrinks", |node| partition(node).isr.len() < 3).await;
     assert_eq!(partition(nodes.server(first).node()).isr, [id(first), id(second)]);
     assert_eq!(produce(first, -1).await, ErrorCode::None);

@@ -1,4 +1,5 @@
-//! Runs `klog serve` as a child process on a free port and a temporary directory, and provides the helpers that tests wait with.
+//! Runs `klog serve` as a child process on a free port and a temporary directory, and provides the
+//! helpers that tests wait with.
 #![allow(dead_code)] // each test file uses its own part
 
 use std::fs;
@@ -16,31 +17,39 @@ use nix::unistd::Pid;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tempfile::TempDir;
 
-/// Whether this process, and so its children, inherited `signal` as ignored: SIGHUP under `nohup`, or SIGINT in a script's background job.
+/// Whether this process, and so its children, inherited `signal` as ignored: SIGHUP under `nohup`,
+/// or SIGINT in a script's background job.
 pub fn is_signal_ignored(signal: Signal) -> bool {
     sys::ignores_signal(Pid::this().as_raw(), signal)
 }
 
-/// The signals that stop a command gracefully. SIGHUP is left out if it is ignored, because the command then keeps running.
+/// The signals that stop a command gracefully. SIGHUP is left out if it is ignored, because the
+/// command then keeps running.
 pub fn shutdown_signals() -> Vec<Signal> {
     let signals = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP];
-    signals.into_iter().filter(|signal| *signal != Signal::SIGHUP || !is_signal_ignored(*signal)).collect()
+    signals
+        .into_iter()
+        .filter(|signal| *signal != Signal::SIGHUP || !is_signal_ignored(*signal))
+        .collect()
 }
 
 /// Timeout for any step of a test. It is generous because a busy machine can stall for a long time.
 pub const TEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// Keeps a broker from being fenced when a busy machine starves it; a local cluster's default is one second. A killed broker is still
-/// detected at once.
+/// Keeps a broker from being fenced when a busy machine starves it; a local cluster's default is
+/// one second. A killed broker is still detected at once.
 pub const LONG_SESSION: &str = "broker.session.timeout.ms=20000";
 /// Keeps the active controller from changing when its process or its disk stalls briefly.
 pub const STABLE_CONTROLLER: &str = "controller.quorum.election.timeout.ms=6000";
 
-/// Environment variable with the `host:port` of an external broker, such as Apache Kafka, to use instead of starting nodes.
+/// Environment variable with the `host:port` of an external broker, such as Apache Kafka, to use
+/// instead of starting nodes.
 ///
-/// It suits tests that use only client subcommands and their own topics. `benches/compare/kafka up` starts such a broker.
+/// It suits tests that use only client subcommands and their own topics. `benches/compare/kafka up`
+/// starts such a broker.
 const PEER: &str = "KLOG_TEST_PEER";
 
-/// A running `klog serve` process. Dropping it kills the process and removes its temporary directory.
+/// A running `klog serve` process. Dropping it kills the process and removes its temporary
+/// directory.
 pub struct Node {
     child: Child,
     address: String,
@@ -57,7 +66,8 @@ impl Node {
         Node::start_with(&[])
     }
 
-    /// Like [`Node::start`], with extra arguments for `klog serve`, such as `["--set", "num.partitions=2"]`.
+    /// Like [`Node::start`], with extra arguments for `klog serve`, such as
+    /// `["--set", "num.partitions=2"]`.
     pub fn start_with(arguments: &[&str]) -> Node {
         let dir = tempfile::tempdir().unwrap();
         let mut node = Node::open(&dir.path().join("data"), arguments);
@@ -77,11 +87,13 @@ impl Node {
         Node::open_with_command(command, data, arguments)
     }
 
-    /// Starts a node on a private tmpfs of `bytes_len` bytes. Returns `None` if mount namespaces are unavailable.
+    /// Starts a node on a private tmpfs of `bytes_len` bytes. Returns `None` if mount namespaces
+    /// are unavailable.
     pub fn open_on_small_disk(data: &Path, bytes_len: u64, arguments: &[&str]) -> Option<Node> {
         let mut command = in_mount_namespace()?;
         fs::create_dir_all(data).unwrap();
-        let mount = format!("mount -t tmpfs -o size={bytes_len},nr_inodes=2000 none \"$0\" && exec \"$@\"");
+        let mount =
+            format!("mount -t tmpfs -o size={bytes_len},nr_inodes=2000 none \"$0\" && exec \"$@\"");
         command.args(["sh", "-c", &mount]).arg(data).arg(env!("CARGO_BIN_EXE_klog"));
         Some(Node::open_with_command(command, data, arguments))
     }
@@ -94,7 +106,8 @@ impl Node {
 
     /// Starts a node through `command`, whose last argument must be the path of the klog binary.
     pub fn open_with_command(mut command: Command, data: &Path, arguments: &[&str]) -> Node {
-        // On a machine with many cores, parallel tests exceed the usual soft limit of 1,024 file descriptors.
+        // On a machine with many cores, parallel tests exceed the usual soft limit of 1,024 file
+        // descriptors.
         let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
         let stderr_path = data.with_extension("stderr");
@@ -102,11 +115,24 @@ impl Node {
             fs::create_dir_all(parent).unwrap();
         }
         if let Ok(address) = std::env::var(PEER) {
-            let child = Command::new("sleep").arg("600").stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+            let child = Command::new("sleep")
+                .arg("600")
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap();
             fs::write(&stderr_path, "").unwrap();
-            return Node { child, address, data: data.to_owned(), stderr_path, ready_line: String::new(), _dir: None };
+            return Node {
+                child,
+                address,
+                data: data.to_owned(),
+                stderr_path,
+                ready_line: String::new(),
+                _dir: None,
+            };
         }
-        let listen: &[&str] = if arguments.contains(&"--listen") { &[] } else { &["--listen", "127.0.0.1:0"] };
+        let listen: &[&str] =
+            if arguments.contains(&"--listen") { &[] } else { &["--listen", "127.0.0.1:0"] };
         let mut child = command
             .arg("serve")
             .args(listen)
@@ -119,10 +145,15 @@ impl Node {
             .spawn()
             .unwrap();
         let line = first_line(child.stdout.take().unwrap());
-        let Some(address) = line.split(" ready on ").nth(1).and_then(|rest| rest.split_whitespace().next()) else {
+        let Some(address) =
+            line.split(" ready on ").nth(1).and_then(|rest| rest.split_whitespace().next())
+        else {
             let status = child.kill().and_then(|()| child.wait());
             let stderr = fs::read_to_string(&stderr_path).unwrap_or_default();
-            panic!("the node said {line:?} instead of a ready line, then ended with {status:?}:\n{stderr}");
+            panic!(
+                "the node said {line:?} instead of a ready line, then ended with {status:?}:\n\
+                 {stderr}"
+            );
         };
         let address = address.to_owned();
         Node { child, address, ready_line: line, data: data.to_owned(), stderr_path, _dir: None }
@@ -158,7 +189,10 @@ impl Node {
 
     /// Stderr without the log events at info level.
     pub fn warnings(&self) -> String {
-        self.stderr().split_inclusive('\n').filter(|line| line.split_whitespace().nth(1) != Some("INFO")).collect()
+        self.stderr()
+            .split_inclusive('\n')
+            .filter(|line| line.split_whitespace().nth(1) != Some("INFO"))
+            .collect()
     }
 
     pub fn is_alive(&mut self) -> bool {
@@ -193,7 +227,8 @@ impl Node {
     /// Sends SIGSTOP and waits until all threads have stopped.
     pub fn pause(&self) {
         self.signal(Signal::SIGSTOP);
-        let paused = waitpid(Pid::from_raw(self.pid().cast_signed()), Some(WaitPidFlag::WUNTRACED)).unwrap();
+        let paused =
+            waitpid(Pid::from_raw(self.pid().cast_signed()), Some(WaitPidFlag::WUNTRACED)).unwrap();
         assert!(matches!(paused, WaitStatus::Stopped(..)), "{paused:?}");
     }
 
@@ -223,7 +258,8 @@ impl Drop for Node {
     }
 }
 
-/// Reads the first line of `stdout`, with a timeout. Later output is discarded so that the process never blocks on the pipe.
+/// Reads the first line of `stdout`, with a timeout. Later output is discarded so that the process
+/// never blocks on the pipe.
 fn first_line(stdout: ChildStdout) -> String {
     let (send, receive) = mpsc::channel();
     thread::spawn(move || {
@@ -245,7 +281,8 @@ pub fn until<T>(what: &str, deadline: Duration, condition: impl FnMut() -> Optio
     found
 }
 
-/// Takes as long as a simulated link needs for `bytes`. It limits a rate, and must not be used to wait for anything.
+/// Takes as long as a simulated link needs for `bytes`. It limits a rate, and must not be used to
+/// wait for anything.
 pub async fn transmit(bytes: usize, bytes_per_s: usize) {
     tokio::time::sleep(Duration::from_millis((bytes * 1000 / bytes_per_s) as u64)).await;
 }
@@ -259,27 +296,39 @@ pub fn poll<T>(deadline: Duration, mut condition: impl FnMut() -> Option<T>) -> 
         if found.is_some() || start.elapsed() >= deadline {
             return found;
         }
-        // An expensive condition, such as one that starts a process, backs off to leave the CPU to what is awaited.
-        thread::sleep((attempt.elapsed() * 4).min(start.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(200)));
+        // An expensive condition, such as one that starts a process, backs off to leave the CPU to
+        // what is awaited.
+        thread::sleep(
+            (attempt.elapsed() * 4)
+                .min(start.elapsed() / 10)
+                .clamp(Duration::from_millis(5), Duration::from_millis(200)),
+        );
     }
 }
 
-/// Delays a mock's response, for a test whose input is a slow network. To wait for something, use [`until`].
+/// Delays a mock's response, for a test whose input is a slow network. To wait for something, use
+/// [`until`].
 pub fn inject_latency(latency: Duration) {
     thread::sleep(latency);
 }
 
-/// Reports that the calling test cannot run without `requirement`. With `CI=true`, that fails the test.
+/// Reports that the calling test cannot run without `requirement`. With `CI=true`, that fails the
+/// test.
 #[track_caller]
 pub fn skip(requirement: &str) {
-    assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "this test needs {requirement}, and CI=true forbids skipping it");
+    assert!(
+        !std::env::var("CI").is_ok_and(|ci| ci == "true"),
+        "this test needs {requirement}, and CI=true forbids skipping it"
+    );
     println!("skipped: needs {requirement}");
 }
 
-/// Returns an `unshare` command that runs its arguments in a new mount namespace, or `None` if those are unavailable.
+/// Returns an `unshare` command that runs its arguments in a new mount namespace, or `None` if
+/// those are unavailable.
 pub fn in_mount_namespace() -> Option<Command> {
     let unshare = || crate::system::unshare(&["--mount"]);
-    let possible = unshare().args(["mount", "-t", "tmpfs", "none", "/mnt"]).stderr(Stdio::null()).status();
+    let possible =
+        unshare().args(["mount", "-t", "tmpfs", "none", "/mnt"]).stderr(Stdio::null()).status();
     if !possible.is_ok_and(|status| status.success()) {
         skip("mount namespaces");
         return None;

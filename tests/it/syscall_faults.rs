@@ -1,5 +1,5 @@
-//! Missing, failing and slow system calls: a node falls back or logs the failure. `syscall_faults.c` injects the faults through
-//! `LD_PRELOAD`.
+//! Missing, failing and slow system calls: a node falls back or logs the failure.
+//! `syscall_faults.c` injects the faults through `LD_PRELOAD`.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -32,13 +32,23 @@ impl FaultySystem {
     fn new() -> FaultySystem {
         let dir = tempfile::tempdir().unwrap();
         let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", &format!("-DFOLDER={:?}", dir.path()), "-o"]).arg(dir.path().join("refuse.so"));
-        assert!(cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/syscall_faults.c"), "-ldl"]).status().unwrap().success());
+        cc.args(["-shared", "-fPIC", &format!("-DFOLDER={:?}", dir.path()), "-o"])
+            .arg(dir.path().join("refuse.so"));
+        assert!(
+            cc.args([concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/syscall_faults.c"), "-ldl"])
+                .status()
+                .unwrap()
+                .success()
+        );
         FaultySystem(dir)
     }
 
     fn start(&self) -> Node {
-        Node::open_with_env(&self.0.path().join("data"), &["--set", "log.segment.bytes=1048576"], ("LD_PRELOAD", &self.library()))
+        Node::open_with_env(
+            &self.0.path().join("data"),
+            &["--set", "log.segment.bytes=1048576"],
+            ("LD_PRELOAD", &self.library()),
+        )
     }
 
     /// Starts three nodes that tolerate a hung disk for three seconds.
@@ -46,9 +56,23 @@ impl FaultySystem {
         self.start_cluster_with(session_ms, &[], &[])
     }
 
-    fn start_cluster_with(&self, session_ms: u32, more: &[&str], variables: &[(&str, &str)]) -> ThreeNodeCluster {
+    fn start_cluster_with(
+        &self,
+        session_ms: u32,
+        more: &[&str],
+        variables: &[(&str, &str)],
+    ) -> ThreeNodeCluster {
         let sandbox = Sandbox::new();
-        let mut up = sandbox.command(&["cluster", "up", "-d", "--port", "auto", "--set", "replica.lag.time.max.ms=3000", "--set"]);
+        let mut up = sandbox.command(&[
+            "cluster",
+            "up",
+            "-d",
+            "--port",
+            "auto",
+            "--set",
+            "replica.lag.time.max.ms=3000",
+            "--set",
+        ]);
         let up = up
             .arg(format!("broker.session.timeout.ms={session_ms}"))
             .args(more)
@@ -76,14 +100,29 @@ impl FaultySystem {
 /// Produces more than one segment to topic `t`.
 fn fill(node: &Node) {
     for key in ["1", "2", "3", "4"] {
-        ok(node, &["produce", "t", "-k", key, "-X", "delivery.timeout.ms=10000", "-X", "request.timeout.ms=5000"], &[b'x'; 400_000]);
+        ok(
+            node,
+            &[
+                "produce",
+                "t",
+                "-k",
+                key,
+                "-X",
+                "delivery.timeout.ms=10000",
+                "-X",
+                "request.timeout.ms=5000",
+            ],
+            &[b'x'; 400_000],
+        );
     }
 }
 
 #[test]
 fn node_falls_back_if_the_file_system_lacks_calls() {
     let system = FaultySystem::new();
-    ["sendfile64", "posix_fallocate", "fsync"].into_iter().for_each(|call| system.inject(call, Errno::EINVAL));
+    ["sendfile64", "posix_fallocate", "fsync"]
+        .into_iter()
+        .for_each(|call| system.inject(call, Errno::EINVAL));
     system.inject("syncfs", Errno::ENOSYS);
     let mut node = system.start();
     fill(&node);
@@ -111,11 +150,20 @@ fn disk_of_unknown_size_is_not_full() {
 fn compaction_works_without_futimens() {
     let system = FaultySystem::new();
     system.inject("futimens", Errno::EPERM);
-    let node =
-        Node::open_with_env(&system.0.path().join("data"), &["--set", "log.cleaner.backoff.ms=50"], ("LD_PRELOAD", &system.library()));
-    ok(&node, &["topic", "create", "t", "-c", "cleanup.policy=compact", "-c", "segment.bytes=1048576"], b"");
+    let node = Node::open_with_env(
+        &system.0.path().join("data"),
+        &["--set", "log.cleaner.backoff.ms=50"],
+        ("LD_PRELOAD", &system.library()),
+    );
+    ok(
+        &node,
+        &["topic", "create", "t", "-c", "cleanup.policy=compact", "-c", "segment.bytes=1048576"],
+        b"",
+    );
     (0..3).for_each(|_| drop(ok(&node, &["produce", "t", "-k", "k"], &[b'x'; 400_000])));
-    until("the first is gone", TEST_TIMEOUT / 4, || (ok(&node, &["consume", "t", "-e", "-f", "%o"], b"") == b"12").then_some(()));
+    until("the first is gone", TEST_TIMEOUT / 4, || {
+        (ok(&node, &["consume", "t", "-e", "-f", "%o"], b"") == b"12").then_some(())
+    });
 }
 
 /// The node would accept records and then fail to restart.
@@ -124,9 +172,15 @@ fn file_system_without_mmap_is_rejected_at_startup() {
     let system = FaultySystem::new();
     system.inject("mmap64", Errno::ENODEV);
     let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    klog.args(["serve", "--listen", "127.0.0.1:0"]).current_dir(system.0.path()).env("LD_PRELOAD", system.library());
+    klog.args(["serve", "--listen", "127.0.0.1:0"])
+        .current_dir(system.0.path())
+        .env("LD_PRELOAD", system.library());
     let output = klog.timeout(TEST_TIMEOUT / 4).output().unwrap();
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("does not support mmap"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("does not support mmap"),
+        "{output:?}"
+    );
 }
 
 /// The second topic would share the first one's directory, and deleting one would delete both.
@@ -137,8 +191,12 @@ fn topics_differing_only_in_case_are_rejected_on_a_case_insensitive_file_system(
     let node = Node::open(dir.path(), &[]);
     for names in [&["orders", "Orders"][..], &["ORDERS"]] {
         let output = klog(&node, &[&["topic", "create"], names].concat(), b"");
-        let message = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(output.status.code() == Some(1) && message.contains("is case-insensitive"), "{message}");
+        let message =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(
+            output.status.code() == Some(1) && message.contains("is case-insensitive"),
+            "{message}"
+        );
     }
     ok(&node, &["topic", "create", "orders", "--if-not-exists"], b"");
     ok(&Node::start(), &["topic", "create", "orders", "Orders"], b"");
@@ -165,7 +223,9 @@ fn flush_failure_is_logged_with_partition_and_cause() {
     ok(&node, &["produce", "t"], b"first\n");
     system.inject("fdatasync", Errno::EIO);
     // The third record rolls the segment, which triggers a flush.
-    (0..3).for_each(|_| drop(ok(&node, &["produce", "t", "-X", "enable.idempotence=false"], &[b'x'; 400_000])));
+    (0..3).for_each(|_| {
+        drop(ok(&node, &["produce", "t", "-X", "enable.idempotence=false"], &[b'x'; 400_000]))
+    });
     node.wait_for_log("t-0 rejects writes until the node restarts: ");
     node.wait_for_log("Input/output error");
 }
@@ -179,7 +239,10 @@ fn transaction_is_not_committed_if_its_decision_failed_to_flush() {
     let (mut child, _stdin) = open_transaction(&node, "t", "id");
     ok(&node, &["topic", "config", "set", "__transaction_state", "flush.messages=1"], b"");
     let mut conn = RawConnection::connect(node.address()).unwrap();
-    let open = conn.call(0, &DescribeTransactionsRequest { transactional_ids: vec!["id".to_owned()] }).transaction_states.remove(0);
+    let open = conn
+        .call(0, &DescribeTransactionsRequest { transactional_ids: vec!["id".to_owned()] })
+        .transaction_states
+        .remove(0);
     let commit = EndTxnRequest {
         transactional_id: "id".to_owned(),
         producer_id: open.producer_id,
@@ -218,18 +281,32 @@ fn partition_open_failure_is_logged_and_retried() {
 #[test]
 fn thread_spawn_failure_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    for words in ["serve --listen 127.0.0.1:0", "produce t -b 127.0.0.1:1", "consume t -b 127.0.0.1:1"] {
+    for words in
+        ["serve --listen 127.0.0.1:0", "produce t -b 127.0.0.1:1", "consume t -b 127.0.0.1:1"]
+    {
         let mut klog = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         // No address space can hold a stack of this size.
-        klog.args(words.split(' ')).current_dir(dir.path()).env("RUST_MIN_STACK", (1u64 << 60).to_string());
+        klog.args(words.split(' '))
+            .current_dir(dir.path())
+            .env("RUST_MIN_STACK", (1u64 << 60).to_string());
         let output = klog.timeout(TEST_TIMEOUT / 4).output().unwrap();
-        assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("ulimit -u"), "{words}: {output:?}");
+        assert!(
+            output.status.code() == Some(1)
+                && String::from_utf8_lossy(&output.stderr).contains("ulimit -u"),
+            "{words}: {output:?}"
+        );
     }
 }
 
 /// The unfenced brokers, according to node `through`.
 fn serving(cluster: &ThreeNodeCluster, through: i32) -> Vec<i32> {
-    cluster.raw(through).call(0, &DescribeClusterRequest::default()).brokers.iter().map(|broker| broker.broker_id).collect()
+    cluster
+        .raw(through)
+        .call(0, &DescribeClusterRequest::default())
+        .brokers
+        .iter()
+        .map(|broker| broker.broker_id)
+        .collect()
 }
 
 /// The node ids, with the controller last.
@@ -252,10 +329,15 @@ fn controller_with_a_hung_disk_does_not_take_other_nodes_down() {
     system.allow(&call);
     cluster.wait_for_partition(a, "t", "it is back", isr_is(&[1, 2, 3]));
     let message = cluster.sandbox.cluster(&format!("logs {hung}")).stdout;
-    assert!(message.contains("has stopped applying metadata") && message.contains("is applying metadata again"), "{message}");
+    assert!(
+        message.contains("has stopped applying metadata")
+            && message.contains("is applying metadata again"),
+        "{message}"
+    );
 }
 
-/// Without heartbeat responses, the node asks the others for the controller. That request must not count as a heartbeat.
+/// Without heartbeat responses, the node asks the others for the controller. That request must not
+/// count as a heartbeat.
 #[test]
 fn node_with_a_hung_disk_is_fenced_while_another_is_dead() {
     let system = FaultySystem::new();
@@ -264,7 +346,9 @@ fn node_with_a_hung_disk_is_fenced_while_another_is_dead() {
     cluster.sandbox.cluster(&format!("kill {dead}")).assert_success();
     system.inject(&format!("mkdir.{}", cluster.node_status(hung, "pid")), HANGS);
     cluster.create("t", &[controller, hung], &[]);
-    until("it is fenced", TEST_TIMEOUT, || (serving(&cluster, controller) == [controller]).then_some(()));
+    until("it is fenced", TEST_TIMEOUT, || {
+        (serving(&cluster, controller) == [controller]).then_some(())
+    });
 }
 
 #[test]
@@ -275,9 +359,13 @@ fn leader_with_disk_errors_yields_leadership_until_they_stop() {
     cluster.create("t", &[faulty, a, b], &[]);
     let call = format!("pwritev.{}", cluster.node_status(faulty, "pid"));
     system.inject(&call, Errno::EIO);
-    until("it leads no more", TEST_TIMEOUT, || (cluster.produce(faulty, "t", -1, b"a") == ErrorCode::NotLeaderOrFollower).then_some(()));
+    until("it leads no more", TEST_TIMEOUT, || {
+        (cluster.produce(faulty, "t", -1, b"a") == ErrorCode::NotLeaderOrFollower).then_some(())
+    });
     let leader = cluster.wait_for_partition(a, "t", "the others go on", isr_is(&[a, b])).leader_id;
-    until("a record is accepted", TEST_TIMEOUT, || (cluster.produce(leader, "t", -1, b"b") == ErrorCode::None).then_some(()));
+    until("a record is accepted", TEST_TIMEOUT, || {
+        (cluster.produce(leader, "t", -1, b"b") == ErrorCode::None).then_some(())
+    });
     system.allow(&call);
     cluster.wait_for_partition(a, "t", "it is back", isr_is(&[1, 2, 3]));
     assert_eq!(cluster.values(leader, "t"), ["b"]);
@@ -294,7 +382,12 @@ fn leader_with_a_hung_flush_yields_leadership() {
     let mut to = cluster.raw(hung);
     let waiting = std::thread::spawn(move || produce(&mut to, "t", 1, b"a"));
     until("the message is logged", TEST_TIMEOUT, || {
-        cluster.sandbox.cluster(&format!("logs {hung}")).stdout.contains("is returning errors or stalling").then_some(())
+        cluster
+            .sandbox
+            .cluster(&format!("logs {hung}"))
+            .stdout
+            .contains("is returning errors or stalling")
+            .then_some(())
     });
     cluster.wait_for_partition(a, "t", "the others go on", isr_is(&[a, b]));
     system.allow(&call);
@@ -307,29 +400,43 @@ fn disk_errors_remove_at_most_one_node_and_only_if_that_helps() {
     let system = FaultySystem::new();
     let cluster = system.start_cluster(20_000);
     let [a, b, c] = controller_last(&cluster);
-    for (name, replicas) in [("alone", &[c][..]), ("of-a", &[a, b, c]), ("of-b", &[b, a, c]), ("other", &[c, a, b])] {
+    for (name, replicas) in
+        [("alone", &[c][..]), ("of-a", &[a, b, c]), ("of-b", &[b, a, c]), ("other", &[c, a, b])]
+    {
         cluster.create(name, replicas, &[]);
     }
-    [a, b, c].iter().for_each(|id| system.inject(&format!("pwritev.{}", cluster.node_status(*id, "pid")), Errno::EIO));
-    let has_disk_errors = |id: i32| cluster.sandbox.cluster(&format!("logs {id}")).stdout.contains("is returning errors or stalling");
+    [a, b, c].iter().for_each(|id| {
+        system.inject(&format!("pwritev.{}", cluster.node_status(*id, "pid")), Errno::EIO)
+    });
+    let has_disk_errors = |id: i32| {
+        cluster
+            .sandbox
+            .cluster(&format!("logs {id}"))
+            .stdout
+            .contains("is returning errors or stalling")
+    };
     let produce_error = |id, name| {
         assert_eq!(cluster.produce(c, "alone", 1, b"x"), ErrorCode::KafkaStorageError);
         cluster.produce(id, name, 1, b"x")
     };
-    until("the first leaves", TEST_TIMEOUT, || (produce_error(a, "of-a") == ErrorCode::NotLeaderOrFollower).then_some(()));
+    until("the first leaves", TEST_TIMEOUT, || {
+        (produce_error(a, "of-a") == ErrorCode::NotLeaderOrFollower).then_some(())
+    });
     until("the second node logs disk errors", TEST_TIMEOUT, || {
         (produce_error(b, "of-b") != ErrorCode::None && has_disk_errors(b)).then_some(())
     });
     // Wait for at least five heartbeats, with any of which the node could leave.
     let started = Instant::now();
     until("a second has passed", TEST_TIMEOUT, || {
-        (produce_error(b, "of-b") != ErrorCode::None && started.elapsed().as_secs() >= 1).then_some(())
+        (produce_error(b, "of-b") != ErrorCode::None && started.elapsed().as_secs() >= 1)
+            .then_some(())
     });
     assert!(!has_disk_errors(c));
     assert!(cluster.wait_for_partition(c, "other", "it is there", |_| true).isr_nodes.len() >= 2);
 }
 
-/// Runs `command`, which works on many partitions of a slow disk for longer than a session, and asserts that `t` keeps accepting records.
+/// Runs `command`, which works on many partitions of a slow disk for longer than a session, and
+/// asserts that `t` keeps accepting records.
 fn check_does_not_block(cluster: &ThreeNodeCluster, command: &mut Command) {
     let mut working = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut to = cluster.raw(1);
@@ -348,17 +455,30 @@ fn slow_topic_creation_does_not_block_other_topics() {
     system.inject("mkdir", IS_SLOW);
     // Partitions are created in parallel, so scale their number with the cores.
     let count = 80 * std::thread::available_parallelism().unwrap().get().min(8);
-    check_does_not_block(&cluster, &mut cluster.sandbox.command(&["topic", "create", "wide", "-r", "3", "-p", &count.to_string()]));
+    check_does_not_block(
+        &cluster,
+        &mut cluster.sandbox.command(&[
+            "topic",
+            "create",
+            "wide",
+            "-r",
+            "3",
+            "-p",
+            &count.to_string(),
+        ]),
+    );
 }
 
-/// The first append creates each partition's leader epoch file. If a leader wrote its 50 files without yielding its one thread,
-/// or if followers wrote theirs on that thread, the timeouts would expire.
+/// The first append creates each partition's leader epoch file. If a leader wrote its 50 files
+/// without yielding its one thread, or if followers wrote theirs on that thread, the timeouts would
+/// expire.
 #[test]
 fn first_appends_to_many_partitions_do_not_block_other_topics() {
     check_first_appends_with_slow_nodes(&[1, 2, 3]);
 }
 
-/// Node 1 sends 50 first batches in one response. If its followers applied them all before they fetched again, it would resign.
+/// Node 1 sends 50 first batches in one response. If its followers applied them all before they
+/// fetched again, it would resign.
 #[test]
 fn slow_followers_keep_fetching_during_first_appends() {
     check_first_appends_with_slow_nodes(&[2, 3]);
@@ -366,11 +486,25 @@ fn slow_followers_keep_fetching_during_first_appends() {
 
 fn check_first_appends_with_slow_nodes(slow: &[i32]) {
     let system = FaultySystem::new();
-    let cluster = system.start_cluster_with(4_000, &SLOW_ELECTIONS, &[("TOKIO_WORKER_THREADS", "1")]);
+    let cluster =
+        system.start_cluster_with(4_000, &SLOW_ELECTIONS, &[("TOKIO_WORKER_THREADS", "1")]);
     cluster.create("t", &[1, 2, 3], &[]);
-    assert!(cluster.sandbox.command(&["topic", "create", "wide", "-r", "3", "-p", "150"]).output().unwrap().status.success());
+    assert!(
+        cluster
+            .sandbox
+            .command(&["topic", "create", "wide", "-r", "3", "-p", "150"])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
     let lines = cluster.sandbox.path("lines");
     fs::write(&lines, (0..1_000).map(|key| format!("{key}:a\n")).collect::<String>()).unwrap();
-    slow.iter().for_each(|id| system.inject(&format!("rename.{}", cluster.node_status(*id, "pid")), IS_SLOW));
-    check_does_not_block(&cluster, cluster.sandbox.command(&["produce", "wide", "-K:", "-l"]).arg(lines));
+    slow.iter().for_each(|id| {
+        system.inject(&format!("rename.{}", cluster.node_status(*id, "pid")), IS_SLOW)
+    });
+    check_does_not_block(
+        &cluster,
+        cluster.sandbox.command(&["produce", "wide", "-K:", "-l"]).arg(lines),
+    );
 }

@@ -25,10 +25,17 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Runs a command without input until it has exited and its output has ended. After `timeout`, kills its process group and panics.
+/// Runs a command without input until it has exited and its output has ended. After `timeout`,
+/// kills its process group and panics.
 #[track_caller]
 pub fn output_within(command: &mut Command, timeout: Duration) -> Output {
-    let child = command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let child = command
+        .process_group(0)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let group = Pid::from_raw(child.id().cast_signed());
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
@@ -36,22 +43,31 @@ pub fn output_within(command: &mut Command, timeout: Duration) -> Output {
     if finished == Err(RecvTimeoutError::Timeout) {
         let _ = killpg(group, Signal::SIGKILL);
         // A process in another group may still hold the pipes.
-        panic!("not finished within {timeout:?}: {command:?}: {:?}", receiver.recv_timeout(Duration::from_secs(5)));
+        panic!(
+            "not finished within {timeout:?}: {command:?}: {:?}",
+            receiver.recv_timeout(Duration::from_secs(5))
+        );
     }
     finished.unwrap()
 }
 
 /// Returns whether the tests need a user namespace to create other namespaces.
 ///
-/// Root avoids one if it can. Inside it, root would lose its access to other users' files, which may include the source tree.
+/// Root avoids one if it can. Inside it, root would lose its access to other users' files, which
+/// may include the source tree.
 pub fn needs_user_namespace() -> bool {
     static IS_PRIVILEGED: LazyLock<bool> = LazyLock::new(|| {
-        Command::new("unshare").args(["--mount", "true"]).stderr(Stdio::null()).status().is_ok_and(|status| status.success())
+        Command::new("unshare")
+            .args(["--mount", "true"])
+            .stderr(Stdio::null())
+            .status()
+            .is_ok_and(|status| status.success())
     });
     !*IS_PRIVILEGED
 }
 
-/// Returns an `unshare` command that runs its arguments as root in new `namespaces`, such as `--net`.
+/// Returns an `unshare` command that runs its arguments as root in new `namespaces`, such as
+/// `--net`.
 pub fn unshare(namespaces: &[&str]) -> Command {
     let mut command = Command::new("unshare");
     if needs_user_namespace() {
@@ -66,5 +82,8 @@ pub fn unshare(namespaces: &[&str]) -> Command {
 fn a_command_that_hangs_is_killed_with_its_children() {
     // The output is reported only once the child has closed its copy of the pipes.
     let dir = tempfile::tempdir().unwrap();
-    output_within(Command::new("sh").args(["-c", "mkfifo pipe; cat pipe; :"]).current_dir(dir.path()), Duration::from_millis(200));
+    output_within(
+        Command::new("sh").args(["-c", "mkfifo pipe; cat pipe; :"]).current_dir(dir.path()),
+        Duration::from_millis(200),
+    );
 }

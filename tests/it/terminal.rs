@@ -52,7 +52,11 @@ impl Screen {
                 }
                 (true, character) if !character.is_control() => {
                     self.history.push(character);
-                    if let Some(cell) = self.cells.get_mut(self.cursor.0).and_then(|line| line.get_mut(self.cursor.1)) {
+                    if let Some(cell) = self
+                        .cells
+                        .get_mut(self.cursor.0)
+                        .and_then(|line| line.get_mut(self.cursor.1))
+                    {
                         *cell = character;
                     }
                     self.cursor.1 += 1;
@@ -73,7 +77,9 @@ impl Screen {
         let number = |text: &str| text.parse::<usize>().unwrap_or(1);
         match sequence {
             "2J" => self.cells = Screen::new().cells,
-            "K" | "0K" | "2K" => self.cells[self.cursor.0][if sequence == "2K" { 0 } else { self.cursor.1.min(COLUMNS) }..].fill(' '),
+            "K" | "0K" | "2K" => self.cells[self.cursor.0]
+                [if sequence == "2K" { 0 } else { self.cursor.1.min(COLUMNS) }..]
+                .fill(' '),
             "?1049h" => self.is_alternate = true,
             "?1049l" => self.is_alternate = false,
             _ => {
@@ -88,7 +94,10 @@ impl Screen {
     }
 
     fn text(&self) -> String {
-        self.cells.iter().map(|line| line.iter().collect::<String>().trim_end().to_owned() + "\n").collect()
+        self.cells
+            .iter()
+            .map(|line| line.iter().collect::<String>().trim_end().to_owned() + "\n")
+            .collect()
     }
 }
 
@@ -103,11 +112,18 @@ pub struct Terminal {
 
 impl Terminal {
     pub fn start(mut command: Command) -> Terminal {
-        let size = Winsize { ws_row: LINES as u16, ws_col: COLUMNS as u16, ws_xpixel: 0, ws_ypixel: 0 };
+        let size =
+            Winsize { ws_row: LINES as u16, ws_col: COLUMNS as u16, ws_xpixel: 0, ws_ypixel: 0 };
         let pty = openpty(&size, None).unwrap();
         let original_termios = tcgetattr(&pty.slave).unwrap();
         let side = || Stdio::from(pty.slave.try_clone().unwrap());
-        let child = command.env("TERM", "xterm").stdin(side()).stdout(side()).stderr(side()).spawn().unwrap();
+        let child = command
+            .env("TERM", "xterm")
+            .stdin(side())
+            .stdout(side())
+            .stderr(side())
+            .spawn()
+            .unwrap();
         drop(command);
         let cells = Arc::new(Mutex::new(Screen::new()));
         let shown = Arc::clone(&cells);
@@ -118,7 +134,13 @@ impl Terminal {
                 shown.lock().unwrap().feed(&bytes[..read]);
             }
         });
-        Terminal { child, keyboard: File::from(pty.master), slave: pty.slave, original_termios, cells }
+        Terminal {
+            child,
+            keyboard: File::from(pty.master),
+            slave: pty.slave,
+            original_termios,
+            cells,
+        }
     }
 
     /// The current contents of the screen.
@@ -157,11 +179,14 @@ impl Terminal {
         kill(Pid::from_raw(self.child.id().cast_signed()), signal).unwrap();
     }
 
-    /// Waits for the program to exit, asserts that it restored the terminal, and returns the exit code.
+    /// Waits for the program to exit, asserts that it restored the terminal, and returns the exit
+    /// code.
     #[track_caller]
     pub fn wait(mut self) -> Option<i32> {
         let status = until("the program ends", TEST_TIMEOUT, || self.child.try_wait().unwrap());
-        until("the primary screen is restored", TEST_TIMEOUT, || (!self.is_alternate_screen()).then_some(()));
+        until("the primary screen is restored", TEST_TIMEOUT, || {
+            (!self.is_alternate_screen()).then_some(())
+        });
         assert_eq!(tcgetattr(&self.slave).unwrap(), self.original_termios);
         status.code()
     }

@@ -5,7 +5,8 @@ mod broker;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A file of module X may name `crate::Y` only if X's row lists Y. The modules between `log` and `txn` do not import each other.
+/// A file of module X may name `crate::Y` only if X's row lists Y. The modules between `log` and
+/// `txn` do not import each other.
 const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("types", &[]),
     ("os", &["types"]),
@@ -49,13 +50,32 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("registry", &["types", "os", "config", "schema", "client", "http"]),
     ("cluster", &["types", "os", "wire", "config", "fault", "log", "client", "broker"]),
     ("console", &["types", "os", "schema", "client", "http", "registry", "toolkit", "cluster"]),
-    ("sim", &["types", "os", "wire", "config", "log", "replica", "raft", "controller", "group", "txn", "share", "partition"]),
+    (
+        "sim",
+        &[
+            "types",
+            "os",
+            "wire",
+            "config",
+            "log",
+            "replica",
+            "raft",
+            "controller",
+            "group",
+            "txn",
+            "share",
+            "partition",
+        ],
+    ),
 ];
 /// The library modules that the binary may import.
-const BINARY_MAY_IMPORT: &[&str] =
-    &["types", "os", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema", "registry", "console"];
+const BINARY_MAY_IMPORT: &[&str] = &[
+    "types", "os", "config", "client", "broker", "cluster", "inspect", "toolkit", "schema",
+    "registry", "console",
+];
 /// The modules of the binary. Each may import only those before it.
-const BINARY_ORDER: &[&str] = &["error", "args", "output", "context", "process", "session", "command", "cmd", "cli", "main"];
+const BINARY_ORDER: &[&str] =
+    &["error", "args", "output", "context", "process", "session", "command", "cmd", "cli", "main"];
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
 const CORES: &[&str] = &["access", "replica", "raft", "controller", "group", "txn", "share"];
 /// Modules in which futures may be awaited.
@@ -101,7 +121,8 @@ struct Source {
     /// Its top-level library module. Empty for files outside the library.
     module: String,
     text: String,
-    /// The numbered lines before any inline test module, with comments and strings blanked. Empty for a test-only file.
+    /// The numbered lines before any inline test module, with comments and strings blanked. Empty
+    /// for a test-only file.
     code: Vec<(usize, String)>,
 }
 
@@ -109,11 +130,20 @@ impl Source {
     fn read(root: &Path, file: &Path) -> Source {
         let path = file.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
         let text = fs::read_to_string(file).unwrap();
-        let module = path.strip_prefix("src/lib/").and_then(|rest| rest.split_once('/')).map_or("", |(module, _)| module).to_owned();
-        let tests_alone = path.starts_with("tests/") || path.contains("/tests/") || is_test_module(file);
-        let end = text.rfind("#[cfg(test)]").filter(|at| text[*at..].contains("mod tests {")).unwrap_or(text.len());
+        let module = path
+            .strip_prefix("src/lib/")
+            .and_then(|rest| rest.split_once('/'))
+            .map_or("", |(module, _)| module)
+            .to_owned();
+        let tests_alone =
+            path.starts_with("tests/") || path.contains("/tests/") || is_test_module(file);
+        let end = text
+            .rfind("#[cfg(test)]")
+            .filter(|at| text[*at..].contains("mod tests {"))
+            .unwrap_or(text.len());
         let body = if tests_alone { "" } else { &text[..end] };
-        let code = blank(body).lines().enumerate().map(|(at, line)| (at + 1, line.to_owned())).collect();
+        let code =
+            blank(body).lines().enumerate().map(|(at, line)| (at + 1, line.to_owned())).collect();
         Source { path, module, text, code }
     }
 
@@ -130,10 +160,12 @@ impl Source {
 fn is_test_module(file: &Path) -> bool {
     let name = file.file_stem().unwrap().to_str().unwrap();
     let parents = [file.with_file_name("mod.rs"), file.parent().unwrap().with_extension("rs")];
-    let parent = parents.iter().find_map(|parent| fs::read_to_string(parent).ok()).unwrap_or_default();
+    let parent =
+        parents.iter().find_map(|parent| fs::read_to_string(parent).ok()).unwrap_or_default();
     parent.lines().zip(parent.lines().skip(1)).any(|(attribute, declared)| {
         attribute == "#[cfg(test)]"
-            && declared.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ") == format!("mod {name};")
+            && declared.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ")
+                == format!("mod {name};")
     })
 }
 
@@ -203,7 +235,11 @@ fn modules_named(text: &str, prefix: &str) -> Vec<String> {
             Some(group) => split_group(group),
         };
         for name in names {
-            let ident: String = name.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+            let ident: String = name
+                .trim_start()
+                .chars()
+                .take_while(|c| c.is_alphanumeric() || *c == '_')
+                .collect();
             if !ident.is_empty() {
                 found.push(ident);
             }
@@ -250,8 +286,13 @@ fn assert_none(bad: Vec<String>) {
 fn tidy_layers_hold() {
     let mut bad = Vec::new();
     for source in sources("src/lib").iter().filter(|source| !source.module.is_empty()) {
-        let Some((module, allowed)) = MAY_IMPORT.iter().find(|(module, _)| *module == source.module) else {
-            bad.push(format!("{}: no row in the layering table for {}", source.path, source.module));
+        let Some((module, allowed)) =
+            MAY_IMPORT.iter().find(|(module, _)| *module == source.module)
+        else {
+            bad.push(format!(
+                "{}: no row in the layering table for {}",
+                source.path, source.module
+            ));
             continue;
         };
         for name in modules_named(&blank(&source.text), "crate::") {
@@ -260,7 +301,10 @@ fn tidy_layers_hold() {
             }
         }
         if climbs_out(source) {
-            bad.push(format!("{}: name the crate's root as `crate::`, not by `super::`", source.path));
+            bad.push(format!(
+                "{}: name the crate's root as `crate::`, not by `super::`",
+                source.path
+            ));
         }
     }
     for source in sources("src/bin") {
@@ -277,10 +321,16 @@ fn tidy_layers_hold() {
 fn tidy_binary_modules_have_no_cycles() {
     let mut bad = Vec::new();
     for source in sources("src/bin") {
-        let module = source.path.strip_prefix("src/bin/klog/").unwrap().split(['/', '.']).next().unwrap();
-        let own = BINARY_ORDER.iter().position(|known| *known == module).unwrap_or_else(|| panic!("{module} has no place in the order"));
+        let module =
+            source.path.strip_prefix("src/bin/klog/").unwrap().split(['/', '.']).next().unwrap();
+        let own = BINARY_ORDER
+            .iter()
+            .position(|known| *known == module)
+            .unwrap_or_else(|| panic!("{module} has no place in the order"));
         let code: Vec<&str> = source.code.iter().map(|(_, line)| line.as_str()).collect();
-        let later = modules_named(&code.join("\n"), "crate::").into_iter().filter(|name| !BINARY_ORDER[..=own].contains(&name.as_str()));
+        let later = modules_named(&code.join("\n"), "crate::")
+            .into_iter()
+            .filter(|name| !BINARY_ORDER[..=own].contains(&name.as_str()));
         bad.extend(later.map(|name| format!("{}: {module} may not import {name}", source.path)));
     }
     assert_none(bad);
@@ -294,7 +344,14 @@ fn tidy_banned_constructs_are_absent() {
         let is_core = CORES.contains(&source.module.as_str());
         let may_await = !in_library || ASYNC.contains(&source.module.as_str());
         if source.module != "os" {
-            for pattern in ["unsafe {", "unsafe fn", "unsafe impl", "unsafe extern", "allow(unsafe_code)", "expect(unsafe_code)"] {
+            for pattern in [
+                "unsafe {",
+                "unsafe fn",
+                "unsafe impl",
+                "unsafe extern",
+                "allow(unsafe_code)",
+                "expect(unsafe_code)",
+            ] {
                 source.ban(pattern, "is allowed only in os/", &mut bad);
             }
         }
@@ -307,7 +364,11 @@ fn tidy_banned_constructs_are_absent() {
             source.ban("thread::sleep(", "is not allowed: wait for an event", &mut bad);
         }
         if in_library {
-            source.ban(" panic!(", "is not allowed: return an error, or assert an invariant", &mut bad);
+            source.ban(
+                " panic!(",
+                "is not allowed: return an error, or assert an invariant",
+                &mut bad,
+            );
             source.ban("anyhow", "is for the binary", &mut bad);
             source.ban("clap::", "is for the binary", &mut bad);
             source.ban("println!(", "is for the binary", &mut bad);
@@ -317,7 +378,16 @@ fn tidy_banned_constructs_are_absent() {
             source.ban(".await", "is for broker, client, cluster and toolkit", &mut bad);
         }
         if is_core {
-            for pattern in ["HashMap", "HashSet", "Instant::now", "SystemTime::now", "std::thread", "tokio::", "std::fs", "getrandom"] {
+            for pattern in [
+                "HashMap",
+                "HashSet",
+                "Instant::now",
+                "SystemTime::now",
+                "std::thread",
+                "tokio::",
+                "std::fs",
+                "getrandom",
+            ] {
                 source.ban(pattern, "is not allowed in a state machine", &mut bad);
             }
         }
@@ -325,8 +395,14 @@ fn tidy_banned_constructs_are_absent() {
     for source in sources("tests") {
         // `support.rs` has the only polling loop, which has a deadline.
         let sleeps = ["sleep(", "park_timeout("].iter().any(|call| source.text.contains(call));
-        if sleeps && source.path != "tests/it/tidy.rs" && !source.path.starts_with("tests/it/support") {
-            bad.push(format!("{}: tests don't sleep: wait on a condition with a deadline", source.path));
+        if sleeps
+            && source.path != "tests/it/tidy.rs"
+            && !source.path.starts_with("tests/it/support")
+        {
+            bad.push(format!(
+                "{}: tests don't sleep: wait on a condition with a deadline",
+                source.path
+            ));
         }
     }
     assert_none(bad);
@@ -336,10 +412,21 @@ fn tidy_banned_constructs_are_absent() {
 fn tidy_only_os_is_system_specific() {
     let mut bad = Vec::new();
     for source in sources("src").iter().filter(|source| source.module != "os") {
-        SYSTEM_SPECIFIC.iter().for_each(|name| source.ban(name, "is system-specific: add a function to os/sys/", &mut bad));
-        for (line, (number, _)) in source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"')) {
-            let found = ["\"/proc", "\"/sys", "feature = \"portable\""].into_iter().filter(|text| line.contains(text));
-            bad.extend(found.map(|text| format!("{}:{number}: `{text}` is system-specific: add a function to os/sys/", source.path)));
+        SYSTEM_SPECIFIC.iter().for_each(|name| {
+            source.ban(name, "is system-specific: add a function to os/sys/", &mut bad)
+        });
+        for (line, (number, _)) in
+            source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"'))
+        {
+            let found = ["\"/proc", "\"/sys", "feature = \"portable\""]
+                .into_iter()
+                .filter(|text| line.contains(text));
+            bad.extend(found.map(|text| {
+                format!(
+                    "{}:{number}: `{text}` is system-specific: add a function to os/sys/",
+                    source.path
+                )
+            }));
         }
     }
     assert_none(bad);
@@ -364,19 +451,36 @@ fn tidy_files_are_short_and_have_a_module_comment() {
 /// The library cannot see the binary's flags, so a renamed flag would leave its messages outdated.
 #[test]
 fn tidy_messages_name_only_existing_flags() {
-    let table = std::process::Command::new(env!("CARGO_BIN_EXE_klog")).arg("--help-json").output().unwrap().stdout;
+    let table = std::process::Command::new(env!("CARGO_BIN_EXE_klog"))
+        .arg("--help-json")
+        .output()
+        .unwrap()
+        .stdout;
     let mut commands = vec![serde_json::from_slice::<serde_json::Value>(&table).unwrap()];
     let mut flags = Vec::new();
     while let Some(command) = commands.pop() {
-        flags.extend(command["flags"].as_array().unwrap().iter().map(|flag| format!("--{}", flag["name"].as_str().unwrap())));
+        flags.extend(
+            command["flags"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|flag| format!("--{}", flag["name"].as_str().unwrap())),
+        );
         commands.extend(command["verbs"].as_array().unwrap().iter().cloned());
     }
     let mut bad = Vec::new();
     for source in sources("src/lib") {
-        for (line, (number, _)) in source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"')) {
-            let named =
-                line.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| word.starts_with("--") && !word.ends_with('-'));
-            bad.extend(named.filter(|word| !flags.iter().any(|flag| flag == word)).map(|word| format!("{}:{number}: {word}", source.path)));
+        for (line, (number, _)) in
+            source.text.lines().zip(&source.code).filter(|(_, (_, code))| code.contains('"'))
+        {
+            let named = line
+                .split(|c: char| !c.is_alphanumeric() && c != '-')
+                .filter(|word| word.starts_with("--") && !word.ends_with('-'));
+            bad.extend(
+                named
+                    .filter(|word| !flags.iter().any(|flag| flag == word))
+                    .map(|word| format!("{}:{number}: {word}", source.path)),
+            );
         }
     }
     assert_none(bad);
@@ -384,7 +488,8 @@ fn tidy_messages_name_only_existing_flags() {
 
 #[test]
 fn tidy_helpers_parse_source_correctly() {
-    let text = "use crate::{types::{A, B}, wire::C};\nlet x = crate::log::Log; $crate::no; // crate::never";
+    let text = "use crate::{types::{A, B}, wire::C};\nlet x = crate::log::Log; $crate::no; // \
+         crate::never";
     assert_eq!(modules_named(&blank(text), "crate::"), ["types", "wire", "log"]);
     assert_eq!(blank("a(\"b > \\\" c\") // d"), "a(\"        \") \n");
     let source = |path: &str, text: &str| Source {

@@ -1,4 +1,5 @@
-//! TLS in the client, tested against a terminating proxy, and in the broker. The certificates in `tests/tls/` are valid for 100 years.
+//! TLS in the client, tested against a terminating proxy, and in the broker. The certificates in
+//! `tests/tls/` are valid for 100 years.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +24,12 @@ pub fn pem(name: &str) -> String {
 }
 
 #[allow(deprecated)] // as the client's own
-fn server_config(name: &str, key: &str, version: &'static SupportedProtocolVersion, requires_client_cert: bool) -> ServerConfig {
+fn server_config(
+    name: &str,
+    key: &str,
+    version: &'static SupportedProtocolVersion,
+    requires_client_cert: bool,
+) -> ServerConfig {
     let builder = ServerConfig::builder_with_protocol_versions(&[version]);
     let builder = if requires_client_cert {
         let mut roots = RootCertStore::empty();
@@ -36,16 +42,21 @@ fn server_config(name: &str, key: &str, version: &'static SupportedProtocolVersi
     let certificate = CertificateDer::from_pem_file(Path::new(&pem(name))).unwrap();
     let key = PrivateKeyDer::from_pem_file(Path::new(&pem(&format!("{key}-key")))).unwrap();
     let key = builder.crypto_provider().key_provider.load_private_key(key).unwrap();
-    builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key))))
+    builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(
+        vec![certificate],
+        key,
+    ))))
 }
 
-/// Runs `klog topic create` through a TLS proxy with certificate `name`. It must fail with `expected`, or succeed if that is empty.
+/// Runs `klog topic create` through a TLS proxy with certificate `name`. It must fail with
+/// `expected`, or succeed if that is empty.
 fn check(name: &str, requires_client_cert: bool, properties: &[&str], expected: &str) {
     check_through(server_config(name, name, &TLS13, requires_client_cert), properties, expected);
 }
 
 fn check_through(proxy: ServerConfig, properties: &[&str], expected: &str) {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
     let address = format!("localhost:{}", listener.local_addr().unwrap().port());
     let node = Node::start_with(&["--advertise", &address]);
@@ -70,7 +81,10 @@ fn check_through(proxy: ServerConfig, properties: &[&str], expected: &str) {
     }
     let output = command.args(["topic", "create", "t"]).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success() == expected.is_empty() && stderr.contains(expected), "{properties:?}: {stderr}");
+    assert!(
+        output.status.success() == expected.is_empty() && stderr.contains(expected),
+        "{properties:?}: {stderr}"
+    );
 }
 
 #[test]
@@ -80,7 +94,12 @@ fn client_verifies_the_broker_certificate() {
     check("localhost", false, &[&format!("ssl.ca.location={}", pem("client"))], "UnknownIssuer");
     // A self-signed certificate is accepted only if it is itself in the trust store.
     check("self-signed", false, &[&format!("ssl.ca.location={}", pem("self-signed"))], "");
-    check("self-signed", false, &[&authorities], "is self-signed: to trust it, pass a copy with -X ssl.ca.location");
+    check(
+        "self-signed",
+        false,
+        &[&authorities],
+        "is self-signed: to trust it, pass a copy with -X ssl.ca.location",
+    );
     check("broker", false, &[&authorities], "not valid for name");
     check("broker", false, &[&authorities, "ssl.endpoint.identification.algorithm=none"], "");
     check("broker", false, &["enable.ssl.certificate.verification=false"], "");
@@ -91,7 +110,11 @@ fn x509_v1_certificate_is_accepted_only_with_its_key() {
     let authorities = format!("ssl.ca.location={}", pem("self-signed"));
     for version in [&TLS12, &TLS13] {
         check_through(server_config("old", "localhost", version, false), &[&authorities], "");
-        check_through(server_config("old", "client", version, false), &[&authorities], "BadSignature");
+        check_through(
+            server_config("old", "client", version, false),
+            &[&authorities],
+            "BadSignature",
+        );
     }
 }
 
@@ -99,16 +122,26 @@ fn x509_v1_certificate_is_accepted_only_with_its_key() {
 fn trusted_client_certificate_cannot_act_as_a_ca() {
     let dir = tempfile::tempdir().unwrap();
     let trusted = dir.path().join("trusted.pem");
-    std::fs::write(&trusted, ["client", "self-signed"].map(|name| std::fs::read(pem(name)).unwrap()).concat()).unwrap();
+    std::fs::write(
+        &trusted,
+        ["client", "self-signed"].map(|name| std::fs::read(pem(name)).unwrap()).concat(),
+    )
+    .unwrap();
     let own = format!("ssl.keystore.location={}", key_store(dir.path(), "localhost"));
     let trusted = format!("ssl.truststore.location={}", trusted.display());
-    let node = Node::start_with(&["--set", &own, "--set", &trusted, "--set", "ssl.client.auth=required"]);
-    for (name, key, expected) in
-        [("client", "client", ""), ("old", "localhost", ""), ("forged", "localhost", "requires a trusted client certificate")]
-    {
+    let node =
+        Node::start_with(&["--set", &own, "--set", &trusted, "--set", "ssl.client.auth=required"]);
+    for (name, key, expected) in [
+        ("client", "client", ""),
+        ("old", "localhost", ""),
+        ("forged", "localhost", "requires a trusted client certificate"),
+    ] {
         let certificate = format!("ssl.certificate.location={}", pem(name));
         let key = format!("ssl.key.location={}", pem(&format!("{key}-key")));
-        check_output(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), expected);
+        check_output(
+            &klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""),
+            expected,
+        );
     }
 }
 
@@ -116,7 +149,8 @@ fn trusted_client_certificate_cannot_act_as_a_ca() {
 fn pem_files_may_use_windows_encodings() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ca.pem");
-    let text = format!("\u{feff}{}", std::fs::read_to_string(pem("ca")).unwrap().replace('\n', "\r\n"));
+    let text =
+        format!("\u{feff}{}", std::fs::read_to_string(pem("ca")).unwrap().replace('\n', "\r\n"));
     for bytes in [text.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.into_bytes()] {
         std::fs::write(&file, bytes).unwrap();
         check("localhost", false, &[&format!("ssl.ca.location={}", file.display())], "");
@@ -136,7 +170,8 @@ fn client_presents_its_certificate() {
 /// Writes a PEM key store as Kafka expects it, with the key and the certificate in one file.
 pub fn key_store(dir: &Path, name: &str) -> String {
     let file = dir.join("keystore.pem");
-    let parts = [format!("{name}-key"), name.to_owned()].map(|part| std::fs::read_to_string(pem(&part)).unwrap());
+    let parts = [format!("{name}-key"), name.to_owned()]
+        .map(|part| std::fs::read_to_string(pem(&part)).unwrap());
     std::fs::write(&file, parts.concat()).unwrap();
     file.to_str().unwrap().to_owned()
 }
@@ -153,29 +188,55 @@ fn klog(node: &Node, properties: &[&str], arguments: &[&str], input: &str) -> st
 #[track_caller]
 fn check_output(output: &std::process::Output, expected: &str) {
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success() == expected.is_empty() && stderr.contains(expected), "{stderr}");
+    assert!(
+        output.status.success() == expected.is_empty() && stderr.contains(expected),
+        "{stderr}"
+    );
 }
 
 #[test]
 fn broker_serves_tls() {
     let dir = tempfile::tempdir().unwrap();
     let location = format!("ssl.keystore.location={}", key_store(dir.path(), "localhost"));
-    let arguments = ["--set", &location, "--set", "sasl.enabled.mechanisms=SCRAM-SHA-512", "--first-user", "admin"];
-    let node = Node::open_with_env(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
-    let admin = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=admin"];
+    let arguments = [
+        "--set",
+        &location,
+        "--set",
+        "sasl.enabled.mechanisms=SCRAM-SHA-512",
+        "--first-user",
+        "admin",
+    ];
+    let node =
+        Node::open_with_env(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
+    let admin =
+        ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=admin"];
     // Cover small responses, and file regions that are encrypted in chunks.
     let lines: String = (0..200_000).map(|number| format!("line {number}\n")).collect();
     check_output(&klog(&node, &admin, &["produce", "t", "-q"], &lines), "");
     let read = klog(&node, &admin, &["consume", "t", "-e"], "");
     check_output(&read, "");
     assert!(read.stdout == lines.as_bytes(), "{} of {} bytes", read.stdout.len(), lines.len());
-    check_output(&klog(&node, &["security.protocol=SASL_PLAINTEXT", "sasl.username=admin"], &["topic", "list"], ""), "SASL_SSL");
-    check_output(&klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""), "may require SASL");
+    check_output(
+        &klog(
+            &node,
+            &["security.protocol=SASL_PLAINTEXT", "sasl.username=admin"],
+            &["topic", "list"],
+            "",
+        ),
+        "SASL_SSL",
+    );
+    check_output(
+        &klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""),
+        "may require SASL",
+    );
     // A renewed certificate applies to new connections.
     key_store(dir.path(), "broker");
     check_output(&klog(&node, &admin, &["topic", "list"], ""), "not valid for name");
     let plain = Node::start();
-    check_output(&klog(&plain, &["security.protocol=SSL"], &["topic", "list"], ""), "security.protocol=PLAINTEXT");
+    check_output(
+        &klog(&plain, &["security.protocol=SSL"], &["topic", "list"], ""),
+        "security.protocol=PLAINTEXT",
+    );
 }
 
 #[test]
@@ -186,7 +247,9 @@ fn each_failed_certificate_reload_is_logged() {
     for (count, written) in [(1, "nothing"), (2, "nothing again")] {
         std::fs::write(&file, written).unwrap();
         check_output(&klog(&node, &["security.protocol=SSL"], &["topic", "list"], ""), "");
-        until("the message appears", TEST_TIMEOUT, || (node.stderr().matches("keeping the previous ones").count() == count).then_some(()));
+        until("the message appears", TEST_TIMEOUT, || {
+            (node.stderr().matches("keeping the previous ones").count() == count).then_some(())
+        });
     }
 }
 
@@ -198,11 +261,17 @@ fn ssl_scheme_in_a_broker_address_never_falls_back_to_plaintext() {
     let authorities = format!("ssl.ca.location={}", pem("ca"));
     let check = |words: &str, expected: &str| {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.env("XDG_CONFIG_HOME", home.path()).args(words.split(' ')).args(["-X", &authorities]);
+        command
+            .env("XDG_CONFIG_HOME", home.path())
+            .args(words.split(' '))
+            .args(["-X", &authorities]);
         check_output(&command.timeout(TEST_TIMEOUT).output().unwrap(), expected);
     };
     check(&format!("topic list -b kafka+ssl://{at}"), "may not use TLS");
-    check(&format!("topic list -b SASL_PLAINTEXT://127.0.0.1:1,SASL_SSL://{at}"), "may not use TLS");
+    check(
+        &format!("topic list -b SASL_PLAINTEXT://127.0.0.1:1,SASL_SSL://{at}"),
+        "may not use TLS",
+    );
     check(&format!("topic list -b INTERNAL://{at}"), "");
     check(&format!("profile set p -b SSL://{at} -X security.protocol=PLAINTEXT"), "");
     check(&format!("topic list --profile p -b {at}"), "may not use TLS");
@@ -210,17 +279,29 @@ fn ssl_scheme_in_a_broker_address_never_falls_back_to_plaintext() {
     // The same holds for SASL, and a scheme applies only to its own brokers.
     check("profile set other -b SSL://h:1 -X security.protocol=PLAINTEXT", "");
     check(&format!("topic list --profile other -b {at}"), "");
-    check(&format!("topic list --profile other -b SASL_PLAINTEXT://{at}"), "requires SASL credentials");
+    check(
+        &format!("topic list --profile other -b SASL_PLAINTEXT://{at}"),
+        "requires SASL credentials",
+    );
 }
 
 /// Clients must not be redirected to an address that the certificate does not cover.
 #[test]
 fn broker_advertises_the_host_name_that_the_client_used() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start_with(&["--set", &format!("ssl.keystore.location={}", key_store(dir.path(), "self-signed"))]);
+    let node = Node::start_with(&[
+        "--set",
+        &format!("ssl.keystore.location={}", key_store(dir.path(), "self-signed")),
+    ]);
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
     command.args(["-b", &format!("localhost:{}", node.port()), "-X", "security.protocol=SSL"]);
-    command.args(["-X", &format!("ssl.ca.location={}", pem("self-signed")), "topic", "create", "t"]);
+    command.args([
+        "-X",
+        &format!("ssl.ca.location={}", pem("self-signed")),
+        "topic",
+        "create",
+        "t",
+    ]);
     check_output(&command.timeout(TEST_TIMEOUT).output().unwrap(), "");
 }
 
@@ -241,12 +322,23 @@ fn client_certificate_determines_the_principal() {
     let node = Node::start_with(&arguments);
     let certificate = format!("ssl.certificate.location={}", pem("client"));
     let key = format!("ssl.key.location={}", pem("client-key"));
-    check_output(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "create", "t"], ""), "");
-    check_output(&klog(&node, &["security.protocol=SSL"], &["topic", "create", "u"], ""), "ssl.certificate.location");
+    check_output(
+        &klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "create", "t"], ""),
+        "",
+    );
+    check_output(
+        &klog(&node, &["security.protocol=SSL"], &["topic", "create", "u"], ""),
+        "ssl.certificate.location",
+    );
     // The trust store is reloaded when it changes. An invalid file is logged and ignored.
     std::fs::write(&trusted, "no PEM").unwrap();
-    check_output(&klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""), "");
-    until("the node logs it", TEST_TIMEOUT, || node.stderr().contains("keeping the previous ones").then_some(()));
+    check_output(
+        &klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""),
+        "",
+    );
+    until("the node logs it", TEST_TIMEOUT, || {
+        node.stderr().contains("keeping the previous ones").then_some(())
+    });
     std::fs::copy(pem("self-signed"), &trusted).unwrap();
     check_output(
         &klog(&node, &["security.protocol=SSL", &certificate, &key], &["topic", "list"], ""),
@@ -258,7 +350,18 @@ fn client_certificate_determines_the_principal() {
         ("sasl.enabled.mechanisms=,", "unsupported mechanism ','"),
     ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["serve", "--listen", "127.0.0.1:0", "--set", &settings[0], "--set", setting, "--data"]).arg(dir.path().join("no"));
+        command
+            .args([
+                "serve",
+                "--listen",
+                "127.0.0.1:0",
+                "--set",
+                &settings[0],
+                "--set",
+                setting,
+                "--data",
+            ])
+            .arg(dir.path().join("no"));
         check_output(&command.timeout(TEST_TIMEOUT).output().unwrap(), expected);
     }
 }
@@ -267,24 +370,45 @@ fn client_certificate_determines_the_principal() {
 fn broker_and_client_read_java_key_stores() {
     let dir = tempfile::tempdir().unwrap();
     let stores = |own: &str, trusted: &str| {
-        let passwords = "ssl.keystore.password=store-pw\nssl.key.password=key-pw\nssl.truststore.password=store-pw\nssl.keystore.type=JKS";
-        format!("ssl.keystore.location={}\nssl.truststore.location={}\n{passwords}\n", file(own), file(trusted))
+        let passwords = "ssl.keystore.password=store-pw\n\
+             ssl.key.password=key-pw\nssl.truststore.password=store-pw\n\
+             ssl.keystore.type=JKS";
+        format!(
+            "ssl.keystore.location={}\nssl.truststore.location={}\n{passwords}\n",
+            file(own),
+            file(trusted)
+        )
     };
-    let [server, client] = ["server", "client"].map(|name| dir.path().join(format!("{name}.properties")).display().to_string());
-    std::fs::write(&server, stores("localhost.jks", "trust.p12") + "ssl.client.auth=required").unwrap();
+    let [server, client] = ["server", "client"]
+        .map(|name| dir.path().join(format!("{name}.properties")).display().to_string());
+    std::fs::write(&server, stores("localhost.jks", "trust.p12") + "ssl.client.auth=required")
+        .unwrap();
     let node = Node::start_with(&["-c", &server]);
-    let inline = |key: &str, name: &str| format!("{key}={}\n", std::fs::read_to_string(pem(name)).unwrap().replace('\n', " \\\n  "));
-    let in_text = [("ssl.truststore.certificates", "ca"), ("ssl.keystore.certificate.chain", "client"), ("ssl.keystore.key", "client-key")];
+    let inline = |key: &str, name: &str| {
+        format!("{key}={}\n", std::fs::read_to_string(pem(name)).unwrap().replace('\n', " \\\n  "))
+    };
+    let in_text = [
+        ("ssl.truststore.certificates", "ca"),
+        ("ssl.keystore.certificate.chain", "client"),
+        ("ssl.keystore.key", "client-key"),
+    ];
     for (properties, expected) in [
         (stores("client.jks", "trust.jks"), ""),
         (stores("client.p12", "trust.p12"), ""),
         (in_text.map(|(key, name)| inline(key, name)).concat(), ""),
-        (stores("client-openssl.p12", "trust.p12"), "client-openssl.p12: wrong ssl.keystore.password"),
+        (
+            stores("client-openssl.p12", "trust.p12"),
+            "client-openssl.p12: wrong ssl.keystore.password",
+        ),
     ] {
         std::fs::write(&client, properties + "security.protocol=SSL").unwrap();
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         check_output(
-            &command.args(["-b", node.address(), "-F", &client, "topic", "list"]).timeout(TEST_TIMEOUT).output().unwrap(),
+            &command
+                .args(["-b", node.address(), "-F", &client, "topic", "list"])
+                .timeout(TEST_TIMEOUT)
+                .output()
+                .unwrap(),
             expected,
         );
     }
@@ -295,6 +419,11 @@ fn broker_and_client_read_java_key_stores() {
 fn ssl_client_auth_without_tls_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-    command.args(["serve", "--listen", "127.0.0.1:0", "--set", "ssl.client.auth=required", "--data"]).arg(dir.path());
-    check_output(&command.timeout(TEST_TIMEOUT).output().unwrap(), "that uses SSL or SASL_SSL, with ssl.keystore.location");
+    command
+        .args(["serve", "--listen", "127.0.0.1:0", "--set", "ssl.client.auth=required", "--data"])
+        .arg(dir.path());
+    check_output(
+        &command.timeout(TEST_TIMEOUT).output().unwrap(),
+        "that uses SSL or SASL_SSL, with ssl.keystore.location",
+    );
 }

@@ -1,4 +1,5 @@
-//! SCRAM users, SASL authentication and client quotas, through the protocol and through `klog user` and `klog quota`.
+//! SCRAM users, SASL authentication and client quotas, through the protocol and through `klog user`
+//! and `klog quota`.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,8 +16,12 @@ use klog::wire::api::k18_api_versions::ApiVersionsRequest;
 use klog::wire::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use klog::wire::api::k36_sasl_authenticate::SaslAuthenticateRequest;
-use klog::wire::api::k50_describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, RequestUser};
-use klog::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestDeletion};
+use klog::wire::api::k50_describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, RequestUser,
+};
+use klog::wire::api::k51_alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, RequestDeletion,
+};
 use klog::wire::codec::Records;
 use klog::wire::error::ErrorCode;
 use klog::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
@@ -30,7 +35,10 @@ use crate::support::{Node, TEST_TIMEOUT, until};
 fn check_rejected(node: &Node, arguments: &[&str], input: &[u8], status: i32, message: &str) {
     let output = klog(node, arguments, input);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.code() == Some(status) && stderr.contains(message), "{arguments:?}: {stderr}");
+    assert!(
+        output.status.code() == Some(status) && stderr.contains(message),
+        "{arguments:?}: {stderr}"
+    );
     assert!(!stderr.contains("s3cret"), "the password must not be printed: {stderr}");
 }
 
@@ -39,22 +47,64 @@ fn users_are_created_and_deleted() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Node::open(&dir.path().join("data"), &[]);
     ok(&node, &["user", "create", "alice", "--password-stdin"], b"s3cret\n");
-    ok(&node, &["user", "create", "bob", "--mechanism", "SCRAM-SHA-512", "--iterations", "8192", "--password-stdin"], b"s3cret\n");
-    let all = "USER\tMECHANISM\tITERATIONS\nalice\tSCRAM-SHA-256\t4096\nalice\tSCRAM-SHA-512\t4096\nbob\tSCRAM-SHA-512\t8192\n";
+    ok(
+        &node,
+        &[
+            "user",
+            "create",
+            "bob",
+            "--mechanism",
+            "SCRAM-SHA-512",
+            "--iterations",
+            "8192",
+            "--password-stdin",
+        ],
+        b"s3cret\n",
+    );
+    let all = "USER\tMECHANISM\tITERATIONS\nalice\tSCRAM-SHA-256\t4096\n\
+         alice\tSCRAM-SHA-512\t4096\nbob\tSCRAM-SHA-512\t8192\n";
     check(&node, &["user", "list"], all);
     node.kill();
     let node = Node::open(&dir.path().join("data"), &[]);
     check(&node, &["user", "list"], all);
-    check_rejected(&node, &["user", "create", "alice", "--password-stdin"], b"s3cret\n", 1, "user 'alice' already exists");
-    check_rejected(&node, &["user", "password", "carol", "--password-stdin"], b"s3cret\n", 1, "user 'carol' does not exist");
+    check_rejected(
+        &node,
+        &["user", "create", "alice", "--password-stdin"],
+        b"s3cret\n",
+        1,
+        "user 'alice' already exists",
+    );
+    check_rejected(
+        &node,
+        &["user", "password", "carol", "--password-stdin"],
+        b"s3cret\n",
+        1,
+        "user 'carol' does not exist",
+    );
     check_rejected(&node, &["user", "create", "carol", "--password-stdin"], b"\n", 1, "is empty");
     check_rejected(&node, &["user", "create", "carol"], b"s3cret\n", 1, "KLOG_NEW_PASSWORD");
-    check_rejected(&node, &["user", "create", "carol", "--iterations", "7", "--password-stdin"], b"s3cret\n", 2, "4096 to 16384");
-    check_rejected(&node, &["user", "delete", "carol", "-y"], b"", 1, "user 'carol' does not exist");
+    check_rejected(
+        &node,
+        &["user", "create", "carol", "--iterations", "7", "--password-stdin"],
+        b"s3cret\n",
+        2,
+        "4096 to 16384",
+    );
+    check_rejected(
+        &node,
+        &["user", "delete", "carol", "-y"],
+        b"",
+        1,
+        "user 'carol' does not exist",
+    );
     check_rejected(&node, &["user", "delete", "alice"], b"", 1, "without a terminal");
     check_rejected(&node, &["user", "list", "carol"], b"", 1, "does not exist: carol");
     ok(&node, &["user", "delete", "alice", "--mechanism", "SCRAM-SHA-256", "-y"], b"");
-    ok(&node, &["user", "password", "alice", "--iterations", "5000", "--password-stdin"], b"s3cret2\n");
+    ok(
+        &node,
+        &["user", "password", "alice", "--iterations", "5000", "--password-stdin"],
+        b"s3cret2\n",
+    );
     check(&node, &["user", "list", "alice", "--no-headers"], "alice\tSCRAM-SHA-512\t5000\n");
     ok(&node, &["user", "delete", "alice", "bob", "-y"], b"");
     check(&node, &["user", "list", "--no-headers"], "");
@@ -63,8 +113,16 @@ fn users_are_created_and_deleted() {
 #[test]
 fn quotas_are_set_and_removed() {
     let node = Node::start();
-    ok(&node, &["quota", "set", "--user", "alice", "producer_byte_rate=1e6", "request_percentage=12.5"], b"");
-    ok(&node, &["quota", "set", "--user-defaults", "--client-id", "c", "consumer_byte_rate=7"], b"");
+    ok(
+        &node,
+        &["quota", "set", "--user", "alice", "producer_byte_rate=1e6", "request_percentage=12.5"],
+        b"",
+    );
+    ok(
+        &node,
+        &["quota", "set", "--user-defaults", "--client-id", "c", "consumer_byte_rate=7"],
+        b"",
+    );
     ok(&node, &["quota", "set", "--ip", "10.0.0.1", "connection_creation_rate=3"], b"");
     ok(&node, &["quota", "set", "--user", "alice", "producer_byte_rate=5", "--dry-run"], b"");
     let alice = "alice\t-\t-\tproducer_byte_rate\t1000000\nalice\t-\t-\trequest_percentage\t12.5\n";
@@ -74,12 +132,42 @@ fn quotas_are_set_and_removed() {
     let address = "-\t-\t10.0.0.1\tconnection_creation_rate\t3\n";
     check(&node, &["quota", "list", "--no-headers"], &format!("{others}{address}{alice}"));
     check_rejected(&node, &["quota", "set", "producer_byte_rate=1"], b"", 2, "--user");
-    check_rejected(&node, &["quota", "set", "--user", "a", "--user-defaults", "producer_byte_rate=1"], b"", 2, "mutually exclusive");
-    check_rejected(&node, &["quota", "set", "--user", "a", "producer_byte_rate=fast"], b"", 2, "'fast' is not a number");
-    check_rejected(&node, &["quota", "set", "--user", "a", "producer_byte_rate=0"], b"", 1, "greater than 0");
-    check_rejected(&node, &["quota", "set", "--user", "a", "speed=1"], b"", 1, "Invalid configuration key speed");
+    check_rejected(
+        &node,
+        &["quota", "set", "--user", "a", "--user-defaults", "producer_byte_rate=1"],
+        b"",
+        2,
+        "mutually exclusive",
+    );
+    check_rejected(
+        &node,
+        &["quota", "set", "--user", "a", "producer_byte_rate=fast"],
+        b"",
+        2,
+        "'fast' is not a number",
+    );
+    check_rejected(
+        &node,
+        &["quota", "set", "--user", "a", "producer_byte_rate=0"],
+        b"",
+        1,
+        "greater than 0",
+    );
+    check_rejected(
+        &node,
+        &["quota", "set", "--user", "a", "speed=1"],
+        b"",
+        1,
+        "Invalid configuration key speed",
+    );
     check_rejected(&node, &["quota", "remove", "--user", "a"], b"", 1, "user 'a' has no quota");
-    check_rejected(&node, &["quota", "remove", "--user", "alice", "consumer_byte_rate"], b"", 1, "has no consumer_byte_rate");
+    check_rejected(
+        &node,
+        &["quota", "remove", "--user", "alice", "consumer_byte_rate"],
+        b"",
+        1,
+        "has no consumer_byte_rate",
+    );
     ok(&node, &["quota", "remove", "--user", "alice", "request_percentage"], b"");
     ok(&node, &["quota", "remove", "--user", "alice"], b"");
     ok(&node, &["quota", "remove", "--ip", "::FFFF:10.0.0.1"], b"");
@@ -92,16 +180,27 @@ fn describe_scram_credentials_has_a_result_for_each_requested_user() {
     let node = Node::start();
     let mut raw = RawConnection::connect(node.address()).unwrap();
     let users = ["a", "b", "a"].map(|name| RequestUser { name: name.into() });
-    let response = raw.call(0, &DescribeUserScramCredentialsRequest { users: Some(users.to_vec()) });
-    let results: Vec<_> = response.results.iter().map(|result| (result.user.as_str(), ErrorCode::from(result.error_code))).collect();
+    let response =
+        raw.call(0, &DescribeUserScramCredentialsRequest { users: Some(users.to_vec()) });
+    let results: Vec<_> = response
+        .results
+        .iter()
+        .map(|result| (result.user.as_str(), ErrorCode::from(result.error_code)))
+        .collect();
     assert_eq!(results, [("a", ErrorCode::DuplicateResource), ("b", ErrorCode::ResourceNotFound)]);
     let login = SaslAuthenticateRequest { auth_bytes: b"\0user\0secret".as_slice().into() };
     assert_eq!(ErrorCode::from(raw.call(2, &login).error_code), ErrorCode::IllegalSaslState);
 }
 
 fn create(raw: &mut RawConnection, name: &str, partitions: i32) -> (ErrorCode, i32) {
-    let topic = RequestTopic { name: name.into(), num_partitions: partitions, replication_factor: -1, ..RequestTopic::default() };
-    let response = raw.call(7, &CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() });
+    let topic = RequestTopic {
+        name: name.into(),
+        num_partitions: partitions,
+        replication_factor: -1,
+        ..RequestTopic::default()
+    };
+    let response =
+        raw.call(7, &CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() });
     (ErrorCode::from(response.topics[0].error_code), response.throttle_time_ms)
 }
 
@@ -110,7 +209,11 @@ fn produce(len: usize, acks: i16) -> ProduceRequest {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append_at(0, 1_700_000_000_000, None, Some(&vec![7; len]), &[]).unwrap();
     let data = RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) };
-    let topic = RequestTopicData { name: "t".into(), partition_data: vec![data], ..RequestTopicData::default() };
+    let topic = RequestTopicData {
+        name: "t".into(),
+        partition_data: vec![data],
+        ..RequestTopicData::default()
+    };
     ProduceRequest { acks, timeout_ms: 5000, topic_data: vec![topic], ..ProduceRequest::default() }
 }
 
@@ -119,31 +222,59 @@ fn client_over_its_quota_is_throttled() {
     let node = Node::start();
     let mut raw = RawConnection::connect(node.address()).unwrap();
     assert_eq!(create(&mut raw, "t", 1), (ErrorCode::None, 0));
-    // The quota allows a burst of ten seconds, or 100,000 bytes. Each further 1,000 bytes cost 100 ms.
-    ok(&node, &["quota", "set", "--client-id", "by hand", "producer_byte_rate=10000", "consumer_byte_rate=10000"], b"");
+    // The quota allows a burst of ten seconds, or 100,000 bytes. Each further 1,000 bytes cost 100
+    // ms.
+    ok(
+        &node,
+        &[
+            "quota",
+            "set",
+            "--client-id",
+            "by hand",
+            "producer_byte_rate=10000",
+            "consumer_byte_rate=10000",
+        ],
+        b"",
+    );
     assert_eq!(raw.call(12, &produce(90_000, 1)).throttle_time_ms, 0);
     let started = Instant::now();
     let message = raw.call(12, &produce(13_000, 1)).throttle_time_ms;
     assert!((300..400).contains(&message), "{message}");
-    raw.call(4, &ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() });
+    raw.call(
+        4,
+        &ApiVersionsRequest {
+            client_software_name: "a".into(),
+            client_software_version: "1".into(),
+        },
+    );
     let pause = Duration::from_millis(message.unsigned_abs().into());
     assert!(pause <= started.elapsed(), "the connection is muted while throttled");
     // A producer with acks=0 is throttled too, while other clients are unaffected.
     let started = Instant::now();
     raw.send(12, &produce(1_000, 0)).unwrap();
     ok(&node, &["topic", "list"], b"");
-    raw.call(4, &ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() });
+    raw.call(
+        4,
+        &ApiVersionsRequest {
+            client_software_name: "a".into(),
+            client_software_version: "1".into(),
+        },
+    );
     assert!(started.elapsed() >= Duration::from_millis(50));
     // A fetch returns at most ten seconds of quota, apart from the first batch.
-    let partition = RequestPartition { partition_max_bytes: 8 << 20, ..RequestPartition::default() };
-    let topic = FetchedTopic { topic: "t".into(), partitions: vec![partition], ..FetchedTopic::default() };
-    let fetch = FetchRequest { max_bytes: 64 << 20, topics: vec![topic], ..FetchRequest::default() };
+    let partition =
+        RequestPartition { partition_max_bytes: 8 << 20, ..RequestPartition::default() };
+    let topic =
+        FetchedTopic { topic: "t".into(), partitions: vec![partition], ..FetchedTopic::default() };
+    let fetch =
+        FetchRequest { max_bytes: 64 << 20, topics: vec![topic], ..FetchRequest::default() };
     let fetched = raw.call(12, &fetch);
     let records = fetched.responses[0].partitions[0].records.bytes().unwrap();
     assert!((90_000..100_001).contains(&records.len()), "{}", records.len());
 }
 
-/// The broker drops a pending request a few seconds after its client disconnects. That must not apply to acks=0.
+/// The broker drops a pending request a few seconds after its client disconnects. That must not
+/// apply to acks=0.
 #[test]
 fn throttled_acks_0_records_are_appended_after_the_client_disconnects() {
     let node = Node::start();
@@ -166,14 +297,19 @@ fn small_fetches_count_against_quotas() {
     ok(&node, &["produce", "t"], &[b'7'; 3000]);
     // The burst allowance is ten seconds, or 1,000 bytes.
     ok(&node, &["quota", "set", "--client-id", "by hand", "consumer_byte_rate=100"], b"");
-    let partition = RequestPartition { partition_max_bytes: 8 << 20, ..RequestPartition::default() };
-    let topic = FetchedTopic { topic: "t".into(), partitions: vec![partition], ..FetchedTopic::default() };
-    let fetch = FetchRequest { max_bytes: 64 << 20, topics: vec![topic], ..FetchRequest::default() };
+    let partition =
+        RequestPartition { partition_max_bytes: 8 << 20, ..RequestPartition::default() };
+    let topic =
+        FetchedTopic { topic: "t".into(), partitions: vec![partition], ..FetchedTopic::default() };
+    let fetch =
+        FetchRequest { max_bytes: 64 << 20, topics: vec![topic], ..FetchRequest::default() };
     let fetched = raw.call(12, &fetch);
     assert!(fetched.responses[0].partitions[0].records.bytes().unwrap().len() > 3000);
     assert!((10_000..=21_000).contains(&fetched.throttle_time_ms), "{}", fetched.throttle_time_ms);
     // Reconnecting does not bypass the throttle.
-    let again = RawConnection::connect(node.address()).unwrap().call(12, &FetchRequest { min_bytes: 1, max_wait_ms: i32::MAX, ..fetch });
+    let again = RawConnection::connect(node.address())
+        .unwrap()
+        .call(12, &FetchRequest { min_bytes: 1, max_wait_ms: i32::MAX, ..fetch });
     assert_eq!(again.responses[0].partitions[0].records, Records::EMPTY);
     assert!(again.throttle_time_ms > 0);
 }
@@ -184,8 +320,14 @@ fn transactional_produce_counts_against_quotas() {
     let node = Node::start();
     let mut raw = RawConnection::connect(node.address()).unwrap();
     assert_eq!(create(&mut raw, "t", 1), (ErrorCode::None, 0));
-    let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec!["x".into()], ..FindCoordinatorRequest::default() };
-    until("there is a coordinator", TEST_TIMEOUT, || (raw.call(4, &find).coordinators[0].error_code == 0).then_some(()));
+    let find = FindCoordinatorRequest {
+        key_type: 1,
+        coordinator_keys: vec!["x".into()],
+        ..FindCoordinatorRequest::default()
+    };
+    until("there is a coordinator", TEST_TIMEOUT, || {
+        (raw.call(4, &find).coordinators[0].error_code == 0).then_some(())
+    });
     let init = InitProducerIdRequest {
         transactional_id: Some("x".into()),
         transaction_timeout_ms: 60_000,
@@ -193,15 +335,30 @@ fn transactional_produce_counts_against_quotas() {
         producer_epoch: -1,
         ..InitProducerIdRequest::default()
     };
-    let producer = until("there is a producer id", TEST_TIMEOUT, || Some(raw.call(4, &init)).filter(|response| response.error_code == 0));
+    let producer = until("there is a producer id", TEST_TIMEOUT, || {
+        Some(raw.call(4, &init)).filter(|response| response.error_code == 0)
+    });
     ok(&node, &["quota", "set", "--client-id", "by hand", "producer_byte_rate=10000"], b"");
     let mut batch = BatchBuilder::new(BatchOptions::default());
-    batch.set_producer(ProducerStamp { id: producer.producer_id, epoch: producer.producer_epoch, base_sequence: 0 });
+    batch.set_producer(ProducerStamp {
+        id: producer.producer_id,
+        epoch: producer.producer_epoch,
+        base_sequence: 0,
+    });
     batch.set_attributes(Attributes::default().transactional());
     batch.append_at(0, 1_700_000_000_000, None, Some(&[7; 103_000]), &[]).unwrap();
     let data = RequestPartitionData { index: 0, records: Records::Here(batch.finish().into()) };
-    let topic = RequestTopicData { name: "t".into(), partition_data: vec![data], ..RequestTopicData::default() };
-    let request = ProduceRequest { transactional_id: Some("x".into()), acks: -1, timeout_ms: 5000, topic_data: vec![topic] };
+    let topic = RequestTopicData {
+        name: "t".into(),
+        partition_data: vec![data],
+        ..RequestTopicData::default()
+    };
+    let request = ProduceRequest {
+        transactional_id: Some("x".into()),
+        acks: -1,
+        timeout_ms: 5000,
+        topic_data: vec![topic],
+    };
     let response = raw.call(12, &request);
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     let message = response.throttle_time_ms;
@@ -218,7 +375,13 @@ fn scram_requests_for_many_users_complete() {
     let described = raw.call(0, &DescribeUserScramCredentialsRequest { users: Some(users) });
     assert_eq!(described.results.len(), 150_000);
     let deletions = names().map(|name| RequestDeletion { name, mechanism: 1 }).collect();
-    let altered = raw.call(0, &AlterUserScramCredentialsRequest { deletions, ..AlterUserScramCredentialsRequest::default() });
+    let altered = raw.call(
+        0,
+        &AlterUserScramCredentialsRequest {
+            deletions,
+            ..AlterUserScramCredentialsRequest::default()
+        },
+    );
     assert_eq!(altered.results.len(), 150_000);
 }
 
@@ -228,16 +391,37 @@ fn controller_mutation_quota_limits_partition_creation() {
     let mut raw = RawConnection::connect(node.address()).unwrap();
     // The token bucket starts almost empty and needs 1,000 seconds per partition.
     ok(&node, &["quota", "set", "--user", "ANONYMOUS", "controller_mutation_rate=0.001"], b"");
-    assert_eq!(create(&mut raw, "no name", 5), (ErrorCode::InvalidTopicException, 0), "a rejected topic costs no quota");
+    assert_eq!(
+        create(&mut raw, "no name", 5),
+        (ErrorCode::InvalidTopicException, 0),
+        "a rejected topic costs no quota"
+    );
     assert_eq!(create(&mut raw, "a", 1_000_000), (ErrorCode::PolicyViolation, 0));
     let (code, throttle_ms) = create(&mut raw, "a", 2);
     assert!(code == ErrorCode::None && throttle_ms > 1_000_000, "{code} {throttle_ms}");
-    // That connection is now muted. Another connection of the same client is served, but its mutations are rejected.
+    // That connection is now muted. Another connection of the same client is served, but its
+    // mutations are rejected.
     let mut other = RawConnection::connect(node.address()).unwrap();
     assert_eq!(create(&mut other, "a", 1), (ErrorCode::TopicAlreadyExists, 0));
-    let topics = Some(vec![k03::RequestTopic { name: Some("by-the-way".into()), ..k03::RequestTopic::default() }]);
-    other.call(4, &k03::MetadataRequest { topics, allow_auto_topic_creation: true, ..k03::MetadataRequest::default() });
-    assert_eq!(other.call(4, &k03::MetadataRequest { topics: None, ..k03::MetadataRequest::default() }).topics.len(), 1);
+    let topics = Some(vec![k03::RequestTopic {
+        name: Some("by-the-way".into()),
+        ..k03::RequestTopic::default()
+    }]);
+    other.call(
+        4,
+        &k03::MetadataRequest {
+            topics,
+            allow_auto_topic_creation: true,
+            ..k03::MetadataRequest::default()
+        },
+    );
+    assert_eq!(
+        other
+            .call(4, &k03::MetadataRequest { topics: None, ..k03::MetadataRequest::default() })
+            .topics
+            .len(),
+        1
+    );
     assert_eq!(create(&mut other, "b", 1).0, ErrorCode::ThrottlingQuotaExceeded);
 }
 
@@ -245,25 +429,44 @@ fn controller_mutation_quota_limits_partition_creation() {
 fn errors_name_the_credentials_to_change() {
     let dir = tempfile::tempdir().unwrap();
     let authorizer = "authorizer.class.name=StandardAuthorizer";
-    let arguments = ["--set", "sasl.enabled.mechanisms=PLAIN", "--set", authorizer, "--first-user", "admin"];
-    let node = Node::open_with_env(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
+    let arguments =
+        ["--set", "sasl.enabled.mechanisms=PLAIN", "--set", authorizer, "--first-user", "admin"];
+    let node =
+        Node::open_with_env(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
     let brokers = format!("SASL_PLAINTEXT://{}", node.address());
     // KLOG_SASL_PASSWORD, arguments, exit code, part of stderr.
     for (password, line, code, expected) in [
         ("s3cret", "user create alice -X sasl.mechanism=PLAIN -X sasl.username=admin", 0, ""),
-        ("", "profile set alice -X sasl.mechanism=PLAIN -X sasl.username=alice -X sasl.password=saved", 0, ""),
+        (
+            "",
+            "profile set alice -X sasl.mechanism=PLAIN -X sasl.username=alice -X \
+             sasl.password=saved",
+            0,
+            "",
+        ),
         ("", "topic create t --profile alice", 1, "--profile ADMIN create describe --user NAME"),
         ("wrong", "topic list --profile alice", 1, "KLOG_SASL_PASSWORD overrode"),
         ("saved", "topic list --profile alice -X sasl.password=wrong", 1, "set the credentials"),
-        ("", "topic list -X sasl.mechanism=PLAIN -X sasl.username=alice", 1, "sasl.password is not set"),
+        (
+            "",
+            "topic list -X sasl.mechanism=PLAIN -X sasl.username=alice",
+            1,
+            "sasl.password is not set",
+        ),
         ("", "topic list -X sasl.mechanism=PLAIN", 2, "set sasl.username and sasl.password\n"),
         ("saved", "topic list -X sasl.username=alice", 2, "set sasl.mechanism\n"),
     ] {
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.env("XDG_CONFIG_HOME", dir.path()).env("KLOG_NEW_PASSWORD", "saved").env("KLOG_SASL_PASSWORD", password);
+        command
+            .env("XDG_CONFIG_HOME", dir.path())
+            .env("KLOG_NEW_PASSWORD", "saved")
+            .env("KLOG_SASL_PASSWORD", password);
         let output = command.args(line.split(' ')).args(["-b", brokers.as_str()]).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(code) && stderr.contains(expected), "{line}: {output:?}");
+        assert!(
+            output.status.code() == Some(code) && stderr.contains(expected),
+            "{line}: {output:?}"
+        );
     }
 }
 
@@ -272,10 +475,18 @@ fn clients_authenticate_with_each_sasl_mechanism() {
     let dir = tempfile::tempdir().unwrap();
     let all = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
     let arguments = ["--set", all, "--first-user", "admin"];
-    let node = Node::open_with_env(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
+    let node =
+        Node::open_with_env(&dir.path().join("data"), &arguments, ("KLOG_NEW_PASSWORD", "s3cret"));
     let as_admin = |mechanism: &str, password: &str, arguments: &[&str]| {
         let mechanism = format!("sasl.mechanism={mechanism}");
-        let credentials = ["-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.username=admin", "-X", &mechanism];
+        let credentials = [
+            "-X",
+            "security.protocol=SASL_PLAINTEXT",
+            "-X",
+            "sasl.username=admin",
+            "-X",
+            &mechanism,
+        ];
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
         command
             .env("KLOG_SASL_PASSWORD", password)
@@ -288,10 +499,17 @@ fn clients_authenticate_with_each_sasl_mechanism() {
     };
     for mechanism in ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"] {
         let output = as_admin(mechanism, "s3cret", &["produce", "t"]);
-        assert!(output.status.success(), "{mechanism}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{mechanism}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let output = as_admin(mechanism, "wr0ng", &["topic", "list"]);
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(stderr.contains("cannot authenticate") && stderr.contains("invalid credentials"), "{stderr}");
+        assert!(
+            stderr.contains("cannot authenticate") && stderr.contains("invalid credentials"),
+            "{stderr}"
+        );
         assert!(!stderr.contains("wr0ng"), "{stderr}");
     }
     let output = as_admin("SCRAM-SHA-512", "s3cret", &["consume", "t", "-e"]);
@@ -306,7 +524,13 @@ fn clients_authenticate_with_each_sasl_mechanism() {
     check_rejected(&node, &["topic", "list"], b"", 1, "may require SASL");
     // Before authentication, only ApiVersions and SASL requests are allowed.
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    raw.call(4, &ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() });
+    raw.call(
+        4,
+        &ApiVersionsRequest {
+            client_software_name: "a".into(),
+            client_software_version: "1".into(),
+        },
+    );
     raw.send(7, &CreateTopicsRequest::default()).unwrap();
     assert!(raw.read_frame().unwrap().is_none());
     let mut raw = RawConnection::connect(node.address()).unwrap();
@@ -329,13 +553,22 @@ fn start_with_session_lifetime(lifetime_ms: u32, data: &Path) -> Node {
     }
     ok(&node, &["topic", "create", "quiet"], b"");
     node.stop();
-    Node::open(data, &["--set", "sasl.enabled.mechanisms=PLAIN", "--set", &format!("connections.max.reauth.ms={lifetime_ms}")])
+    Node::open(
+        data,
+        &[
+            "--set",
+            "sasl.enabled.mechanisms=PLAIN",
+            "--set",
+            &format!("connections.max.reauth.ms={lifetime_ms}"),
+        ],
+    )
 }
 
 /// Authenticates with PLAIN. Returns the error code and the session lifetime in milliseconds.
 fn authenticate(raw: &mut RawConnection, user: &str) -> (ErrorCode, i64) {
     assert_eq!(raw.call(1, &SaslHandshakeRequest { mechanism: "PLAIN".into() }).error_code, 0);
-    let response = raw.call(1, &SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0s3cret").into() });
+    let response =
+        raw.call(1, &SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0s3cret").into() });
     (response.error_code.into(), response.session_lifetime_ms)
 }
 
@@ -343,7 +576,8 @@ fn authenticate(raw: &mut RawConnection, user: &str) -> (ErrorCode, i64) {
 fn reauthentication_requires_the_same_existing_user() {
     let dir = tempfile::tempdir().unwrap();
     let node = start_with_session_lifetime(600_000, &dir.path().join("data"));
-    let [mut admin, mut alice, mut other] = [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
+    let [mut admin, mut alice, mut other] =
+        [(); 3].map(|()| RawConnection::connect(node.address()).unwrap());
     for topic in ["t", "u"] {
         assert_eq!(authenticate(&mut alice, "alice"), (ErrorCode::None, 600_000));
         assert_eq!(create(&mut alice, topic, 1).0, ErrorCode::None);
@@ -351,8 +585,15 @@ fn reauthentication_requires_the_same_existing_user() {
     assert_eq!(authenticate(&mut other, "alice").0, ErrorCode::None);
     assert_eq!(authenticate(&mut other, "admin").0, ErrorCode::SaslAuthenticationFailed);
     authenticate(&mut admin, "admin");
-    let deletions = [1, 2].map(|mechanism| RequestDeletion { name: "alice".into(), mechanism }).to_vec();
-    admin.call(0, &AlterUserScramCredentialsRequest { deletions, ..AlterUserScramCredentialsRequest::default() });
+    let deletions =
+        [1, 2].map(|mechanism| RequestDeletion { name: "alice".into(), mechanism }).to_vec();
+    admin.call(
+        0,
+        &AlterUserScramCredentialsRequest {
+            deletions,
+            ..AlterUserScramCredentialsRequest::default()
+        },
+    );
     assert_eq!(authenticate(&mut alice, "alice").0, ErrorCode::SaslAuthenticationFailed);
     assert!(alice.read_frame().unwrap().is_none() && other.read_frame().unwrap().is_none());
 }
@@ -376,8 +617,16 @@ fn fetch_does_not_wait_past_sasl_session_expiry() {
     let node = start_with_session_lifetime(500, &dir.path().join("data"));
     let mut raw = RawConnection::connect(node.address()).unwrap();
     authenticate(&mut raw, "alice");
-    let topics = vec![FetchedTopic { topic: "quiet".into(), partitions: vec![RequestPartition::default()], ..FetchedTopic::default() }];
-    raw.send(12, &FetchRequest { topics, min_bytes: 1, max_wait_ms: i32::MAX, ..FetchRequest::default() }).unwrap();
+    let topics = vec![FetchedTopic {
+        topic: "quiet".into(),
+        partitions: vec![RequestPartition::default()],
+        ..FetchedTopic::default()
+    }];
+    raw.send(
+        12,
+        &FetchRequest { topics, min_bytes: 1, max_wait_ms: i32::MAX, ..FetchRequest::default() },
+    )
+    .unwrap();
     // On a busy machine the session may already have expired, and the connection is closed instead.
     raw.read_frame().expect("it ends in time");
 }
@@ -386,13 +635,23 @@ fn fetch_does_not_wait_past_sasl_session_expiry() {
 async fn non_controller_node_creates_the_first_user() {
     let nodes = InProcessCluster::start(1, &[]).await;
     let mut config = nodes.config(2, "127.0.0.1:0".to_owned(), "127.0.0.1:0".to_owned());
-    config.first_user = Some(FirstUser { name: "admin".to_owned(), password: Password::new("s3cret".to_owned()) });
-    config.settings.insert("sasl.enabled.mechanisms".to_owned(), "SCRAM-SHA-256,SCRAM-SHA-512".to_owned());
+    config.first_user =
+        Some(FirstUser { name: "admin".to_owned(), password: Password::new("s3cret".to_owned()) });
+    config
+        .settings
+        .insert("sasl.enabled.mechanisms".to_owned(), "SCRAM-SHA-256,SCRAM-SHA-512".to_owned());
     let joined = Server::start(config).await.unwrap();
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
         let mut client = ClientConfig::new(&joined.address().to_string());
-        let login = [("security.protocol", "SASL_PLAINTEXT"), ("sasl.username", "admin"), ("sasl.password", "s3cret")];
-        login.into_iter().chain([("sasl.mechanism", mechanism)]).for_each(|(key, value)| client.set(key, value).unwrap());
+        let login = [
+            ("security.protocol", "SASL_PLAINTEXT"),
+            ("sasl.username", "admin"),
+            ("sasl.password", "s3cret"),
+        ];
+        login
+            .into_iter()
+            .chain([("sasl.mechanism", mechanism)])
+            .for_each(|(key, value)| client.set(key, value).unwrap());
         Client::connect(client).await.unwrap();
     }
 }
@@ -400,9 +659,19 @@ async fn non_controller_node_creates_the_first_user() {
 #[test]
 fn deleted_first_user_is_not_recreated() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || Node::open_with_env(&dir.path().join("data"), &["--first-user", "admin"], ("KLOG_NEW_PASSWORD", "s3cret"));
+    let open = || {
+        Node::open_with_env(
+            &dir.path().join("data"),
+            &["--first-user", "admin"],
+            ("KLOG_NEW_PASSWORD", "s3cret"),
+        )
+    };
     let mut node = open();
-    ok(&node, &["user", "create", "alice", "--mechanism", "SCRAM-SHA-256", "--password-stdin"], b"hers\n");
+    ok(
+        &node,
+        &["user", "create", "alice", "--mechanism", "SCRAM-SHA-256", "--password-stdin"],
+        b"hers\n",
+    );
     ok(&node, &["user", "delete", "admin", "-y"], b"");
     node.stop();
     let node = open();
@@ -413,10 +682,14 @@ fn deleted_first_user_is_not_recreated() {
 #[test]
 fn broker_rejects_sasl_config_that_locks_out_all_clients() {
     let dir = tempfile::tempdir().unwrap();
-    for (setting, message) in [("PLAIN", "--first-user"), ("GSSAPI", "unsupported mechanism GSSAPI")] {
+    for (setting, message) in
+        [("PLAIN", "--first-user"), ("GSSAPI", "unsupported mechanism GSSAPI")]
+    {
         let setting = format!("sasl.enabled.mechanisms={setting}");
         let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
-        command.args(["serve", "--listen", "127.0.0.1:0", "--set", &setting, "--data"]).arg(dir.path().join("data"));
+        command
+            .args(["serve", "--listen", "127.0.0.1:0", "--set", &setting, "--data"])
+            .arg(dir.path().join("data"));
         let output = command.timeout(TEST_TIMEOUT).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.code() == Some(1) && stderr.contains(message), "{stderr}");
@@ -432,7 +705,10 @@ fn unauthenticated_requests_are_limited_and_not_charged_to_a_quota() {
     node.stop();
     let node = Node::open(&dir.path().join("data"), &["--set", "sasl.enabled.mechanisms=PLAIN"]);
     let mut raw = RawConnection::connect(node.address()).unwrap();
-    let request = ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() };
+    let request = ApiVersionsRequest {
+        client_software_name: "a".into(),
+        client_software_version: "1".into(),
+    };
     for _ in 0..klog::types::limits::LOGIN_MESSAGES_MAX {
         assert_eq!(raw.call(4, &request).throttle_time_ms, 0);
     }

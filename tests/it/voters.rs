@@ -1,4 +1,5 @@
-//! Clusters of `klog serve` processes whose voters are restored, added, removed and replaced, and whose brokers run out of memory.
+//! Clusters of `klog serve` processes whose voters are restored, added, removed and replaced, and
+//! whose brokers run out of memory.
 
 mod elections;
 mod founder;
@@ -18,8 +19,11 @@ use crate::sandbox::{CommandOutput, Sandbox};
 use crate::support::{LONG_SESSION, TEST_TIMEOUT, until};
 
 /// The configs that [`Cluster::outgrow_the_log`] needs.
-const SNAPSHOTS: [&str; 3] =
-    ["metadata.log.max.record.bytes.between.snapshots=1000", "authorizer.class.name=StandardAuthorizer", "super.users=User:ANONYMOUS"];
+const SNAPSHOTS: [&str; 3] = [
+    "metadata.log.max.record.bytes.between.snapshots=1000",
+    "authorizer.class.name=StandardAuthorizer",
+    "super.users=User:ANONYMOUS",
+];
 
 /// Nodes that are started as docs/production.md describes. Needs a Tokio runtime, for the ports.
 struct Cluster {
@@ -42,7 +46,15 @@ impl Cluster {
             running: BTreeMap::new(),
             peers: peers.to_vec(),
             remote_peers: BTreeMap::new(),
-            configs: [&[LONG_SESSION, "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2"], configs].concat(),
+            configs: [
+                &[
+                    LONG_SESSION,
+                    "offsets.topic.num.partitions=2",
+                    "transaction.state.log.num.partitions=2",
+                ],
+                configs,
+            ]
+            .concat(),
             memory_mib: BTreeMap::new(),
         }
     }
@@ -64,16 +76,45 @@ impl Cluster {
 
     fn spawn(&mut self, node: i32) {
         let address = |node: i32, kind: usize| self.ports[&node][kind].address().to_string();
-        let peer_address = |peer: i32| self.remote_peers.get(&peer).cloned().unwrap_or_else(|| address(peer, 1));
-        let peers: Vec<String> = self.peers.iter().map(|peer| format!("{peer}@{}", peer_address(*peer))).collect();
-        let limit = self.memory_mib.get(&node).map_or(String::new(), |mib| format!("ulimit -d {}; ", mib << 10));
+        let peer_address =
+            |peer: i32| self.remote_peers.get(&peer).cloned().unwrap_or_else(|| address(peer, 1));
+        let peers: Vec<String> =
+            self.peers.iter().map(|peer| format!("{peer}@{}", peer_address(*peer))).collect();
+        let limit = self
+            .memory_mib
+            .get(&node)
+            .map_or(String::new(), |mib| format!("ulimit -d {}; ", mib << 10));
         let log = File::create(self.data(node).with_extension("log")).unwrap();
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("{limit}exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_klog"), "serve", "--node-id", &node.to_string()]);
-        command.args(["--listen", &address(node, 0), "--internal-listen", &address(node, 1), "--peers", &peers.join(",")]);
-        command.arg("--data").arg(self.data(node)).args(self.configs.iter().flat_map(|config| ["--set", config]));
-        command.env("KLOG_CLUSTER_SECRET", "the secret of the voters tests").env("TOKIO_WORKER_THREADS", "2");
-        let child = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
+        command.args([
+            "-c",
+            &format!("{limit}exec \"$0\" \"$@\""),
+            env!("CARGO_BIN_EXE_klog"),
+            "serve",
+            "--node-id",
+            &node.to_string(),
+        ]);
+        command.args([
+            "--listen",
+            &address(node, 0),
+            "--internal-listen",
+            &address(node, 1),
+            "--peers",
+            &peers.join(","),
+        ]);
+        command
+            .arg("--data")
+            .arg(self.data(node))
+            .args(self.configs.iter().flat_map(|config| ["--set", config]));
+        command
+            .env("KLOG_CLUSTER_SECRET", "the secret of the voters tests")
+            .env("TOKIO_WORKER_THREADS", "2");
+        let child = command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn()
+            .unwrap();
         assert!(self.running.insert(node, child).is_none());
     }
 
@@ -81,14 +122,19 @@ impl Cluster {
         nodes.iter().for_each(|node| self.spawn(*node));
         for node in nodes {
             until("the node is ready", TEST_TIMEOUT, || {
-                assert!(self.running.get_mut(node).unwrap().try_wait().unwrap().is_none(), "node {node} exited");
+                assert!(
+                    self.running.get_mut(node).unwrap().try_wait().unwrap().is_none(),
+                    "node {node} exited"
+                );
                 self.log(*node).contains(" ready on ").then_some(())
             });
         }
     }
 
     fn end(&mut self, nodes: &[i32], signal: Signal) {
-        nodes.iter().for_each(|node| kill(Pid::from_raw(self.running[node].id().cast_signed()), signal).unwrap());
+        nodes.iter().for_each(|node| {
+            kill(Pid::from_raw(self.running[node].id().cast_signed()), signal).unwrap()
+        });
         nodes.iter().for_each(|node| _ = self.exit_code(*node));
     }
 
@@ -97,7 +143,9 @@ impl Cluster {
     }
 
     fn exit_code(&mut self, node: i32) -> Option<i32> {
-        let status = until("the node exits", TEST_TIMEOUT, || self.running.get_mut(&node).unwrap().try_wait().unwrap());
+        let status = until("the node exits", TEST_TIMEOUT, || {
+            self.running.get_mut(&node).unwrap().try_wait().unwrap()
+        });
         self.running.remove(&node);
         status.code()
     }
@@ -114,7 +162,11 @@ impl Cluster {
     }
 
     fn brokers(&self) -> String {
-        self.running.keys().map(|node| self.ports[node][0].address().to_string()).collect::<Vec<_>>().join(",")
+        self.running
+            .keys()
+            .map(|node| self.ports[node][0].address().to_string())
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     fn klog(&self, words: &str) -> CommandOutput {
@@ -131,11 +183,17 @@ impl Cluster {
 
     fn members(&self, role: &str) -> Vec<i64> {
         let quorum = self.klog("cluster quorum --json").assert_success().json();
-        quorum[role].as_array().unwrap().iter().map(|member| member["id"].as_i64().unwrap()).collect()
+        quorum[role]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|member| member["id"].as_i64().unwrap())
+            .collect()
     }
 
     fn controller(&self) -> i32 {
-        self.klog("cluster quorum --json").assert_success().json()["leader"].as_i64().unwrap() as i32
+        self.klog("cluster quorum --json").assert_success().json()["leader"].as_i64().unwrap()
+            as i32
     }
 
     fn partitions(&self, topic: &str) -> Vec<Value> {
@@ -143,16 +201,24 @@ impl Cluster {
     }
 
     fn await_in_sync(&self, topic: &str, count: usize) {
-        let is_in_sync = |partition: &Value| ["replicas", "isr"].iter().all(|key| partition[key].as_array().unwrap().len() == count);
-        until("the replicas are in sync", TEST_TIMEOUT, || self.partitions(topic).iter().all(is_in_sync).then_some(()));
+        let is_in_sync = |partition: &Value| {
+            ["replicas", "isr"].iter().all(|key| partition[key].as_array().unwrap().len() == count)
+        };
+        until("the replicas are in sync", TEST_TIMEOUT, || {
+            self.partitions(topic).iter().all(is_in_sync).then_some(())
+        });
     }
 
-    /// Commits more metadata than a leader keeps after a snapshot, so that nodes which are behind get that snapshot.
+    /// Commits more metadata than a leader keeps after a snapshot, so that nodes which are behind
+    /// get that snapshot.
     fn outgrow_the_log(&self) {
-        let users: Vec<String> = (0..300).map(|number| format!("--user {}{number}", "u".repeat(1000))).collect();
-        // A large entry triggers a snapshot before it is applied, so only the second snapshot contains the first entry.
+        let users: Vec<String> =
+            (0..300).map(|number| format!("--user {}{number}", "u".repeat(1000))).collect();
+        // A large entry triggers a snapshot before it is applied, so only the second snapshot
+        // contains the first entry.
         for operation in ["read", "write"] {
-            self.klog(&format!("acl add {operation} --topic filler {}", users.join(" "))).assert_success();
+            self.klog(&format!("acl add {operation} --topic filler {}", users.join(" ")))
+                .assert_success();
         }
         self.klog("topic create filler -r 1").assert_success();
     }
@@ -160,22 +226,30 @@ impl Cluster {
     /// Waits until a running node has logged `text`.
     fn await_log(&mut self, node: i32, text: &str) {
         until(text, TEST_TIMEOUT, || {
-            assert!(self.running.get_mut(&node).unwrap().try_wait().unwrap().is_none(), "node {node} exited");
+            assert!(
+                self.running.get_mut(&node).unwrap().try_wait().unwrap().is_none(),
+                "node {node} exited"
+            );
             self.log(node).contains(text).then_some(())
         });
     }
 
     /// The names in a data directory that start with `prefix`.
     fn directories(&self, node: i32, prefix: &str) -> Vec<String> {
-        let names = fs::read_dir(self.data(node)).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let names = fs::read_dir(self.data(node))
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap());
         names.filter(|name| name.starts_with(prefix)).collect()
     }
 
-    /// Waits until the node exits because of a divergence, and returns the command of step 2 and the directory of step 3.
+    /// Waits until the node exits because of a divergence, and returns the command of step 2 and
+    /// the directory of step 3.
     fn recovery_steps(&mut self, node: i32) -> (String, PathBuf) {
         assert_eq!(self.exit_code(node), Some(1));
         let log = self.log(node);
-        let step = |prefix: &str| log.lines().rev().find_map(|line| line.split_once(prefix)).expect(prefix).1.to_owned();
+        let step = |prefix: &str| {
+            log.lines().rev().find_map(|line| line.split_once(prefix)).expect(prefix).1.to_owned()
+        };
         step("1. Stop all nodes.");
         step("4. Start all nodes.");
         (
@@ -185,14 +259,25 @@ impl Cluster {
     }
 
     fn run_in(&self, node: i32, command: &str) {
-        assert!(Command::new("sh").args(["-c", command]).current_dir(self.data(node)).status().unwrap().success());
+        assert!(
+            Command::new("sh")
+                .args(["-c", command])
+                .current_dir(self.data(node))
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     /// Follows the printed steps that keep this node's metadata.
     fn recover_from(&mut self, node: i32) {
         let (command, directory) = self.recovery_steps(node);
-        let elect =
-            self.log(node).lines().rev().find_map(|line| Some(line.split_once("have no leader, run: klog ")?.1.to_owned())).unwrap();
+        let elect = self
+            .log(node)
+            .lines()
+            .rev()
+            .find_map(|line| Some(line.split_once("have no leader, run: klog ")?.1.to_owned()))
+            .unwrap();
         let others: Vec<i32> = self.running.keys().copied().collect();
         self.stop(&others);
         for other in &others {
@@ -209,7 +294,9 @@ impl Drop for Cluster {
         for child in self.running.values_mut() {
             let _ = child.kill().and_then(|()| child.wait());
         }
-        for node in self.ports.keys().filter(|node| std::thread::panicking() && self.data(**node).with_extension("log").exists()) {
+        for node in self.ports.keys().filter(|node| {
+            std::thread::panicking() && self.data(**node).with_extension("log").exists()
+        }) {
             eprintln!("--- node {node}:\n{}", self.log(*node));
         }
     }
@@ -223,8 +310,8 @@ fn numbers(count: usize) -> String {
     (0..count).map(|number| format!("{number}\n")).collect()
 }
 
-/// Node 2 is down while `t` gets 1,000 records. Node 3 is restored from an earlier backup and forms a majority with node 2.
-/// The `intact` nodes are down.
+/// Node 2 is down while `t` gets 1,000 records. Node 3 is restored from an earlier backup and forms
+/// a majority with node 2. The `intact` nodes are down.
 fn forget_a_topic(cluster: &mut Cluster, intact: &[i32]) {
     cluster.klog("topic create shared --assign 3:2:1").assert_success();
     cluster.back_up(3);
@@ -243,7 +330,8 @@ async fn the_printed_steps_recover_a_topic_that_the_majority_has_forgotten() {
     let mut cluster = Cluster::of_three(&[]);
     cluster.klog("topic create alone --assign 2").assert_success();
     forget_a_topic(&mut cluster, &[1]);
-    // The majority reuses the leader epochs of `shared` for other records, and takes those of `alone` beyond what node 1 knows.
+    // The majority reuses the leader epochs of `shared` for other records, and takes those of
+    // `alone` beyond what node 1 knows.
     cluster.klog("cluster elect --unclean -y").assert_success();
     cluster.produce("shared", "discarded\n");
     for _ in 0..2 {
@@ -259,11 +347,16 @@ async fn the_printed_steps_recover_a_topic_that_the_majority_has_forgotten() {
     cluster.await_in_sync("shared", 3);
     cluster.stop(&[1, 2, 3]);
     for node in 1..=3 {
-        let dump = cluster.sandbox.run(&format!("log dump -f %s\\n {}", cluster.data(node).join("shared-0").display()));
+        let dump = cluster
+            .sandbox
+            .run(&format!("log dump -f %s\\n {}", cluster.data(node).join("shared-0").display()));
         assert_eq!(dump.assert_success().stdout, "kept\n", "node {node}");
         assert!(cluster.directories(node, "klog-quorum.").is_empty());
     }
-    cluster.sandbox.run(&format!("log verify {}", cluster.data(2).join("alone-0").display())).assert_success();
+    cluster
+        .sandbox
+        .run(&format!("log verify {}", cluster.data(2).join("alone-0").display()))
+        .assert_success();
     assert_eq!(cluster.directories(2, "shared-0.").len(), 1, "the discarded records are set aside");
 }
 
@@ -292,7 +385,9 @@ async fn a_node_that_gives_up_its_metadata_sets_the_forgotten_topic_aside() {
     cluster.start(&[1]);
     let [stray] = &cluster.directories(1, "t-0")[..] else { panic!("one directory") };
     assert!(stray.ends_with("-stray"), "{stray}");
-    let dump = cluster.sandbox.run(&format!("log dump -f %s\\n {}", cluster.data(1).join(stray).display()));
+    let dump = cluster
+        .sandbox
+        .run(&format!("log dump -f %s\\n {}", cluster.data(1).join(stray).display()));
     assert_eq!(dump.assert_success().stdout, numbers(1000));
 }
 
@@ -335,11 +430,23 @@ async fn three_voters_grow_to_five() {
     cluster.peers = vec![1, 2, 3, 4, 5];
     // Node 4 must not treat node 5 as a voter only because its own --peers lists it.
     cluster.start(&[4]);
-    assert!(cluster.log(4).contains("the voters are 1,2,3:") && cluster.log(4).contains("'klog cluster quorum add 5'"));
+    assert!(
+        cluster.log(4).contains("the voters are 1,2,3:")
+            && cluster.log(4).contains("'klog cluster quorum add 5'")
+    );
     cluster.start(&[5]);
     assert!(!cluster.log(1).contains("--peers"));
-    assert!(cluster.klog("cluster quorum add 4").assert_success().stderr.contains("4 voters survive no more failures than 3"));
-    assert_eq!(cluster.klog("cluster quorum add 5 --json").assert_success().json()["voters"], serde_json::json!([1, 2, 3, 4, 5]));
+    assert!(
+        cluster
+            .klog("cluster quorum add 4")
+            .assert_success()
+            .stderr
+            .contains("4 voters survive no more failures than 3")
+    );
+    assert_eq!(
+        cluster.klog("cluster quorum add 5 --json").assert_success().json()["voters"],
+        serde_json::json!([1, 2, 3, 4, 5])
+    );
     cluster.end(&[1, 2], Signal::SIGKILL);
     cluster.klog("topic create t -r 3").assert_success();
 }
@@ -350,10 +457,14 @@ async fn a_change_that_would_lose_the_majority_is_rejected() {
     cluster.start(&[4]);
     cluster.klog("cluster quorum add 2").assert_failure(1, &["Node 2 is already a voter"]);
     cluster.klog("cluster quorum add 9").assert_failure(1, &["Node 9 has not joined the cluster"]);
-    cluster.klog("cluster quorum remove 4").assert_failure(1, &["Node 4 is not a voter. The voters are 1,2,3"]);
+    cluster
+        .klog("cluster quorum remove 4")
+        .assert_failure(1, &["Node 4 is not a voter. The voters are 1,2,3"]);
     cluster.end(&[3, 4], Signal::SIGKILL);
     cluster.klog("cluster quorum add 4").assert_failure(1, &["Node 4 is offline"]);
-    cluster.klog("cluster quorum remove 2").assert_failure(1, &["would lose its majority", "1,3, with 3 offline"]);
+    cluster
+        .klog("cluster quorum remove 2")
+        .assert_failure(1, &["would lose its majority", "1,3, with 3 offline"]);
     assert_eq!(cluster.members("voters"), [1, 2, 3]);
     cluster.klog("cluster quorum remove 3").assert_success();
     cluster.klog("cluster quorum remove 2").assert_success();
@@ -389,7 +500,9 @@ async fn a_failed_machine_is_replaced_under_a_new_id() {
     cluster.klog("cluster unregister 3 -y").assert_failure(1, &["still has replicas of 2 topics"]);
     cluster.klog("topic replicas --regex .* --on 1,2,4 -y").assert_success();
     cluster.klog("cluster unregister 3 -y").assert_success();
-    until("node 3 is no member", TEST_TIMEOUT, || cluster.members("observers").is_empty().then_some(()));
+    until("node 3 is no member", TEST_TIMEOUT, || {
+        cluster.members("observers").is_empty().then_some(())
+    });
     for node in [1, 2] {
         cluster.stop(&[node]);
         cluster.start(&[node]);
@@ -409,15 +522,21 @@ async fn the_internal_topics_grow_with_the_cluster() {
     cluster.produce("t --txn x", "a\n");
     cluster.klog("consume t -g g -e").assert_success();
     cluster.start(&[2, 3, 4]);
-    ["__consumer_offsets", "__transaction_state"].iter().for_each(|topic| cluster.await_in_sync(topic, 3));
-    let config = cluster.klog("topic config get __transaction_state min.insync.replicas --no-headers").assert_success().stdout;
+    ["__consumer_offsets", "__transaction_state"]
+        .iter()
+        .for_each(|topic| cluster.await_in_sync(topic, 3));
+    let config = cluster
+        .klog("topic config get __transaction_state min.insync.replicas --no-headers")
+        .assert_success()
+        .stdout;
     assert!(config.split_whitespace().any(|word| word == "2"), "{config}");
     cluster.await_in_sync("t", 1);
 }
 
 #[tokio::test]
 async fn a_node_that_starts_alone_expires_nothing_until_another_confirms_its_clock() {
-    let mut cluster = Cluster::new(&[1], &["log.retention.check.interval.ms=20", "log.initial.task.delay.ms=0"]);
+    let mut cluster =
+        Cluster::new(&[1], &["log.retention.check.interval.ms=20", "log.initial.task.delay.ms=0"]);
     cluster.start(&[1]);
     cluster.start(&[2]);
     cluster.stop(&[2]);
@@ -450,13 +569,17 @@ async fn replicas_that_do_not_fit_in_memory_are_rejected() {
     cluster.start(&[1]);
     cluster.start(&[2]);
     let rejected = ["Not enough memory on broker 2: its limit is", "partition replicas"];
-    let message = cluster.klog("topic create many -p 9000 -r 2").assert_failure(1, &rejected).stderr;
-    let limit: usize = message.split("its limit is ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap();
+    let message =
+        cluster.klog("topic create many -p 9000 -r 2").assert_failure(1, &rejected).stderr;
+    let limit: usize =
+        message.split("its limit is ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap();
     cluster.klog("topic create t -p 1 -r 2").assert_success();
     cluster
         .klog(&format!("topic grow t {}", limit + 1))
         .assert_failure(1, &[&format!("its limit is {limit} partition replicas, it has 1,")]);
-    cluster.klog(&format!("topic create many -p {limit} -r 2 --dry-run")).assert_failure(1, &rejected);
+    cluster
+        .klog(&format!("topic create many -p {limit} -r 2 --dry-run"))
+        .assert_failure(1, &rejected);
     cluster.klog(&format!("topic create many -p {} -r 2 --dry-run", limit - 1)).assert_success();
     fs::write(cluster.sandbox.path("line"), "a\n").unwrap();
     let produced = cluster.klog(&format!(
@@ -465,5 +588,7 @@ async fn replicas_that_do_not_fit_in_memory_are_rejected() {
     ));
     assert_eq!(produced.code, 1, "{produced:?}");
     let warning = "cannot create topic auto automatically: Not enough memory";
-    until("the controller logs it", TEST_TIMEOUT, || cluster.log(1).contains(warning).then_some(()));
+    until("the controller logs it", TEST_TIMEOUT, || {
+        cluster.log(1).contains(warning).then_some(())
+    });
 }

@@ -1,7 +1,7 @@
 //! The global options, and value parsers that several subcommands use.
 //!
-//! A parser's error decides the message. A [`Failure`] or `ToolError` is reported unchanged, and an [`InvalidValue`] gets the flag's
-//! name and value as a prefix.
+//! A parser's error decides the message. A [`Failure`] or `ToolError` is reported unchanged, and an
+//! [`InvalidValue`] gets the flag's name and value as a prefix.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -23,12 +23,14 @@ use crate::error::Failure;
 pub struct ConnectionArgs {
     /// Bootstrap brokers
     ///
-    /// Defaults to the first of: the -F file, KLOG_BROKERS, the profile, a running local cluster, localhost:9092.
+    /// Defaults to the first of: the -F file, KLOG_BROKERS, the profile, a running local cluster,
+    /// localhost:9092.
     #[arg(short, long, value_name = "HOST:PORT,…")]
     pub brokers: Option<String>,
     /// Set a Kafka client property (repeatable)
     ///
-    /// 'klog profile properties' lists them. The environment variable KLOG_SASL_PASSWORD sets sasl.password.
+    /// 'klog profile properties' lists them. The environment variable KLOG_SASL_PASSWORD sets
+    /// sasl.password.
     #[arg(short = 'X', long, value_name = "KEY=VALUE")]
     pub property: Vec<String>,
     /// Read brokers and client properties from a file
@@ -41,12 +43,14 @@ pub struct ConnectionArgs {
     pub profile: Option<String>,
     /// Connect through a SOCKS5 proxy, such as ssh -D
     ///
-    /// The URL is socks5://HOST:PORT. The proxy resolves host names, and also carries requests to the schema registry.
+    /// The URL is socks5://HOST:PORT. The proxy resolves host names, and also carries requests to
+    /// the schema registry.
     #[arg(long, value_name = "URL")]
     proxy: Option<String>,
     /// Reach a broker at another address (repeatable)
     ///
-    /// Each side is HOST[:PORT], and the advertised host may start with *. TLS still verifies the advertised name.
+    /// Each side is HOST[:PORT], and the advertised host may start with *. TLS still verifies the
+    /// advertised name.
     #[arg(long, value_name = "ADVERTISED=REACHABLE")]
     address_map: Vec<String>,
     /// Get the SASL password or token from a command
@@ -57,21 +61,28 @@ pub struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
-    /// Moves the flags that stand for a property into [`Self::property`]. All address map entries become one value.
+    /// Moves the flags that stand for a property into [`Self::property`]. All address map entries
+    /// become one value.
     pub fn with_flags_as_properties(mut self) -> ConnectionArgs {
         let map_prefix = format!("{}=", ConnectProperty::ADDRESS_MAP);
         // An empty value removes the earlier entries, so it stays separate.
-        let start = self.property.iter().rposition(|property| *property == map_prefix).unwrap_or_default();
-        let has_entries = |property: &mut String| property.starts_with(&map_prefix) && *property != map_prefix;
-        let mut entries: Vec<String> =
-            self.property.extract_if(start.., has_entries).map(|mut text| text.split_off(map_prefix.len())).collect();
+        let start =
+            self.property.iter().rposition(|property| *property == map_prefix).unwrap_or_default();
+        let has_entries =
+            |property: &mut String| property.starts_with(&map_prefix) && *property != map_prefix;
+        let mut entries: Vec<String> = self
+            .property
+            .extract_if(start.., has_entries)
+            .map(|mut text| text.split_off(map_prefix.len()))
+            .collect();
         entries.append(&mut self.address_map);
         let flags = [
             (ConnectProperty::ADDRESS_MAP, (!entries.is_empty()).then(|| entries.join(","))),
             (ConnectProperty::PROXY, self.proxy.take()),
             (ConnectProperty::PASSWORD_COMMAND, self.password_command.take()),
         ];
-        self.property.extend(flags.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", value?))));
+        self.property
+            .extend(flags.into_iter().filter_map(|(key, value)| Some(format!("{key}={}", value?))));
         self
     }
 
@@ -87,7 +98,8 @@ impl ConnectionArgs {
 
     /// Returns the brokers on the command line, and the flag that names them.
     pub fn explicit_brokers(&self) -> Option<(&str, &'static str)> {
-        let from_property = self.property("bootstrap.servers").map(|brokers| (brokers, "-X bootstrap.servers"));
+        let from_property =
+            self.property("bootstrap.servers").map(|brokers| (brokers, "-X bootstrap.servers"));
         from_property.or_else(|| Some((self.brokers.as_deref()?, "-b")))
     }
 }
@@ -174,10 +186,13 @@ pub fn integer<T: FromStr>(text: &str) -> Result<T, InvalidValue> {
 }
 
 pub fn duration(text: &str) -> Result<Duration, InvalidValue> {
-    parse_duration(text).ok_or_else(|| InvalidValue::new("not a duration, or out of range").hint("examples: 10s, 2m, 500ms"))
+    parse_duration(text).ok_or_else(|| {
+        InvalidValue::new("not a duration, or out of range").hint("examples: 10s, 2m, 500ms")
+    })
 }
 
-/// Accepts any path. clap's own parser rejects an empty one as a usage error, but scripts expect the exit code of a missing file.
+/// Accepts any path. clap's own parser rejects an empty one as a usage error, but scripts expect
+/// the exit code of a missing file.
 pub fn path(text: &str) -> Result<PathBuf, Infallible> {
     Ok(PathBuf::from(text))
 }
@@ -189,24 +204,37 @@ pub fn non_empty(text: &str) -> Result<String, &'static str> {
 
 /// Parses the value of `--txn`.
 pub fn transactional_id(text: &str) -> Result<String, Failure> {
-    non_empty(text).map_err(|reason| Failure::usage(format!("--txn: the transactional id {reason}")))
+    non_empty(text)
+        .map_err(|reason| Failure::usage(format!("--txn: the transactional id {reason}")))
 }
 
 /// Returns a parser that accepts the listed names and yields their values.
-pub fn choice<T: Clone + Send + Sync + 'static>(choices: &'static [(&'static str, T)]) -> impl TypedValueParser<Value = T> {
-    let value = |text: String| choices.iter().find(|(name, _)| *name == text).expect("clap accepts only the listed names").1.clone();
+pub fn choice<T: Clone + Send + Sync + 'static>(
+    choices: &'static [(&'static str, T)],
+) -> impl TypedValueParser<Value = T> {
+    let value = |text: String| {
+        choices
+            .iter()
+            .find(|(name, _)| *name == text)
+            .expect("clap accepts only the listed names")
+            .1
+            .clone()
+    };
     PossibleValuesParser::new(choices.iter().map(|(name, _)| *name)).map(value)
 }
 
-pub const ISOLATION_LEVELS: &[(&str, Isolation)] = &[("committed", Isolation::ReadCommitted), ("uncommitted", Isolation::ReadUncommitted)];
+pub const ISOLATION_LEVELS: &[(&str, Isolation)] =
+    &[("committed", Isolation::ReadCommitted), ("uncommitted", Isolation::ReadUncommitted)];
 
 /// A set of partition numbers.
 pub type Partitions = BTreeSet<i32>;
 
 /// Parses a list such as `0,1,5-7`.
 pub fn partitions(list: &str) -> Result<Partitions, Failure> {
-    let invalid =
-        || Failure::usage(format!("invalid partition list '{list}'")).hint("use comma-separated numbers and ranges, e.g. 0,1,5-7");
+    let invalid = || {
+        Failure::usage(format!("invalid partition list '{list}'"))
+            .hint("use comma-separated numbers and ranges, e.g. 0,1,5-7")
+    };
     let mut partitions = BTreeSet::new();
     for item in list.split(',') {
         let (first, last) = item.split_once('-').unwrap_or((item, item));
@@ -214,7 +242,10 @@ pub fn partitions(list: &str) -> Result<Partitions, Failure> {
         let last: i32 = last.parse().ok().filter(|last| first <= *last).ok_or_else(invalid)?;
         partitions.extend((first..=last).take(limits::NAMED_PARTITIONS_MAX + 1));
         if partitions.len() > limits::NAMED_PARTITIONS_MAX {
-            let message = format!("too many partitions at '{item}': at most {} can be listed", limits::NAMED_PARTITIONS_MAX);
+            let message = format!(
+                "too many partitions at '{item}': at most {} can be listed",
+                limits::NAMED_PARTITIONS_MAX
+            );
             return Err(Failure::usage(message).hint("omit the list to select all partitions"));
         }
     }
@@ -235,11 +266,16 @@ pub type Assignment = Vec<Vec<BrokerId>>;
 /// Parses a replica assignment such as `1:2,2:3`.
 pub fn assignment(list: &str) -> Result<Assignment, InvalidValue> {
     let broker = |id: &str| id.parse().ok().and_then(BrokerId::new);
-    let assigned = list.split(',').map(|ids| ids.split(':').map(broker).collect::<Option<Vec<_>>>()).collect::<Option<Vec<_>>>();
+    let assigned = list
+        .split(',')
+        .map(|ids| ids.split(':').map(broker).collect::<Option<Vec<_>>>())
+        .collect::<Option<Vec<_>>>();
     let are_distinct = |ids: &Vec<BrokerId>| BTreeSet::from_iter(ids).len() == ids.len();
     assigned.filter(|lists| lists.iter().all(are_distinct)).ok_or_else(|| {
-        InvalidValue::new("expected distinct broker ids for each partition")
-            .hint("1:2,2:3 assigns partition 0 to brokers 1 and 2, and partition 1 to brokers 2 and 3")
+        InvalidValue::new("expected distinct broker ids for each partition").hint(
+            "1:2,2:3 assigns partition 0 to brokers 1 and 2, and partition 1 to brokers 2 and \
+                 3",
+        )
     })
 }
 
@@ -247,22 +283,30 @@ pub type KeyValue = (String, String);
 
 /// Parses `KEY=VALUE`.
 pub fn key_value(text: &str) -> Result<KeyValue, Failure> {
-    let (key, value) = text.split_once('=').ok_or_else(|| Failure::usage(format!("invalid argument '{text}': expected KEY=VALUE")))?;
+    let (key, value) = text
+        .split_once('=')
+        .ok_or_else(|| Failure::usage(format!("invalid argument '{text}': expected KEY=VALUE")))?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
 /// Compiles regular expressions that must match a whole name. Returns each with its source text.
 pub fn patterns(texts: &[impl AsRef<str>]) -> Result<Vec<(String, Regex)>, Failure> {
     let texts: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
-    // As a regular expression, `orders-*` matches `orders` but not `orders-1`, which is the opposite of what a glob would select.
+    // As a regular expression, `orders-*` matches `orders` but not `orders-1`, which is the
+    // opposite of what a glob would select.
     let is_name_char = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    let is_prefix = |text: &&str| !text.is_empty() && !text.ends_with('.') && text.chars().all(is_name_char);
+    let is_prefix =
+        |text: &&str| !text.is_empty() && !text.ends_with('.') && text.chars().all(is_name_char);
     if let Some(prefix) = texts.iter().find_map(|text| text.strip_suffix('*').filter(is_prefix)) {
-        let failure = Failure::usage(format!("'{prefix}*' is a regular expression, not a glob: '*' repeats only the last character"));
+        let failure = Failure::usage(format!(
+            "'{prefix}*' is a regular expression, not a glob: '*' repeats only the last character"
+        ));
         return Err(failure.hint(format!("use '{prefix}.*' to match a prefix")));
     }
     // Compile the text on its own first, because `a)|(b` is valid only inside the added group.
-    let compile = |text: &&str| match Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$"))) {
+    let compile = |text: &&str| match Regex::new(text)
+        .and_then(|_| Regex::new(&format!("^(?:{text})$")))
+    {
         Ok(regex) => Ok(((*text).to_owned(), regex)),
         Err(error) => Err(Failure::usage(format!("invalid regular expression '{text}': {error}"))),
     };
@@ -277,7 +321,11 @@ mod tests {
     #[test]
     fn partitions_are_numbers_and_ranges() {
         for (text, expected) in [("0", &[0][..]), ("2,0", &[0, 2]), ("1-3,7", &[1, 2, 3, 7])] {
-            assert_eq!(partitions(text).unwrap().into_iter().collect::<Vec<_>>(), expected, "{text}");
+            assert_eq!(
+                partitions(text).unwrap().into_iter().collect::<Vec<_>>(),
+                expected,
+                "{text}"
+            );
         }
         for text in ["", "-1", "x", "3-1", "1,,2", "1-", "0-100000"] {
             assert!(partitions(text).is_err(), "{text}");

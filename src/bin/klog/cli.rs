@@ -25,20 +25,28 @@ use crate::output::Output;
 
 /// Returns the tree of all subcommands.
 pub fn root() -> Subcommand {
-    let mut root = Subcommand::group("klog", "A Kafka-compatible broker, command-line client and local cluster launcher")
-        .details(
-            "The client subcommands work with both klog and Apache Kafka clusters. Run 'klog COMMAND -h' for a summary of a subcommand, \
-             or 'klog COMMAND --help' for details and examples.\n\n\
-             Data goes to stdout and diagnostics to stderr. The exit code is 0 on success, 1 on failure and 2 for a usage error.",
-        )
-        .examples(&[
-            ("klog serve", "Run a broker on 127.0.0.1:9092"),
-            ("seq 1 10 | klog produce numbers", "Produce one record per line"),
-            ("klog consume numbers -e", "Print the records of a topic, then exit"),
-            ("klog cluster up -d", "Start a three-node cluster in the background"),
-        ])
-        .complete("profile", Names::Profiles)
-        .subcommands(cmd::all().into_iter().chain([completions::command(), links::command(), man::command()]));
+    let mut root = Subcommand::group(
+        "klog",
+        "A Kafka-compatible broker, command-line client and local cluster launcher",
+    )
+    .details(
+        "The client subcommands work with both klog and Apache Kafka clusters. Run 'klog COMMAND \
+         -h' for a summary of a subcommand, or 'klog COMMAND --help' for details and examples.\n\n\
+         Data goes to stdout and diagnostics to stderr. The exit code is 0 on success, 1 on \
+         failure and 2 for a usage error.",
+    )
+    .examples(&[
+        ("klog serve", "Run a broker on 127.0.0.1:9092"),
+        ("seq 1 10 | klog produce numbers", "Produce one record per line"),
+        ("klog consume numbers -e", "Print the records of a topic, then exit"),
+        ("klog cluster up -d", "Start a three-node cluster in the background"),
+    ])
+    .complete("profile", Names::Profiles)
+    .subcommands(cmd::all().into_iter().chain([
+        completions::command(),
+        links::command(),
+        man::command(),
+    ]));
     root.propagate();
     root
 }
@@ -58,7 +66,11 @@ pub fn scopes(parent: &Subcommand) -> Vec<(String, Scope)> {
     let mut all = Vec::new();
     for child in &parent.subcommands {
         all.push((child.name.to_owned(), child.scope.unwrap_or(Scope::None)));
-        all.extend(scopes(child).into_iter().map(|(path, scope)| (format!("{} {path}", child.name), scope)));
+        all.extend(
+            scopes(child)
+                .into_iter()
+                .map(|(path, scope)| (format!("{} {path}", child.name), scope)),
+        );
     }
     all
 }
@@ -89,14 +101,20 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
         Err(error) => return usage_error::handle(&error, parser, &command_name),
     };
     let (subcommand, matches) = selected(root, &matches);
-    let handler = subcommand.handler.as_ref().ok_or_else(|| Failure::usage("missing subcommand").hint("see 'klog --help'"))?;
+    let handler = subcommand
+        .handler
+        .as_ref()
+        .ok_or_else(|| Failure::usage("missing subcommand").hint("see 'klog --help'"))?;
     usage_error::reject_empty_names(subcommand, matches, parser, &command_name)?;
 
     let OutputArgs { json, no_headers, quiet, verbose } = OutputArgs::from_arg_matches(matches)?;
     let dry_run = matches!(matches.try_get_one("dry_run"), Ok(Some(true)));
     let hints = Box::leak(Box::new(HintContext::new(scopes(root), subcommand.acls)));
     *out = Output { json, quiet, verbose, headers: !no_headers, dry_run, hints, ..*out };
-    let ctx = Context { out: *out, connection: ConnectionArgs::from_arg_matches(matches)?.with_flags_as_properties() };
+    let ctx = Context {
+        out: *out,
+        connection: ConnectionArgs::from_arg_matches(matches)?.with_flags_as_properties(),
+    };
     // Some hints are printed before the subcommand connects.
     if subcommand.scope == Some(Scope::Brokers) {
         ctx.repeat_broker_flags_in_hints();
@@ -105,9 +123,14 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
 }
 
 /// Returns the innermost subcommand on the command line, and its arguments.
-fn selected<'a>(parent: &'a Subcommand, matches: &'a ArgMatches) -> (&'a Subcommand, &'a ArgMatches) {
+fn selected<'a>(
+    parent: &'a Subcommand,
+    matches: &'a ArgMatches,
+) -> (&'a Subcommand, &'a ArgMatches) {
     match matches.subcommand() {
-        Some((name, matches)) => selected(parent.find(name).expect("the parser is built from this tree"), matches),
+        Some((name, matches)) => {
+            selected(parent.find(name).expect("the parser is built from this tree"), matches)
+        }
         None => (parent, matches),
     }
 }

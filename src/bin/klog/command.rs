@@ -1,4 +1,5 @@
-//! The declaration of a subcommand. The parser, help, man pages, completions and hints are all generated from it.
+//! The declaration of a subcommand. The parser, help, man pages, completions and hints are all
+//! generated from it.
 
 use clap::{Arg, ArgMatches, Command};
 
@@ -48,11 +49,22 @@ pub enum Names {
 impl Subcommand {
     /// Declares a subcommand whose arguments are the fields of `A`.
     ///
-    /// The first paragraph of a field's doc comment is its summary for `-h` and completions. `--help` and the man page add the second.
-    /// `hide_short_help` makes `-h` list only the flag's name.
-    pub fn new<A: clap::Args + 'static>(name: &'static str, about: &'static str, run: fn(A, &Context) -> anyhow::Result<()>) -> Self {
-        let handler: Handler = Box::new(move |matches: &ArgMatches, ctx: &Context| run(A::from_arg_matches(matches)?, ctx));
-        Subcommand { args: derived_args(A::augment_args), handler: Some(handler), ..Subcommand::group(name, about) }
+    /// The first paragraph of a field's doc comment is its summary for `-h` and completions.
+    /// `--help` and the man page add the second. `hide_short_help` makes `-h` list only the flag's
+    /// name.
+    pub fn new<A: clap::Args + 'static>(
+        name: &'static str,
+        about: &'static str,
+        run: fn(A, &Context) -> anyhow::Result<()>,
+    ) -> Self {
+        let handler: Handler = Box::new(move |matches: &ArgMatches, ctx: &Context| {
+            run(A::from_arg_matches(matches)?, ctx)
+        });
+        Subcommand {
+            args: derived_args(A::augment_args),
+            handler: Some(handler),
+            ..Subcommand::group(name, about)
+        }
     }
 
     /// Declares a subcommand that only has subcommands.
@@ -84,7 +96,8 @@ impl Subcommand {
         Subcommand { examples, ..self }
     }
 
-    /// Sets the operations that the hint suggests after an authorization error. Subcommands inherit them.
+    /// Sets the operations that the hint suggests after an authorization error. Subcommands inherit
+    /// them.
     pub fn acls(mut self, operations: &'static [(Resource, &'static str)]) -> Self {
         self.acls.operations = operations;
         self
@@ -146,5 +159,8 @@ pub fn derived_args(augment: fn(Command) -> Command) -> Vec<Arg> {
 
 /// Returns the placeholder for the value of `arg`, or `None` if it takes no value.
 pub fn value_name(arg: &Arg) -> Option<&str> {
-    arg.get_value_names().filter(|_| arg.get_action().takes_values())?.first().map(|name| name.as_str())
+    arg.get_value_names()
+        .filter(|_| arg.get_action().takes_values())?
+        .first()
+        .map(|name| name.as_str())
 }

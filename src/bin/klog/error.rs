@@ -27,7 +27,8 @@ pub const USAGE: u8 = 2;
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// A stable identifier for scripts: one word in `snake_case`, or the name of a Kafka error code.
+    /// A stable identifier for scripts: one word in `snake_case`, or the name of a Kafka error
+    /// code.
     pub code: &'static str,
     /// What failed and why.
     pub message: String,
@@ -40,8 +41,11 @@ pub struct Failure {
 impl Failure {
     /// The state changed while the confirmation prompt was shown.
     pub fn outdated(what: &str) -> Failure {
-        Failure::failed("outdated", format!("{what} after the confirmation prompt was shown: nothing was changed"))
-            .hint("run the command again")
+        Failure::failed(
+            "outdated",
+            format!("{what} after the confirmation prompt was shown: nothing was changed"),
+        )
+        .hint("run the command again")
     }
 
     pub fn failed(code: &'static str, message: impl Into<String>) -> Failure {
@@ -62,14 +66,18 @@ impl Failure {
     }
 }
 
-/// Exits with this status and prints nothing. The failure was already reported, or the status is that of another program.
+/// Exits with this status and prints nothing. The failure was already reported, or the status is
+/// that of another program.
 #[derive(Debug, thiserror::Error)]
 #[error("exit code {0}")]
 pub struct SilentExit(pub u8);
 
 /// Returns whether the reader of stdout has closed it. That counts as success.
 pub fn is_broken_pipe(error: &anyhow::Error) -> bool {
-    error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>()).any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
+    error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
 }
 
 /// Classifies `error` by its first cause of a known type. The message includes all context.
@@ -101,11 +109,15 @@ pub fn classify(error: &anyhow::Error) -> Failure {
     Failure::failed("failed", message)
 }
 
-/// Joins the messages of the error and its causes. Skips a cause that the previous message already includes.
+/// Joins the messages of the error and its causes. Skips a cause that the previous message already
+/// includes.
 fn full_message(error: &anyhow::Error) -> String {
     let mut text = String::new();
     // The message of a `ClusterError` is complete without its sources.
-    let count = error.chain().position(|cause| cause.is::<ClusterError>()).map_or(usize::MAX, |index| index + 1);
+    let count = error
+        .chain()
+        .position(|cause| cause.is::<ClusterError>())
+        .map_or(usize::MAX, |index| index + 1);
     for cause in error.chain().take(count).map(ToString::to_string) {
         if text.ends_with(&cause) {
             continue;
@@ -140,7 +152,11 @@ mod tests {
         let hint = |message: &str| {
             let subject = "t-0".to_owned();
             let message = Some(message.to_owned());
-            classify(&ClientError::Broker { subject, code: ErrorCode::NotEnoughReplicas, message }.into()).hint
+            classify(
+                &ClientError::Broker { subject, code: ErrorCode::NotEnoughReplicas, message }
+                    .into(),
+            )
+            .hint
         };
         assert!(hint("1 of 2 replicas is in sync").is_some());
         assert_eq!(hint("an earlier batch of this producer was refused a moment ago"), None);
@@ -148,15 +164,22 @@ mod tests {
 
     #[test]
     fn repeated_cause_is_printed_once() {
-        let error = ClientError::Connect { address: "h:1".to_owned(), source: io::Error::other("refused") };
-        assert_eq!(classify(&anyhow::Error::from(error).context("asking")).message, "asking: cannot connect to h:1: refused");
+        let error =
+            ClientError::Connect { address: "h:1".to_owned(), source: io::Error::other("refused") };
+        assert_eq!(
+            classify(&anyhow::Error::from(error).context("asking")).message,
+            "asking: cannot connect to h:1: refused"
+        );
     }
 
     #[test]
     fn broken_pipe_is_found_under_context() {
-        let error = Err::<(), _>(io::Error::from(io::ErrorKind::BrokenPipe)).context("writing").unwrap_err();
+        let error = Err::<(), _>(io::Error::from(io::ErrorKind::BrokenPipe))
+            .context("writing")
+            .unwrap_err();
         assert!(is_broken_pipe(&error));
-        let error = Err::<(), _>(io::Error::from(io::ErrorKind::NotFound)).context("writing").unwrap_err();
+        let error =
+            Err::<(), _>(io::Error::from(io::ErrorKind::NotFound)).context("writing").unwrap_err();
         assert!(!is_broken_pipe(&error));
     }
 }

@@ -26,7 +26,8 @@ use crate::error::{Failure, SilentExit, classify, is_broken_pipe};
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     pub json: bool,
-    /// Whether errors are printed as JSON. This is decided before parsing, so that it also applies to usage errors.
+    /// Whether errors are printed as JSON. This is decided before parsing, so that it also applies
+    /// to usage errors.
     pub json_errors: bool,
     pub quiet: bool,
     pub verbose: bool,
@@ -41,12 +42,21 @@ pub struct Output {
 impl Default for Output {
     fn default() -> Output {
         let hints = Box::leak(Box::default());
-        Output { json: false, json_errors: false, quiet: false, verbose: false, headers: false, dry_run: false, hints }
+        Output {
+            json: false,
+            json_errors: false,
+            quiet: false,
+            verbose: false,
+            headers: false,
+            dry_run: false,
+            hints,
+        }
     }
 }
 
 impl Output {
-    /// Prints the error, unless it is a broken pipe or was already reported, and returns the exit code.
+    /// Prints the error, unless it is a broken pipe or was already reported, and returns the exit
+    /// code.
     pub fn report(&self, error: &anyhow::Error) -> ExitCode {
         if is_broken_pipe(error) {
             return ExitCode::SUCCESS;
@@ -68,7 +78,11 @@ impl Output {
             return;
         }
         let hint = self.hint(failure).map(|hint| format!("  hint: {}\n", sanitize(&hint)));
-        write_stderr(&format!("klog: {}\n{}", sanitize(&failure.message), hint.unwrap_or_default()));
+        write_stderr(&format!(
+            "klog: {}\n{}",
+            sanitize(&failure.message),
+            hint.unwrap_or_default()
+        ));
     }
 
     pub fn error_json(&self, failure: &Failure) -> Value {
@@ -96,7 +110,8 @@ impl Output {
         self.print_message(text.as_ref());
     }
 
-    /// Like [`Output::info`], for a message that both the Kafka client's and the registry client's setup may produce.
+    /// Like [`Output::info`], for a message that both the Kafka client's and the registry client's
+    /// setup may produce.
     pub fn info_once(&self, text: String) {
         if !self.quiet {
             self.warn_once(text);
@@ -127,9 +142,12 @@ impl Output {
         write_stderr(&format!("klog: {}\n", sanitize(&self.hints.add_cluster_flags(text))));
     }
 
-    /// Prints the command's JSON object. A dry run is marked in the object, because its reader may not have seen the flags.
+    /// Prints the command's JSON object. A dry run is marked in the object, because its reader may
+    /// not have seen the flags.
     pub fn print_json(&self, value: &Value) -> io::Result<()> {
-        let Some(mut object) = value.as_object().filter(|_| self.dry_run).cloned() else { return self.line(value.to_string()) };
+        let Some(mut object) = value.as_object().filter(|_| self.dry_run).cloned() else {
+            return self.line(value.to_string());
+        };
         object.insert("dry_run".to_owned(), Value::Bool(true));
         self.line(Value::Object(object).to_string())
     }
@@ -143,7 +161,8 @@ impl Output {
     /// Prints a table: aligned on a terminal, and tab-separated otherwise.
     pub fn table(&self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
         // A newline or tab would split the cell, and an escape sequence could control the terminal.
-        let rows: Vec<Vec<String>> = rows.iter().map(|row| row.iter().map(|cell| visible(cell)).collect()).collect();
+        let rows: Vec<Vec<String>> =
+            rows.iter().map(|row| row.iter().map(|cell| visible(cell)).collect()).collect();
         ignore_broken_pipe(self.write_table(headers, &rows))
     }
 
@@ -168,8 +187,11 @@ impl Output {
         for (index, column) in table.column_iter_mut().enumerate() {
             let cells = rows.iter().filter_map(|row| row.get(index)).map(String::as_str);
             let words = cells.chain(headers.get(index).copied()).flat_map(str::split_whitespace);
-            let longest = words.map(|word| word.chars().count()).max().unwrap_or(0) + usize::from(column.padding_width());
-            column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(u16::try_from(longest).unwrap_or(u16::MAX))));
+            let longest = words.map(|word| word.chars().count()).max().unwrap_or(0)
+                + usize::from(column.padding_width());
+            column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(
+                u16::try_from(longest).unwrap_or(u16::MAX),
+            )));
         }
         for line in table.lines() {
             writeln!(stdout, "{}", line.trim_end())?;
@@ -177,7 +199,8 @@ impl Output {
         stdout.flush()
     }
 
-    /// Asks for confirmation unless `yes` is set. The default answer is no. Fails if there is no terminal to prompt on.
+    /// Asks for confirmation unless `yes` is set. The default answer is no. Fails if there is no
+    /// terminal to prompt on.
     pub fn confirm(&self, question: &str, yes: bool) -> Result<(), Failure> {
         if yes {
             return Ok(());
@@ -185,7 +208,10 @@ impl Output {
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return Err(Failure::failed(
                 "unconfirmed",
-                format!("{question} Nothing was changed: confirmation is required, and klog cannot prompt without a terminal"),
+                format!(
+                    "{question} Nothing was changed: confirmation is required, and klog cannot \
+                     prompt without a terminal"
+                ),
             )
             .hint("use -y to confirm, or --dry-run to preview"));
         }
@@ -201,7 +227,9 @@ impl Output {
         }
         match (read, answer.trim().to_ascii_lowercase().as_str()) {
             (Ok(_), "y" | "yes") => Ok(()),
-            (Ok(_) | Err(_), _) => Err(Failure::failed("unconfirmed", "cancelled: nothing was changed")),
+            (Ok(_) | Err(_), _) => {
+                Err(Failure::failed("unconfirmed", "cancelled: nothing was changed"))
+            }
         }
     }
 }
@@ -220,8 +248,8 @@ impl Reporter for Output {
     }
 }
 
-/// Escapes control characters and marks continuation lines. Group and client names are untrusted, and must not be able to control the
-/// terminal or forge a line of klog's output.
+/// Escapes control characters and marks continuation lines. Group and client names are untrusted,
+/// and must not be able to control the terminal or forge a line of klog's output.
 fn sanitize(text: &str) -> String {
     text.split('\n').map(visible).collect::<Vec<_>>().join("\n  | ")
 }
@@ -232,12 +260,14 @@ pub fn stdout_error(error: io::Error) -> io::Error {
     io::Error::new(kind, format!("cannot write to stdout: {error}"))
 }
 
-/// Returns whether the reader has closed its end. On a socket with unread data, the first write fails with `ECONNRESET`.
+/// Returns whether the reader has closed its end. On a socket with unread data, the first write
+/// fails with `ECONNRESET`.
 fn is_reader_closed(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }
 
-/// Ignores a closed reader. The command then runs to completion, so that its exit code still reports later failures.
+/// Ignores a closed reader. The command then runs to completion, so that its exit code still
+/// reports later failures.
 pub fn ignore_broken_pipe(written: io::Result<()>) -> io::Result<()> {
     match written {
         Err(error) if is_reader_closed(&error) => Ok(()),
@@ -250,15 +280,18 @@ pub fn is_peer_closed(pipe: &impl AsFd) -> bool {
     // macOS reports a hangup only together with a requested event.
     let mut fds = [PollFd::new(pipe, PollFlags::OUT)];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
-    poll(&mut fds, Some(&now)).is_ok() && fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
+    poll(&mut fds, Some(&now)).is_ok()
+        && fds[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
 }
 
-/// Returns whether stdout is a terminal with another foreground process group, as after Ctrl-Z and `bg`.
+/// Returns whether stdout is a terminal with another foreground process group, as after Ctrl-Z and
+/// `bg`.
 pub fn is_in_background() -> bool {
     tcgetpgrp(io::stdout()).is_ok_and(|group| group != getpgrp())
 }
 
-/// Clears the terminal for the next frame of `--watch`. Returns false if the process is in the background and must not draw.
+/// Clears the terminal for the next frame of `--watch`. Returns false if the process is in the
+/// background and must not draw.
 pub fn clear_screen(out: Output) -> io::Result<bool> {
     if io::stdout().is_terminal() && !out.json {
         if is_in_background() {
@@ -275,8 +308,11 @@ pub fn stream_metadata(stream: &impl AsFd) -> io::Result<Metadata> {
     File::from(stream.as_fd().try_clone_to_owned()?).metadata()
 }
 
-/// Returns whether stdout is a file or device, so that it cannot mix with a progress bar. A pipe may still end at the terminal.
+/// Returns whether stdout is a file or device, so that it cannot mix with a progress bar. A pipe
+/// may still end at the terminal.
 pub fn is_stdout_redirected() -> bool {
     let stdout = io::stdout();
-    !stdout.is_terminal() && stream_metadata(&stdout).is_ok_and(|file| file.is_file() || file.file_type().is_char_device())
+    !stdout.is_terminal()
+        && stream_metadata(&stdout)
+            .is_ok_and(|file| file.is_file() || file.file_type().is_char_device())
 }

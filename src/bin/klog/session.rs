@@ -1,4 +1,5 @@
-//! The connection of a subcommand to its brokers: a client, the runtime that drives it, and confirmation prompts.
+//! The connection of a subcommand to its brokers: a client, the runtime that drives it, and
+//! confirmation prompts.
 
 pub mod client_file;
 mod config;
@@ -19,8 +20,8 @@ use tokio::runtime::{Builder, Runtime};
 
 use self::config::{BrokerSource, Brokers};
 pub use self::config::{
-    CommandProperties, IDEMPOTENCE, SessionConfig, belong_to, config, config_for_brokers, config_for_side, config_with, default_brokers,
-    parse_brokers, warn_if_not_default,
+    CommandProperties, IDEMPOTENCE, SessionConfig, belong_to, config, config_for_brokers,
+    config_for_side, config_with, default_brokers, parse_brokers, warn_if_not_default,
 };
 use crate::context::Context;
 use crate::error::cluster::no_controller;
@@ -35,7 +36,8 @@ const WORKER_THREADS: usize = 2;
 /// A request that takes longer gets the [`STILL_WAITING`] message.
 const SLOW_REQUEST: Duration = Duration::from_secs(8);
 const STILL_WAITING: &str = "still waiting for the brokers (timeout: -X default.api.timeout.ms=MS)";
-/// Total throttle time from which the user is told about the quota, because the command would seem to hang.
+/// Total throttle time from which the user is told about the quota, because the command would seem
+/// to hang.
 const NOTICEABLE_THROTTLE: Duration = Duration::from_secs(2);
 
 /// A client and its runtime.
@@ -56,32 +58,41 @@ impl Session {
         Ok(Session { reports_slow_requests: true, ..Session::connect(runtime, config(ctx)?)? })
     }
 
-    /// Like [`Session::open`], but requires a broker with current metadata. Use it to plan a change from the current state, because an
-    /// isolated broker could wrongly report that there is nothing to do.
+    /// Like [`Session::open`], but requires a broker with current metadata. Use it to plan a change
+    /// from the current state, because an isolated broker could wrongly report that there is
+    /// nothing to do.
     pub fn open_current(ctx: &Context) -> anyhow::Result<Session> {
         let session = Session::open(ctx)?;
         match session.block_on(session.client.admin().catch_up()) {
             Ok(()) => Ok(session),
-            Err(error) if error.code().is_some() || matches!(error, ClientError::Timeout { .. }) => {
+            Err(error)
+                if error.code().is_some() || matches!(error, ClientError::Timeout { .. }) =>
+            {
                 Err(no_controller(session.client.config().api_timeout).into())
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Switches to a broker that can reach the controller, if one is found quickly. Use it in subcommands that work without a controller
-    /// but rely on offsets or transaction state, which a former leader would report stale.
+    /// Switches to a broker that can reach the controller, if one is found quickly. Use it in
+    /// subcommands that work without a controller but rely on offsets or transaction state, which a
+    /// former leader would report stale.
     pub fn prefer_current(&self) {
-        let _ = self.block_on(async { tokio::time::timeout(CATCH_UP_TIMEOUT, self.client.admin().catch_up()).await });
+        let _ = self.block_on(async {
+            tokio::time::timeout(CATCH_UP_TIMEOUT, self.client.admin().catch_up()).await
+        });
     }
 
-    /// Connects on a multi-threaded runtime, so that the client keeps working while the caller processes records.
+    /// Connects on a multi-threaded runtime, so that the client keeps working while the caller
+    /// processes records.
     pub fn open_parallel(config: SessionConfig) -> anyhow::Result<Session> {
         crate::process::threads::check(WORKER_THREADS)?;
         let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
         let session = Session::connect(runtime, config)?;
         session.runtime.spawn(watch_throttle(session.client.clone(), session.out).boxed());
-        session.block_on(session.client.reach()).map_err(|error| connect_error(error, &session.brokers, session.out))?;
+        session
+            .block_on(session.client.reach())
+            .map_err(|error| connect_error(error, &session.brokers, session.out))?;
         Ok(session)
     }
 
@@ -90,23 +101,28 @@ impl Session {
         SessionConfig { client, options, is_tunneled, brokers, out, .. }: SessionConfig,
     ) -> anyhow::Result<Session> {
         client.security.check_files()?;
-        let client = runtime.block_on(Client::connect_with(client, &options)).map_err(|error| connect_error(error, &brokers, out))?;
+        let client = runtime
+            .block_on(Client::connect_with(client, &options))
+            .map_err(|error| connect_error(error, &brokers, out))?;
         Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
     }
 
     /// Returns the local cluster that the advertised brokers belong to.
     pub fn local_cluster(&self) -> Option<Home> {
-        let brokers: Vec<String> = self.client.cluster().brokers.values().map(|broker| broker.address.clone()).collect();
+        let brokers: Vec<String> =
+            self.client.cluster().brokers.values().map(|broker| broker.address.clone()).collect();
         Home::serving(&brokers).filter(|_| !self.is_tunneled)
     }
 
-    /// Returns the flag, with a leading space, that selects these brokers. It is for hints of a subcommand that uses two clusters.
+    /// Returns the flag, with a leading space, that selects these brokers. It is for hints of a
+    /// subcommand that uses two clusters.
     pub fn broker_flag(&self) -> String {
         match &self.brokers.source {
             BrokerSource::Profile(name) => hints::format_flag("--profile", Some(name)),
-            BrokerSource::Explicit(_) | BrokerSource::Environment | BrokerSource::LocalCluster(_) | BrokerSource::Default => {
-                hints::format_flag("-b", Some(&self.brokers.list))
-            }
+            BrokerSource::Explicit(_)
+            | BrokerSource::Environment
+            | BrokerSource::LocalCluster(_)
+            | BrokerSource::Default => hints::format_flag("-b", Some(&self.brokers.list)),
         }
     }
 
@@ -116,17 +132,28 @@ impl Session {
         self.out.confirm(&format!("At {list} ({source}): {question}"), yes)
     }
 
-    /// Like [`Session::confirm`], but also fails if one of `topics` was deleted and recreated while the prompt was shown.
-    pub fn confirm_for_topics(&self, question: &str, yes: bool, topics: &BTreeSet<&str>) -> Result<(), Failure> {
+    /// Like [`Session::confirm`], but also fails if one of `topics` was deleted and recreated while
+    /// the prompt was shown.
+    pub fn confirm_for_topics(
+        &self,
+        question: &str,
+        yes: bool,
+        topics: &BTreeSet<&str>,
+    ) -> Result<(), Failure> {
         let before = self.client.cluster();
         self.confirm(question, yes)?;
         if yes {
             return Ok(());
         }
-        let names: Vec<TopicName> = before.topics.keys().filter(|name| topics.contains(name.as_str())).cloned().collect();
-        let now = self.block_on(self.client.metadata(Topics::Named(&names))).map_err(|error| error::classify(&error.into()))?;
+        let names: Vec<TopicName> =
+            before.topics.keys().filter(|name| topics.contains(name.as_str())).cloned().collect();
+        let now = self
+            .block_on(self.client.metadata(Topics::Named(&names)))
+            .map_err(|error| error::classify(&error.into()))?;
         match names.iter().find(|name| now.is_recreated(name, before.topic_id(name))) {
-            Some(name) => Err(Failure::outdated(&format!("topic '{name}' was deleted and recreated"))),
+            Some(name) => {
+                Err(Failure::outdated(&format!("topic '{name}' was deleted and recreated")))
+            }
             None => Ok(()),
         }
     }
@@ -160,7 +187,11 @@ impl Session {
     }
 
     /// Blocks on [`offsets::list_partitions`].
-    pub fn partitions(&self, topic: &str, selected: Option<&BTreeSet<i32>>) -> Result<Vec<TopicPartition>, ClientError> {
+    pub fn partitions(
+        &self,
+        topic: &str,
+        selected: Option<&BTreeSet<i32>>,
+    ) -> Result<Vec<TopicPartition>, ClientError> {
         self.block_on(offsets::list_partitions(&self.client, topic, selected))
     }
 
@@ -170,16 +201,25 @@ impl Session {
     }
 
     /// Fetches the start and end offsets that a consumer sees at this isolation level.
-    pub fn watermarks_at(&self, tps: &[TopicPartition], isolation: Isolation) -> Result<Watermarks, ClientError> {
+    pub fn watermarks_at(
+        &self,
+        tps: &[TopicPartition],
+        isolation: Isolation,
+    ) -> Result<Watermarks, ClientError> {
         self.block_on(Watermarks::fetch(&self.client.admin(), tps, isolation))
     }
 
     /// Blocks on [`offsets::resolve`].
-    pub fn resolve_offsets(&self, expr: OffsetExpr, watermarks: &Watermarks) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
+    pub fn resolve_offsets(
+        &self,
+        expr: OffsetExpr,
+        watermarks: &Watermarks,
+    ) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
         self.block_on(offsets::resolve(&self.client.admin(), expr, watermarks))
     }
 
-    /// This is not generic, so that the runtime's loop is compiled once instead of once per future type.
+    /// This is not generic, so that the runtime's loop is compiled once instead of once per future
+    /// type.
     fn run(&self, mut future: std::pin::Pin<&mut dyn Future<Output = ()>>) {
         if !self.reports_slow_requests {
             return self.runtime.block_on(future);
@@ -206,11 +246,14 @@ async fn watch_throttle(client: Client, out: Output) {
 }
 
 fn report_throttle(throttled: Duration, out: Output) {
-    out.info(format!("throttled by a broker quota for {:.0} s so far (see 'klog quota list')", throttled.as_secs_f64().ceil()));
+    out.info(format!(
+        "throttled by a broker quota for {:.0} s so far (see 'klog quota list')",
+        throttled.as_secs_f64().ceil()
+    ));
 }
 
-/// Adds context to a connection error. It names the source of implicit brokers, which may be outdated, and mentions a profile whose
-/// credentials were not used.
+/// Adds context to a connection error. It names the source of implicit brokers, which may be
+/// outdated, and mentions a profile whose credentials were not used.
 fn connect_error(error: ClientError, brokers: &Brokers, out: Output) -> anyhow::Error {
     // Suggest starting the existing local cluster. A new one would seem to have lost all topics.
     if let (BrokerSource::Default, ClientError::NoBroker { .. }) = (&brokers.source, &error)
@@ -226,8 +269,10 @@ fn connect_error(error: ClientError, brokers: &Brokers, out: Output) -> anyhow::
     };
     let Some(profile) = &brokers.unused_profile else { return error };
     let failure = error::classify(&error);
-    let hint =
-        format!("the properties of profile '{profile}' apply only to its own brokers: pass --profile {profile} with -b to use them here");
+    let hint = format!(
+        "the properties of profile '{profile}' apply only to its own brokers: pass --profile \
+         {profile} with -b to use them here"
+    );
     let hints: Vec<String> = out.hint(&failure).into_iter().chain([hint]).collect();
     failure.hint(hints.join("; ")).into()
 }

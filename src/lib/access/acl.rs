@@ -1,4 +1,5 @@
-//! A single ACL, and filters that select ACLs. Codes and semantics follow Kafka's `AclBinding` and `AclBindingFilter`.
+//! A single ACL, and filters that select ACLs. Codes and semantics follow Kafka's `AclBinding` and
+//! `AclBindingFilter`.
 
 use std::fmt;
 
@@ -59,13 +60,23 @@ impl ResourceKind {
     /// Returns the operations that apply to this resource type.
     pub fn operations(self) -> &'static [AclOperation] {
         use AclOperation::{
-            Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs, DescribeTokens, IdempotentWrite,
-            Read, TwoPhaseCommit, Write,
+            Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe,
+            DescribeConfigs, DescribeTokens, IdempotentWrite, Read, TwoPhaseCommit, Write,
         };
         match self {
-            ResourceKind::Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
+            ResourceKind::Topic => {
+                &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs]
+            }
             ResourceKind::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-            ResourceKind::Cluster => &[Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite],
+            ResourceKind::Cluster => &[
+                Create,
+                Alter,
+                Describe,
+                ClusterAction,
+                DescribeConfigs,
+                AlterConfigs,
+                IdempotentWrite,
+            ],
             ResourceKind::TransactionalId => &[Write, Describe, TwoPhaseCommit],
             ResourceKind::DelegationToken => &[Describe],
             ResourceKind::User => &[CreateTokens, DescribeTokens],
@@ -170,7 +181,10 @@ pub enum AclError {
     #[error("The only valid name for the CLUSTER resource is {CLUSTER_NAME}")]
     ClusterName,
     /// The principal has no type prefix.
-    #[error("Could not parse principal from `{given}` (no colon is present separating the principal type from the principal name)")]
+    #[error(
+        "Could not parse principal from `{given}` (no colon is present separating the principal \
+         type from the principal name)"
+    )]
     Principal {
         /// The invalid principal.
         given: String,
@@ -182,8 +196,12 @@ impl Acl {
     pub fn checked(self) -> Result<Acl, AclError> {
         match self {
             Acl { name, .. } if name.is_empty() => Err(AclError::NoName),
-            Acl { kind: ResourceKind::Cluster, name, .. } if name != CLUSTER_NAME => Err(AclError::ClusterName),
-            Acl { rule: AclEntry { principal, .. }, .. } if !principal.contains(':') => Err(AclError::Principal { given: principal }),
+            Acl { kind: ResourceKind::Cluster, name, .. } if name != CLUSTER_NAME => {
+                Err(AclError::ClusterName)
+            }
+            Acl { rule: AclEntry { principal, .. }, .. } if !principal.contains(':') => {
+                Err(AclError::Principal { given: principal })
+            }
             valid => Ok(valid),
         }
     }
@@ -194,13 +212,19 @@ impl fmt::Display for Acl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let AclEntry { principal, host, operation, permission } = &self.rule;
         let may = if *permission == Permission::Allow { "may" } else { "may not" };
-        let does = if *operation == AclOperation::All { "perform any operation on" } else { operation.name() };
+        let does = if *operation == AclOperation::All {
+            "perform any operation on"
+        } else {
+            operation.name()
+        };
         write!(f, "{principal} {may} {does} ")?;
         match (self.kind, self.pattern) {
             (ResourceKind::Cluster, _) => f.write_str("the cluster")?,
             (kind, PatternType::Literal) if self.name == ANY => write!(f, "every {}", kind.name())?,
             (kind, PatternType::Literal) => write!(f, "{} '{}'", kind.name(), self.name)?,
-            (kind, PatternType::Prefixed) => write!(f, "every {} with prefix '{}'", kind.name(), self.name)?,
+            (kind, PatternType::Prefixed) => {
+                write!(f, "every {} with prefix '{}'", kind.name(), self.name)?
+            }
         }
         if host == ANY { Ok(()) } else { write!(f, " from {host}") }
     }
@@ -212,7 +236,8 @@ impl Acl {
     pub fn parse_for_test(text: &str) -> Acl {
         let words: [&str; 6] = text.split(' ').collect::<Vec<_>>().try_into().expect("six words");
         let [permission, user, host, operation, kind, name] = words;
-        let pattern = if name.ends_with('…') { PatternType::Prefixed } else { PatternType::Literal };
+        let pattern =
+            if name.ends_with('…') { PatternType::Prefixed } else { PatternType::Literal };
         let rule = AclEntry {
             principal: format!("{USER_PREFIX}{user}"),
             host: host.to_owned(),
@@ -220,7 +245,9 @@ impl Acl {
             permission: Permission::of_name(permission).expect("a permission"),
         };
         let kind = ResourceKind::of_name(kind).expect("a kind");
-        Acl { kind, name: name.trim_end_matches('…').to_owned(), pattern, rule }.checked().expect("a rule")
+        Acl { kind, name: name.trim_end_matches('…').to_owned(), pattern, rule }
+            .checked()
+            .expect("a rule")
     }
 }
 
@@ -278,10 +305,15 @@ impl PatternFilter {
 impl AclFilter {
     /// Returns whether the filter matches `acl`.
     pub fn fits(&self, acl: &Acl) -> bool {
-        self.kind.is_none_or(|kind| kind == acl.kind) && self.matches_name(acl.pattern, &acl.name) && self.matches_entry(&acl.rule)
+        self.kind.is_none_or(|kind| kind == acl.kind)
+            && self.matches_name(acl.pattern, &acl.name)
+            && self.matches_entry(&acl.rule)
     }
 
-    pub(super) fn matches_entry(&self, AclEntry { principal, host, operation, permission }: &AclEntry) -> bool {
+    pub(super) fn matches_entry(
+        &self,
+        AclEntry { principal, host, operation, permission }: &AclEntry,
+    ) -> bool {
         self.principal.as_ref().is_none_or(|expected| expected == principal)
             && self.host.as_ref().is_none_or(|expected| expected == host)
             && self.operation.is_none_or(|expected| expected == *operation)
@@ -292,7 +324,9 @@ impl AclFilter {
         let expected = self.name.as_deref();
         match self.pattern {
             PatternFilter::Any => expected.is_none_or(|expected| expected == name),
-            PatternFilter::Exactly(exactly) => exactly == pattern && expected.is_none_or(|expected| expected == name),
+            PatternFilter::Exactly(exactly) => {
+                exactly == pattern && expected.is_none_or(|expected| expected == name)
+            }
             PatternFilter::Match => expected.is_none_or(|expected| match pattern {
                 PatternType::Literal => expected == name || name == ANY,
                 PatternType::Prefixed => expected.starts_with(name),

@@ -1,4 +1,5 @@
-//! Indexes a cluster's ACLs and decides whether a request is authorized, with the semantics of Kafka's `StandardAuthorizer`.
+//! Indexes a cluster's ACLs and decides whether a request is authorized, with the semantics of
+//! Kafka's `StandardAuthorizer`.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,7 +7,10 @@ use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::LazyLock;
 
-use super::acl::{ANY, Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind, USER_PREFIX};
+use super::acl::{
+    ANY, Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission,
+    ResourceKind, USER_PREFIX,
+};
 use crate::types::host_identity;
 
 /// The ACLs of a cluster, indexed by resource.
@@ -52,8 +56,12 @@ impl Acls {
 
     /// Returns whether this exact ACL exists.
     pub fn contains(&self, acl: &Acl) -> bool {
-        let by_name = if acl.pattern == PatternType::Literal { &self.literal } else { &self.prefixed };
-        by_name.get(&acl.kind).and_then(|by_name| by_name.get(&acl.name)).is_some_and(|rules| rules.contains(&acl.rule))
+        let by_name =
+            if acl.pattern == PatternType::Literal { &self.literal } else { &self.prefixed };
+        by_name
+            .get(&acl.kind)
+            .and_then(|by_name| by_name.get(&acl.name))
+            .is_some_and(|rules| rules.contains(&acl.rule))
     }
 
     /// Iterates over all ACLs, grouped by resource pattern.
@@ -62,51 +70,96 @@ impl Acls {
         self.find(&ALL)
     }
 
-    /// Iterates over the ACLs that match `filter`, in the order of [`Acls::iter`]. An exact name or principal is an index lookup, not a
-    /// scan.
+    /// Iterates over the ACLs that match `filter`, in the order of [`Acls::iter`]. An exact name or
+    /// principal is an index lookup, not a scan.
     pub fn find(&self, filter: &AclFilter) -> impl Iterator<Item = Acl> {
         let both = [(PatternType::Literal, &self.literal), (PatternType::Prefixed, &self.prefixed)];
-        let kinds = both.into_iter().flat_map(|(pattern, kinds)| kinds.iter().map(move |(kind, by_name)| (pattern, *kind, by_name)));
-        let only = filter.name.as_deref().filter(|_| filter.pattern != PatternFilter::Match).map_or(Bound::Unbounded, Bound::Included);
-        kinds.filter(|(_, kind, _)| filter.kind.is_none_or(|requested| requested == *kind)).flat_map(move |(pattern, kind, by_name)| {
-            by_name.range::<str, _>((only, only)).filter(move |(name, _)| filter.matches_name(pattern, name)).flat_map(
-                move |(name, rules)| {
-                    let rules = with_principal(rules, filter.principal.clone()).filter(|rule| filter.matches_entry(rule));
-                    rules.map(move |rule| Acl { kind, name: name.clone(), pattern, rule: rule.clone() })
-                },
-            )
-        })
+        let kinds = both.into_iter().flat_map(|(pattern, kinds)| {
+            kinds.iter().map(move |(kind, by_name)| (pattern, *kind, by_name))
+        });
+        let only = filter
+            .name
+            .as_deref()
+            .filter(|_| filter.pattern != PatternFilter::Match)
+            .map_or(Bound::Unbounded, Bound::Included);
+        kinds
+            .filter(|(_, kind, _)| filter.kind.is_none_or(|requested| requested == *kind))
+            .flat_map(move |(pattern, kind, by_name)| {
+                by_name
+                    .range::<str, _>((only, only))
+                    .filter(move |(name, _)| filter.matches_name(pattern, name))
+                    .flat_map(move |(name, rules)| {
+                        let rules = with_principal(rules, filter.principal.clone())
+                            .filter(|rule| filter.matches_entry(rule));
+                        rules.map(move |rule| Acl {
+                            kind,
+                            name: name.clone(),
+                            pattern,
+                            rule: rule.clone(),
+                        })
+                    })
+            })
     }
 
-    /// Returns the entries that apply to a resource: those for its exact name, for the wildcard, and for each prefix of its name.
-    fn entries_for<'a>(&'a self, kind: ResourceKind, name: &'a str) -> impl Iterator<Item = &'a BTreeSet<AclEntry>> {
+    /// Returns the entries that apply to a resource: those for its exact name, for the wildcard,
+    /// and for each prefix of its name.
+    fn entries_for<'a>(
+        &'a self,
+        kind: ResourceKind,
+        name: &'a str,
+    ) -> impl Iterator<Item = &'a BTreeSet<AclEntry>> {
         let literal = self.literal.get(&kind);
         let own = literal.and_then(|by_name| by_name.get(name));
         let wildcard = literal.and_then(|by_name| by_name.get(ANY)).filter(|_| name != ANY);
-        let prefixes = self.prefixed.get(&kind).into_iter().flat_map(move |by_name| prefix_matches(by_name, name));
+        let prefixes = self
+            .prefixed
+            .get(&kind)
+            .into_iter()
+            .flat_map(move |by_name| prefix_matches(by_name, name));
         own.into_iter().chain(wildcard).chain(prefixes)
     }
 }
 
-/// Returns the entries for `user` and for `User:*`. This avoids a scan when many users each have an ACL on the same resource.
-fn entries_for_user<'a>(rules: &'a BTreeSet<AclEntry>, user: &'a str) -> impl Iterator<Item = &'a AclEntry> {
-    [user, ANY].into_iter().flat_map(|user| with_principal(rules, Some([USER_PREFIX, user].concat())))
+/// Returns the entries for `user` and for `User:*`. This avoids a scan when many users each have an
+/// ACL on the same resource.
+fn entries_for_user<'a>(
+    rules: &'a BTreeSet<AclEntry>,
+    user: &'a str,
+) -> impl Iterator<Item = &'a AclEntry> {
+    [user, ANY]
+        .into_iter()
+        .flat_map(|user| with_principal(rules, Some([USER_PREFIX, user].concat())))
 }
 
 /// Returns the entries with this principal, or all entries if it is `None`.
-fn with_principal(rules: &BTreeSet<AclEntry>, principal: Option<String>) -> impl Iterator<Item = &AclEntry> {
+fn with_principal(
+    rules: &BTreeSet<AclEntry>,
+    principal: Option<String>,
+) -> impl Iterator<Item = &AclEntry> {
     // The smallest possible entry with this principal.
-    let first =
-        principal.map(|principal| AclEntry { principal, host: String::new(), operation: AclOperation::All, permission: Permission::Deny });
-    let from = rules.range::<AclEntry, _>((first.as_ref().map_or(Bound::Unbounded, Bound::Included), Bound::Unbounded));
-    from.take_while(move |rule| first.as_ref().is_none_or(|first| rule.principal == first.principal))
+    let first = principal.map(|principal| AclEntry {
+        principal,
+        host: String::new(),
+        operation: AclOperation::All,
+        permission: Permission::Deny,
+    });
+    let from = rules.range::<AclEntry, _>((
+        first.as_ref().map_or(Bound::Unbounded, Bound::Included),
+        Bound::Unbounded,
+    ));
+    from.take_while(move |rule| {
+        first.as_ref().is_none_or(|first| rule.principal == first.principal)
+    })
 }
 
 /// Returns the values whose key is a prefix of `name`, longest first.
 ///
-/// The search walks backwards from `name`. At a key that is not a prefix, it jumps to the common prefix of both, because no key in between
-/// can be a prefix either.
-fn prefix_matches<'a, T>(by_name: &'a BTreeMap<String, T>, name: &'a str) -> impl Iterator<Item = &'a T> {
+/// The search walks backwards from `name`. At a key that is not a prefix, it jumps to the common
+/// prefix of both, because no key in between can be a prefix either.
+fn prefix_matches<'a, T>(
+    by_name: &'a BTreeMap<String, T>,
+    name: &'a str,
+) -> impl Iterator<Item = &'a T> {
     let mut until = Bound::Included(name);
     std::iter::from_fn(move || {
         loop {
@@ -133,7 +186,9 @@ pub struct Requester<'a> {
 impl AclEntry {
     fn applies_to(&self, requester: Requester<'_>) -> bool {
         let user = self.principal.strip_prefix(USER_PREFIX);
-        let is_from = |host: &str| host == ANY || host == requester.host || is_same_host(host, requester.host);
+        let is_from = |host: &str| {
+            host == ANY || host == requester.host || is_same_host(host, requester.host)
+        };
         user.is_some_and(|user| user == requester.user || user == ANY) && is_from(&self.host)
     }
 
@@ -152,7 +207,13 @@ fn is_same_host(one: &str, other: &str) -> bool {
 fn implies(given: AclOperation, requested: AclOperation) -> bool {
     match requested {
         AclOperation::Describe => {
-            matches!(given, AclOperation::Read | AclOperation::Write | AclOperation::Delete | AclOperation::Alter)
+            matches!(
+                given,
+                AclOperation::Read
+                    | AclOperation::Write
+                    | AclOperation::Delete
+                    | AclOperation::Alter
+            )
         }
         AclOperation::DescribeConfigs => given == AclOperation::AlterConfigs,
         _ => false,
@@ -169,18 +230,33 @@ pub struct Authorizer {
 }
 
 impl Authorizer {
-    /// Returns whether `requester` may perform `operation` on a resource. A deny overrides any allow.
-    pub fn allows(&self, acls: &Acls, requester: Requester<'_>, operation: AclOperation, kind: ResourceKind, name: &str) -> bool {
+    /// Returns whether `requester` may perform `operation` on a resource. A deny overrides any
+    /// allow.
+    pub fn allows(
+        &self,
+        acls: &Acls,
+        requester: Requester<'_>,
+        operation: AclOperation,
+        kind: ResourceKind,
+        name: &str,
+    ) -> bool {
         if self.super_users.contains(requester.user) {
             return true;
         }
         let mut has_acls = false;
         let mut is_allowed = false;
-        for rule in acls.entries_for(kind, name).inspect(|_| has_acls = true).flat_map(|rules| entries_for_user(rules, requester.user)) {
+        for rule in acls
+            .entries_for(kind, name)
+            .inspect(|_| has_acls = true)
+            .flat_map(|rules| entries_for_user(rules, requester.user))
+        {
             match rule.permission {
-                Permission::Deny if rule.covers(operation) && rule.applies_to(requester) => return false,
+                Permission::Deny if rule.covers(operation) && rule.applies_to(requester) => {
+                    return false;
+                }
                 Permission::Allow if !is_allowed => {
-                    is_allowed = (rule.covers(operation) || implies(rule.operation, operation)) && rule.applies_to(requester);
+                    is_allowed = (rule.covers(operation) || implies(rule.operation, operation))
+                        && rule.applies_to(requester);
                 }
                 Permission::Deny | Permission::Allow => (),
             }
@@ -188,29 +264,42 @@ impl Authorizer {
         is_allowed || (self.open && !has_acls)
     }
 
-    /// Returns whether `requester` may perform `operation` on at least one possible resource of this type (Kafka's
-    /// `authorizeByResourceType`).
-    pub fn allows_somewhere(&self, acls: &Acls, requester: Requester<'_>, operation: AclOperation, kind: ResourceKind) -> bool {
+    /// Returns whether `requester` may perform `operation` on at least one possible resource of
+    /// this type (Kafka's `authorizeByResourceType`).
+    pub fn allows_somewhere(
+        &self,
+        acls: &Acls,
+        requester: Requester<'_>,
+        operation: AclOperation,
+        kind: ResourceKind,
+    ) -> bool {
         if self.super_users.contains(requester.user) {
             return true;
         }
         let wildcard = acls.literal.get(&kind).and_then(|named| named.get(ANY));
-        let decides =
-            |rule: &AclEntry, permission: Permission| rule.permission == permission && rule.covers(operation) && rule.applies_to(requester);
-        let is_denied = |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Deny));
+        let decides = |rule: &AclEntry, permission: Permission| {
+            rule.permission == permission && rule.covers(operation) && rule.applies_to(requester)
+        };
+        let is_denied =
+            |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Deny));
         if wildcard.is_some_and(is_denied) {
             return false;
         }
         let literal = acls.literal.get(&kind);
         let prefixed = acls.prefixed.get(&kind);
-        let has_no_denied_prefix = |name: &str| !prefixed.is_some_and(|named| prefix_matches(named, name).any(is_denied));
-        let is_allowed = |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Allow));
+        let has_no_denied_prefix =
+            |name: &str| !prefixed.is_some_and(|named| prefix_matches(named, name).any(is_denied));
+        let is_allowed =
+            |rules: &BTreeSet<AclEntry>| rules.iter().any(|rule| decides(rule, Permission::Allow));
         let by_literal = literal.into_iter().flatten().any(|(name, rules)| {
             // A denied prefix cannot cover all the names that the wildcard allows.
             is_allowed(rules) && (name == ANY || (!is_denied(rules) && has_no_denied_prefix(name)))
         });
         by_literal
-            || prefixed.into_iter().flatten().any(|(name, rules)| is_allowed(rules) && has_no_denied_prefix(name))
+            || prefixed
+                .into_iter()
+                .flatten()
+                .any(|(name, rules)| is_allowed(rules) && has_no_denied_prefix(name))
             || (self.open && wildcard.is_none())
     }
 }
@@ -219,7 +308,8 @@ impl Authorizer {
 mod tests {
     use super::*;
 
-    /// Checks the decision for alice, connecting from 10.0.0.1, and that she is always allowed as a super user.
+    /// Checks the decision for alice, connecting from 10.0.0.1, and that she is always allowed as a
+    /// super user.
     #[track_caller]
     fn check(rules: &[&str], operation: &str, kind: &str, name: &str, expected: bool) {
         let mut acls = Acls::default();
@@ -227,30 +317,51 @@ mod tests {
         let alice = Requester { user: "alice", host: "10.0.0.1" };
         let operation = AclOperation::of_name(operation).expect("an operation");
         let kind = ResourceKind::of_name(kind).expect("a kind");
-        assert_eq!(Authorizer::default().allows(&acls, alice, operation, kind, name), expected, "{rules:?}");
-        let of_alice = Authorizer { super_users: BTreeSet::from(["alice".to_owned()]), open: false };
+        assert_eq!(
+            Authorizer::default().allows(&acls, alice, operation, kind, name),
+            expected,
+            "{rules:?}"
+        );
+        let of_alice =
+            Authorizer { super_users: BTreeSet::from(["alice".to_owned()]), open: false };
         assert!(of_alice.allows(&acls, alice, operation, kind, name));
     }
 
     #[test]
     fn lookup_skips_other_users_entries() {
         let mut acls = Acls::default();
-        (0..1000).for_each(|number| acls.insert(&Acl::parse_for_test(&format!("allow u{number} * read topic *"))));
+        (0..1000).for_each(|number| {
+            acls.insert(&Acl::parse_for_test(&format!("allow u{number} * read topic *")))
+        });
         acls.insert(&Acl::parse_for_test("deny * * write topic *"));
         let rules = acls.entries_for(ResourceKind::Topic, "t").next().expect("there are some");
-        assert_eq!(entries_for_user(rules, "u7").map(|rule| rule.principal.as_str()).collect::<Vec<_>>(), ["User:u7", "User:*"]);
+        assert_eq!(
+            entries_for_user(rules, "u7").map(|rule| rule.principal.as_str()).collect::<Vec<_>>(),
+            ["User:u7", "User:*"]
+        );
     }
 
-    /// `klog acl remove` sends one filter per ACL, and the controller is blocked while it evaluates them.
+    /// `klog acl remove` sends one filter per ACL, and the controller is blocked while it evaluates
+    /// them.
     #[test]
     fn exact_filter_does_not_scan_all_acls() {
-        let of_number = |number| [format!("allow alice * read topic t{number}"), format!("allow u{number} * read topic *")];
-        let all: Vec<Acl> = (0..10_000).flat_map(of_number).map(|words| Acl::parse_for_test(&words)).collect();
+        let of_number = |number| {
+            [
+                format!("allow alice * read topic t{number}"),
+                format!("allow u{number} * read topic *"),
+            ]
+        };
+        let all: Vec<Acl> =
+            (0..10_000).flat_map(of_number).map(|words| Acl::parse_for_test(&words)).collect();
         let mut acls = Acls::default();
         all.iter().for_each(|acl| acls.insert(acl));
         let began = std::time::Instant::now();
         for acl in all {
-            let filter = AclFilter { name: Some(acl.name.clone()), principal: Some(acl.rule.principal.clone()), ..AclFilter::default() };
+            let filter = AclFilter {
+                name: Some(acl.name.clone()),
+                principal: Some(acl.rule.principal.clone()),
+                ..AclFilter::default()
+            };
             assert_eq!(acls.find(&filter).collect::<Vec<_>>(), [acl]);
             assert!(began.elapsed().as_secs() < 10, "it takes a fraction of a second");
         }
@@ -274,9 +385,21 @@ mod tests {
         check(&["allow * ::ffff:10.0.0.1 all topic t"], "alter", "topic", "t", true);
         check(&["allow * 10.0.0.2 all topic t"], "alter", "topic", "t", false);
         // A deny overrides an allow on any pattern, but does not extend to implied operations.
-        check(&["allow alice * read topic t", "deny * * read topic t…"], "read", "topic", "t", false);
+        check(
+            &["allow alice * read topic t", "deny * * read topic t…"],
+            "read",
+            "topic",
+            "t",
+            false,
+        );
         check(&["allow alice * all topic t", "deny * * all topic *"], "read", "topic", "t", false);
-        check(&["allow alice * all topic t", "deny * * read topic t"], "describe", "topic", "t", true);
+        check(
+            &["allow alice * all topic t", "deny * * read topic t"],
+            "describe",
+            "topic",
+            "t",
+            true,
+        );
         check(&["allow alice * all topic t", "deny bob * all topic t"], "read", "topic", "t", true);
     }
 
@@ -285,11 +408,20 @@ mod tests {
         let reads = |rules: &[&str], host| {
             let mut acls = Acls::default();
             rules.iter().for_each(|rule| acls.insert(&Acl::parse_for_test(rule)));
-            Authorizer::default().allows(&acls, Requester { user: "alice", host }, AclOperation::Read, ResourceKind::Topic, "t")
+            Authorizer::default().allows(
+                &acls,
+                Requester { user: "alice", host },
+                AclOperation::Read,
+                ResourceKind::Topic,
+                "t",
+            )
         };
         for (named, from) in [("127.0.0.1", "::1"), ("0:0:0:0:0:0:0:1", "127.0.0.1")] {
             assert!(reads(&[&format!("allow * {named} read topic t")], from));
-            assert!(!reads(&["allow * * read topic t", &format!("deny * {named} read topic t")], from));
+            assert!(!reads(
+                &["allow * * read topic t", &format!("deny * {named} read topic t")],
+                from
+            ));
             assert!(!reads(&[&format!("allow * {named} read topic t")], "127.0.0.2"));
         }
     }
@@ -297,8 +429,10 @@ mod tests {
     #[test]
     fn prefix_lookup_finds_all_prefixes_longest_first() {
         let names = ["a", "ab", "abb", "abc", "abcd", "abd", "b", "äb", "ä"];
-        let by_name: BTreeMap<String, &str> = names.into_iter().map(|name| (name.to_owned(), name)).collect();
-        let found = |name: &str| prefix_matches(&by_name, name).copied().collect::<Vec<_>>().join(" ");
+        let by_name: BTreeMap<String, &str> =
+            names.into_iter().map(|name| (name.to_owned(), name)).collect();
+        let found =
+            |name: &str| prefix_matches(&by_name, name).copied().collect::<Vec<_>>().join(" ");
         assert_eq!(found("abcc"), "abc ab a");
         assert_eq!(found("abcd"), "abcd abc ab a");
         assert_eq!(found("äc"), "ä");
@@ -312,7 +446,9 @@ mod tests {
         let open = Authorizer { open: true, ..Authorizer::default() };
         let alice = Requester { user: "alice", host: "::1" };
         let mut acls = Acls::default();
-        let reads = |acls: &Acls, name: &str| open.allows(acls, alice, AclOperation::Read, ResourceKind::Topic, name);
+        let reads = |acls: &Acls, name: &str| {
+            open.allows(acls, alice, AclOperation::Read, ResourceKind::Topic, name)
+        };
         assert!(reads(&acls, "t"));
         let rule = Acl::parse_for_test("allow bob * read topic t");
         acls.insert(&rule);

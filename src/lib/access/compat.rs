@@ -2,4 +2,7 @@
 
 #[doc(hidden)]
 #[deprecated = "renamed"]
-pub use super::{AclEntry as Rule, EntityName as Named, QuotaClient as Who, QuotaTracker as Ledger, Requester as Asker};
+pub use super::{
+    AclEntry as Rule, EntityName as Named, QuotaClient as Who, QuotaTracker as Ledger,
+    Requester as Asker,
+};

@@ -9,24 +9,36 @@ use super::scram::{Mechanism, constant_time_eq};
 /// Kafka's login module for PLAIN.
 pub const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
-/// The users that a broker's `PlainLoginModule` declares with `user_NAME="PASSWORD"` options (Kafka's `PlainServerCallbackHandler`).
+/// The users that a broker's `PlainLoginModule` declares with `user_NAME="PASSWORD"` options
+/// (Kafka's `PlainServerCallbackHandler`).
 #[derive(Debug)]
 pub struct DeclaredUsers(BTreeMap<String, Password>);
 
 impl DeclaredUsers {
-    /// Parses a JAAS config. Returns `None` unless it is exactly one well-formed `PlainLoginModule`.
+    /// Parses a JAAS config. Returns `None` unless it is exactly one well-formed
+    /// `PlainLoginModule`.
     ///
-    /// Parsing is strict, because a lenient parser could truncate a password or accept a user that was commented out. The `username` and
-    /// `password` options are a Kafka broker's own client credentials, and declare no user.
+    /// Parsing is strict, because a lenient parser could truncate a password or accept a user that
+    /// was commented out. The `username` and `password` options are a Kafka broker's own client
+    /// credentials, and declare no user.
     pub fn read(jaas: &str) -> Option<DeclaredUsers> {
         let tokens = tokens(jaas)?;
-        let [Token::Text(module), Token::Text(flag), options @ .., Token::Semicolon] = &tokens[..] else { return None };
+        let [Token::Text(module), Token::Text(flag), options @ .., Token::Semicolon] = &tokens[..]
+        else {
+            return None;
+        };
         let mut users = BTreeMap::new();
         for option in options.chunks(3) {
-            let [Token::Text(name), Token::Equals, Token::Text(password)] = option else { return None };
-            users.extend(name.strip_prefix("user_").map(|user| (user.to_owned(), Password::new(password))));
+            let [Token::Text(name), Token::Equals, Token::Text(password)] = option else {
+                return None;
+            };
+            users.extend(
+                name.strip_prefix("user_").map(|user| (user.to_owned(), Password::new(password))),
+            );
         }
-        let is_flag = ["required", "requisite", "sufficient", "optional"].iter().any(|known| known.eq_ignore_ascii_case(flag));
+        let is_flag = ["required", "requisite", "sufficient", "optional"]
+            .iter()
+            .any(|known| known.eq_ignore_ascii_case(flag));
         (module == PLAIN_MODULE && is_flag).then_some(DeclaredUsers(users))
     }
 
@@ -35,9 +47,12 @@ impl DeclaredUsers {
         self.0.is_empty()
     }
 
-    /// Returns whether `password` is the user's password. It compares MACs in constant time, which also hides the password's length.
+    /// Returns whether `password` is the user's password. It compares MACs in constant time, which
+    /// also hides the password's length.
     pub fn has(&self, user: &str, password: &Password) -> bool {
-        let digest = |password: &Password| Mechanism::Sha256.mac(user.as_bytes(), password.reveal().as_bytes());
+        let digest = |password: &Password| {
+            Mechanism::Sha256.mac(user.as_bytes(), password.reveal().as_bytes())
+        };
         self.0.get(user).is_some_and(|known| constant_time_eq(&digest(known), &digest(password)))
     }
 }
@@ -49,8 +64,8 @@ enum Token {
     Semicolon,
 }
 
-/// Tokenizes like the `StreamTokenizer` in Kafka's `JaasConfig`, in which a single slash starts a comment. Returns `None` at an unexpected
-/// character.
+/// Tokenizes like the `StreamTokenizer` in Kafka's `JaasConfig`, in which a single slash starts a
+/// comment. Returns `None` at an unexpected character.
 fn tokens(mut text: &str) -> Option<Vec<Token>> {
     let is_word_char = |character: char| character.is_alphanumeric() || "._-$".contains(character);
     let mut found = Vec::new();
@@ -61,10 +76,14 @@ fn tokens(mut text: &str) -> Option<Vec<Token>> {
             ';' => (Some(Token::Semicolon), after),
             '/' if after.starts_with('*') => (None, after[1..].split_once("*/")?.1),
             '/' => (None, after.split_once(['\n', '\r']).map_or("", |(_, rest)| rest)),
-            '"' | '\'' => option_value(text).map(|(value, rest)| (Some(Token::Text(value)), rest))?,
+            '"' | '\'' => {
+                option_value(text).map(|(value, rest)| (Some(Token::Text(value)), rest))?
+            }
             _ if first.is_ascii_whitespace() => (None, after),
             _ if is_word_char(first) => {
-                let (word, rest) = text.split_at(text.find(|character| !is_word_char(character)).unwrap_or(text.len()));
+                let (word, rest) = text.split_at(
+                    text.find(|character| !is_word_char(character)).unwrap_or(text.len()),
+                );
                 (Some(Token::Text(word.to_owned())), rest)
             }
             _ => return None,
@@ -77,11 +96,15 @@ fn tokens(mut text: &str) -> Option<Vec<Token>> {
 
 /// Leniently parses the options of a client's login module, even if Kafka would reject it.
 ///
-/// Comments are skipped, and the last value of an option wins. Returns `None` if a quote is not closed.
+/// Comments are skipped, and the last value of an option wins. Returns `None` if a quote is not
+/// closed.
 pub fn jaas_options(mut text: &str) -> Option<BTreeMap<&str, String>> {
     let mut found = BTreeMap::new();
     while let Some((before, rest)) = text.split_once('=') {
-        let comment = [("/*", "*/"), ("//", "\n")].into_iter().filter_map(|(begin, end)| Some((before.find(begin)?, end))).min();
+        let comment = [("/*", "*/"), ("//", "\n")]
+            .into_iter()
+            .filter_map(|(begin, end)| Some((before.find(begin)?, end)))
+            .min();
         if let Some((at, end)) = comment {
             text = text[at + 2..].split_once(end).map_or("", |(_, rest)| rest);
             continue;
@@ -93,7 +116,8 @@ pub fn jaas_options(mut text: &str) -> Option<BTreeMap<&str, String>> {
     Some(found)
 }
 
-/// Parses the quoted or unquoted value at the start of `text`, and returns it with the remaining text.
+/// Parses the quoted or unquoted value at the start of `text`, and returns it with the remaining
+/// text.
 fn option_value(text: &str) -> Option<(String, &str)> {
     let mut chars = text.chars();
     let Some(quote) = chars.next().filter(|quote| matches!(quote, '"' | '\'')) else {
@@ -122,7 +146,11 @@ fn option_value(text: &str) -> Option<(String, &str)> {
 
 /// Parses an octal escape of up to three digits. The largest is `\377`, which is 255.
 fn octal(first: char, chars: &mut Chars<'_>) -> Option<char> {
-    let more_count = chars.clone().take(if first <= '3' { 2 } else { 1 }).take_while(|character| character.is_digit(8)).count();
+    let more_count = chars
+        .clone()
+        .take(if first <= '3' { 2 } else { 1 })
+        .take_while(|character| character.is_digit(8))
+        .count();
     let digits: String = [first].into_iter().chain(chars.take(more_count)).collect();
     u8::from_str_radix(&digits, 8).ok().map(char::from)
 }
@@ -135,9 +163,15 @@ mod tests {
     #[test]
     fn users_are_parsed_like_kafka_or_rejected() {
         for (options, expected) in [
-            (r#"username="a" password="p" user_b="q r" /* user_c="s" */ user_d=t;"#, Some("b=q r d=t")),
+            (
+                r#"username="a" password="p" user_b="q r" /* user_c="s" */ user_d=t;"#,
+                Some("b=q r d=t"),
+            ),
             ("user_a='p'\n / user_old='q'\n user_b = /*c*/ 'r' ; // end", Some("a=p b=r")),
-            (r#""user_a@x.com"="p\101\b\"" user_b.c-d="q"user_e="";"#, Some("a@x.com=pA\x08\" b.c-d=q e=")),
+            (
+                r#""user_a@x.com"="p\101\b\"" user_b.c-d="q"user_e="";"#,
+                Some("a@x.com=pA\x08\" b.c-d=q e="),
+            ),
             (";", Some("")),
             (r#"user_a="p" # user_old="q";"#, None),
             ("user_a=my long phrase;", None),
@@ -146,8 +180,15 @@ mod tests {
             (r#"user_a="p"; user_b="q";"#, None),
             (r#"user_a="p""#, None),
         ] {
-            let shown = |users: DeclaredUsers| users.0.iter().map(|(user, password)| format!("{user}={}", password.reveal())).collect();
-            let read: Option<Vec<String>> = DeclaredUsers::read(&format!("{PLAIN_MODULE} required {options}")).map(shown);
+            let shown = |users: DeclaredUsers| {
+                users
+                    .0
+                    .iter()
+                    .map(|(user, password)| format!("{user}={}", password.reveal()))
+                    .collect()
+            };
+            let read: Option<Vec<String>> =
+                DeclaredUsers::read(&format!("{PLAIN_MODULE} required {options}")).map(shown);
             assert_eq!(read.map(|users| users.join(" ")).as_deref(), expected, "{options}");
         }
         assert!(DeclaredUsers::read(&format!("{PLAIN_MODULE} bogus;")).is_none());

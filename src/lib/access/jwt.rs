@@ -1,7 +1,7 @@
 //! Validates signed JSON Web Tokens (RFC 7515, RFC 7519) against a JSON Web Key Set (RFC 7517).
 //!
-//! Signatures are verified with ring. The jsonwebtoken crate has one crypto provider per process, which belongs to the program that
-//! embeds klog.
+//! Signatures are verified with ring. The jsonwebtoken crate has one crypto provider per process,
+//! which belongs to the program that embeds klog.
 
 use std::time::Duration;
 
@@ -48,12 +48,15 @@ pub struct KeySet(Vec<Value>);
 impl KeySet {
     /// Parses a JWKS. Keys for other purposes are skipped.
     pub fn parse(text: &str) -> Result<KeySet, String> {
-        let set: Value = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
+        let set: Value =
+            serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         let keys = set["keys"].as_array().ok_or("expected a JSON object with a \"keys\" array")?;
         let verifies = |key: &&Value| {
             matches!(key["kty"].as_str(), Some("RSA" | "EC" | "OKP"))
                 && (key["use"].is_null() || key["use"] == "sig")
-                && key["key_ops"].as_array().is_none_or(|operations| operations.iter().any(|operation| operation == "verify"))
+                && key["key_ops"].as_array().is_none_or(|operations| {
+                    operations.iter().any(|operation| operation == "verify")
+                })
         };
         Ok(KeySet(keys.iter().filter(verifies).cloned().collect()))
     }
@@ -62,19 +65,31 @@ impl KeySet {
         self.0.is_empty()
     }
 
-    /// Returns the claims of a token that one of the keys has signed. Keys and URLs in the token's header are never used.
+    /// Returns the claims of a token that one of the keys has signed. Keys and URLs in the token's
+    /// header are never used.
     pub fn verify(&self, token: &str) -> Result<Value, TokenError> {
         let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
-        let (header, claims) =
-            signed.split_once('.').filter(|(header, _)| header.len() <= HEADER_BYTES_MAX).ok_or(TokenError::Malformed)?;
+        let (header, claims) = signed
+            .split_once('.')
+            .filter(|(header, _)| header.len() <= HEADER_BYTES_MAX)
+            .ok_or(TokenError::Malformed)?;
         let header = json_object(header)?;
-        let signature = decode(signature).filter(|bytes| !bytes.is_empty()).ok_or(TokenError::Malformed)?;
+        let signature =
+            decode(signature).filter(|bytes| !bytes.is_empty()).ok_or(TokenError::Malformed)?;
         let algorithm = header["alg"].as_str().ok_or(TokenError::Malformed)?;
         if header.get("crit").is_some() {
             return Err(TokenError::Critical);
         }
-        let fits = |key: &&Value| (header["kid"].is_null() || header["kid"] == key["kid"]) && allows(key, algorithm);
-        match self.0.iter().filter(fits).filter_map(|key| is_signed_by(key, algorithm, signed.as_bytes(), &signature)).max() {
+        let fits = |key: &&Value| {
+            (header["kid"].is_null() || header["kid"] == key["kid"]) && allows(key, algorithm)
+        };
+        match self
+            .0
+            .iter()
+            .filter(fits)
+            .filter_map(|key| is_signed_by(key, algorithm, signed.as_bytes(), &signature))
+            .max()
+        {
             Some(true) => json_object(claims),
             Some(false) => Err(TokenError::Signature),
             None => Err(TokenError::UnknownKey),
@@ -82,21 +97,37 @@ impl KeySet {
     }
 }
 
-/// A key that names an algorithm is used only with that one (RFC 8725, section 3.1). Unregistered names such as `RSA` restrict nothing.
+/// A key that names an algorithm is used only with that one (RFC 8725, section 3.1). Unregistered
+/// names such as `RSA` restrict nothing.
 fn allows(key: &Value, algorithm: &str) -> bool {
-    key["alg"].as_str().filter(|own| REGISTERED_ALGORITHMS.split(' ').any(|name| name == *own)).is_none_or(|own| own == algorithm)
+    key["alg"]
+        .as_str()
+        .filter(|own| REGISTERED_ALGORITHMS.split(' ').any(|name| name == *own))
+        .is_none_or(|own| own == algorithm)
 }
 
 /// Returns `None` if the key cannot be used with the algorithm (RFC 7518, RFC 8037).
 fn is_signed_by(key: &Value, algorithm: &str, message: &[u8], signature: &[u8]) -> Option<bool> {
     let field = |name: &str| decode_key_field(key[name].as_str()?);
-    // Some issuers encode integers as Java's BigInteger does: with a sign byte, and without leading zeros.
-    let integer = |name: &str| Some(field(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
-    let rsa = |padding| Some(RsaPublicKeyComponents { n: integer("n")?, e: integer("e")? }.verify(padding, message, signature).is_ok());
+    // Some issuers encode integers as Java's BigInteger does: with a sign byte, and without leading
+    // zeros.
+    let integer = |name: &str| {
+        Some(field(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>())
+    };
+    let rsa = |padding| {
+        Some(
+            RsaPublicKeyComponents { n: integer("n")?, e: integer("e")? }
+                .verify(padding, message, signature)
+                .is_ok(),
+        )
+    };
     let curve = |scheme: &'static dyn VerificationAlgorithm, key: Vec<u8>| {
         Some(UnparsedPublicKey::new(scheme, key).verify(message, signature).is_ok())
     };
-    let coordinate = |name, len: usize| integer(name).and_then(|digits| Some([vec![0; len.checked_sub(digits.len())?], digits].concat()));
+    let coordinate = |name, len: usize| {
+        integer(name)
+            .and_then(|digits| Some([vec![0; len.checked_sub(digits.len())?], digits].concat()))
+    };
     let point = |len| Some([vec![4], coordinate("x", len)?, coordinate("y", len)?].concat());
     match (algorithm, key["kty"].as_str()?, key["crv"].as_str()) {
         ("RS256", "RSA", _) => rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
@@ -112,9 +143,13 @@ fn is_signed_by(key: &Value, algorithm: &str, message: &[u8], signature: &[u8]) 
     }
 }
 
-/// Decodes base64 as leniently as Kafka's validator: either alphabet, with any padding, whitespace and trailing bits.
+/// Decodes base64 as leniently as Kafka's validator: either alphabet, with any padding, whitespace
+/// and trailing bits.
 fn decode_key_field(text: &str) -> Option<Vec<u8>> {
-    const LENIENT: GeneralPurpose = GeneralPurpose::new(&base64::alphabet::URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
+    const LENIENT: GeneralPurpose = GeneralPurpose::new(
+        &base64::alphabet::URL_SAFE,
+        NO_PAD.with_decode_allow_trailing_bits(true),
+    );
     let compact: String = text.split_whitespace().collect();
     LENIENT.decode(compact.trim_end_matches('=').replace('+', "-").replace('/', "_")).ok()
 }
@@ -124,7 +159,10 @@ fn decode(text: &str) -> Option<Vec<u8>> {
 }
 
 fn json_object(part: &str) -> Result<Value, TokenError> {
-    decode(part).and_then(|json| serde_json::from_slice(&json).ok()).filter(Value::is_object).ok_or(TokenError::Malformed)
+    decode(part)
+        .and_then(|json| serde_json::from_slice(&json).ok())
+        .filter(Value::is_object)
+        .ok_or(TokenError::Malformed)
 }
 
 /// The requirements on a token's claims.
@@ -139,17 +177,23 @@ pub struct ExpectedClaims {
 }
 
 impl ExpectedClaims {
-    /// Returns the user, and how much longer the token is accepted. `now` is in seconds since the Unix epoch.
+    /// Returns the user, and how much longer the token is accepted. `now` is in seconds since the
+    /// Unix epoch.
     pub fn check(&self, claims: &Value, now: f64) -> Result<(String, Duration), TokenError> {
         let skew = self.clock_skew.as_secs_f64();
-        let seconds_left = claims["exp"].as_f64().map(|exp| exp + skew - now).filter(|left| *left > 0.0).ok_or(TokenError::Expired)?;
+        let seconds_left = claims["exp"]
+            .as_f64()
+            .map(|exp| exp + skew - now)
+            .filter(|left| *left > 0.0)
+            .ok_or(TokenError::Expired)?;
         if claims.get("nbf").is_some_and(|nbf| nbf.as_f64().is_none_or(|nbf| now + skew < nbf)) {
             return Err(TokenError::NotYetValid);
         }
         if self.issuer.as_ref().is_some_and(|issuer| claims["iss"] != *issuer) {
             return Err(TokenError::Issuer);
         }
-        let is_expected = |audience: &Value| self.audiences.iter().any(|expected| audience == expected);
+        let is_expected =
+            |audience: &Value| self.audiences.iter().any(|expected| audience == expected);
         let has_audience = match &claims["aud"] {
             Value::Null => self.audiences.is_empty(),
             Value::Array(audiences) => audiences.iter().any(is_expected),
@@ -158,13 +202,19 @@ impl ExpectedClaims {
         if !has_audience {
             return Err(TokenError::Audience);
         }
-        let user = claims[&self.subject_claim].as_str().filter(|user| !user.trim().is_empty() && user.len() <= TEXT_BYTES_MAX);
+        let user = claims[&self.subject_claim]
+            .as_str()
+            .filter(|user| !user.trim().is_empty() && user.len() <= TEXT_BYTES_MAX);
         // Clients convert the session lifetime to nanoseconds, which must not overflow.
-        Ok((user.ok_or(TokenError::Subject)?.to_owned(), Duration::from_secs_f64(seconds_left.clamp(0.001, f64::from(i32::MAX)))))
+        Ok((
+            user.ok_or(TokenError::Subject)?.to_owned(),
+            Duration::from_secs_f64(seconds_left.clamp(0.001, f64::from(i32::MAX))),
+        ))
     }
 }
 
-/// Returns the authorization id, if any, and the token of a client's OAUTHBEARER message (RFC 7628, section 3.1). Extensions are ignored.
+/// Returns the authorization id, if any, and the token of a client's OAUTHBEARER message (RFC 7628,
+/// section 3.1). Extensions are ignored.
 pub fn parse_bearer_message(message: &[u8]) -> Option<(Option<String>, &str)> {
     let mut parts = std::str::from_utf8(message).ok()?.strip_suffix("\x01\x01")?.split('\x01');
     let authorization_id = match parts.next()?.strip_prefix("n,")?.strip_suffix(',')? {

@@ -1,4 +1,5 @@
-//! *Internal.* Authentication (SASL, JWTs, certificate subjects), authorization (ACLs) and quota accounting.
+//! *Internal.* Authentication (SASL, JWTs, certificate subjects), authorization (ACLs) and quota
+//! accounting.
 //!
 //! This module does no I/O. Callers pass in the time and random bytes.
 
@@ -14,7 +15,8 @@ mod scram;
 mod subject;
 
 pub use acl::{
-    ANY, Acl, AclEntry, AclError, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, PatternType, Permission, ResourceKind, USER_PREFIX,
+    ANY, Acl, AclEntry, AclError, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter,
+    PatternType, Permission, ResourceKind, USER_PREFIX,
 };
 pub use authorizer::{Acls, Authorizer, Requester};
 pub use compat::*;
@@ -22,5 +24,7 @@ pub use jaas::{DeclaredUsers, PLAIN_MODULE, jaas_options};
 pub use quota::{EntityName, Quota, QuotaEntity, QuotaError, QuotaKey};
 pub use rates::{QuotaClient, QuotaTracker, Quotas, Windows};
 pub use sasl::{Login, LoginStep, Password, SaslMechanism};
-pub use scram::{ClientExchange, ClientFirst, Credential, Mechanism, ScramError, ServerExchange, ServerProof};
+pub use scram::{
+    ClientExchange, ClientFirst, Credential, Mechanism, ScramError, ServerExchange, ServerProof,
+};
 pub use subject::{SubjectRuleError, SubjectRules, subject_of};

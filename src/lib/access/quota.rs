@@ -1,9 +1,11 @@
-//! Quota entities, keys and values, validated like Kafka's `QuotaConfig` and `ClientQuotaControlManager`.
+//! Quota entities, keys and values, validated like Kafka's `QuotaConfig` and
+//! `ClientQuotaControlManager`.
 
 use std::fmt;
 use std::net::IpAddr;
 
-/// The clients that a quota applies to: a user, a client id, both, or an IP address. At least one field is set.
+/// The clients that a quota applies to: a user, a client id, both, or an IP address. At least one
+/// field is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuotaEntity {
     /// The user.
@@ -24,9 +26,13 @@ pub enum EntityName {
 }
 
 impl EntityName {
-    /// Returns the lookup key for `name` in an entity of type `kind`. An IP address is converted to its canonical form.
+    /// Returns the lookup key for `name` in an entity of type `kind`. An IP address is converted to
+    /// its canonical form.
     pub fn sought(kind: &str, name: &str) -> EntityName {
-        address(name).ok().filter(|_| kind == IP).unwrap_or_else(|| EntityName::Name(name.to_owned()))
+        address(name)
+            .ok()
+            .filter(|_| kind == IP)
+            .unwrap_or_else(|| EntityName::Name(name.to_owned()))
     }
 
     /// Returns the name, or `None` for the default, which the protocol encodes as null.
@@ -44,8 +50,11 @@ const CLIENT_ID: &str = "client-id";
 const IP: &str = "ip";
 
 impl QuotaEntity {
-    /// Builds an entity from pairs of type and name, where `None` is the default. As in Kafka, the last of a repeated type wins.
-    pub fn read<'a>(parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>) -> Result<QuotaEntity, QuotaError> {
+    /// Builds an entity from pairs of type and name, where `None` is the default. As in Kafka, the
+    /// last of a repeated type wins.
+    pub fn read<'a>(
+        parts: impl IntoIterator<Item = (&'a str, Option<&'a str>)>,
+    ) -> Result<QuotaEntity, QuotaError> {
         let mut entity = QuotaEntity::default();
         for (kind, name) in parts {
             if name == Some("") {
@@ -75,7 +84,8 @@ impl QuotaEntity {
 
 /// Parses an IP address into its canonical form.
 fn address(name: &str) -> Result<EntityName, QuotaError> {
-    let address: IpAddr = name.parse().map_err(|_| QuotaError::NoAddress { name: name.to_owned() })?;
+    let address: IpAddr =
+        name.parse().map_err(|_| QuotaError::NoAddress { name: name.to_owned() })?;
     Ok(EntityName::Name(address.to_canonical().to_string()))
 }
 
@@ -157,10 +167,18 @@ impl Quota {
     }
 
     /// Validates the quota `name` with this value for `entity`.
-    pub fn read(entity: &QuotaEntity, name: &str, value: f64) -> Result<(QuotaKey, Quota), QuotaError> {
+    pub fn read(
+        entity: &QuotaEntity,
+        name: &str,
+        value: f64,
+    ) -> Result<(QuotaKey, Quota), QuotaError> {
         let is_for_addresses = |key: &QuotaKey| *key == QuotaKey::ConnectionCreationRate;
-        let key = QuotaKey::of_name(name).filter(|key| is_for_addresses(key) == entity.ip.is_some());
-        let key = key.ok_or_else(|| QuotaError::UnknownKey { name: name.to_owned(), entity: entity.clone() })?;
+        let key =
+            QuotaKey::of_name(name).filter(|key| is_for_addresses(key) == entity.ip.is_some());
+        let key = key.ok_or_else(|| QuotaError::UnknownKey {
+            name: name.to_owned(),
+            entity: entity.clone(),
+        })?;
         let quota = Quota::new(value).ok_or(QuotaError::NotPositive { key })?;
         match key.integer_max() {
             Some(max) if value > max => Err(QuotaError::TooLarge { key }),
@@ -242,14 +260,29 @@ mod tests {
             (&[("client-id", None), ("user", Some("a"))], "user 'a', default client-id"),
             (&[("client-id", Some("x")), ("client-id", Some("y"))], "client-id 'y'"),
             (&[("ip", Some("::ffff:10.0.0.1"))], "ip '10.0.0.1'"),
-            (&[], "Invalid empty client quota entity: expected a user, a client-id, both, or an ip."),
-            (&[("planet", None)], "Unhandled client quota entity type: planet; expected user, client-id or ip."),
-            (&[("user", Some(""))], "The name of the user is empty; omit the name to select the default."),
+            (
+                &[],
+                "Invalid empty client quota entity: expected a user, a client-id, both, or an ip.",
+            ),
+            (
+                &[("planet", None)],
+                "Unhandled client quota entity type: planet; expected user, client-id or ip.",
+            ),
+            (
+                &[("user", Some(""))],
+                "The name of the user is empty; omit the name to select the default.",
+            ),
             (&[("ip", Some("home"))], "'home' is not a valid IP address."),
-            (&[("ip", None), ("user", None)], "Invalid quota entity combination: ip cannot be combined with user or client-id."),
+            (
+                &[("ip", None), ("user", None)],
+                "Invalid quota entity combination: ip cannot be combined with user or client-id.",
+            ),
         ] {
             let read = QuotaEntity::read(parts.iter().copied());
-            assert_eq!(read.map_or_else(|error| error.to_string(), |entity| entity.to_string()), shown);
+            assert_eq!(
+                read.map_or_else(|error| error.to_string(), |entity| entity.to_string()),
+                shown
+            );
         }
     }
 
@@ -258,7 +291,10 @@ mod tests {
         let check = |kind: &str, name: &str, value: f64, expected: &str| {
             let entity = QuotaEntity::read([(kind, None)]).expect("an entity");
             let read = Quota::read(&entity, name, value);
-            let message = read.map_or_else(|error| error.to_string(), |(key, quota)| format!("{} {}", key.name(), quota.get()));
+            let message = read.map_or_else(
+                |error| error.to_string(),
+                |(key, quota)| format!("{} {}", key.name(), quota.get()),
+            );
             assert!(message.contains(expected), "{name}={value}: {message}");
         };
         check("user", "producer_byte_rate", 1e9, "producer_byte_rate 1000000000");

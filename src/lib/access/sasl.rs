@@ -37,8 +37,11 @@ pub enum SaslMechanism {
 
 impl SaslMechanism {
     /// All password-based mechanisms.
-    pub const ALL: [SaslMechanism; 3] =
-        [SaslMechanism::Plain, SaslMechanism::Scram(Mechanism::Sha256), SaslMechanism::Scram(Mechanism::Sha512)];
+    pub const ALL: [SaslMechanism; 3] = [
+        SaslMechanism::Plain,
+        SaslMechanism::Scram(Mechanism::Sha256),
+        SaslMechanism::Scram(Mechanism::Sha512),
+    ];
 
     /// Returns the SASL name.
     pub fn name(self) -> &'static str {
@@ -85,8 +88,8 @@ impl Login {
 
     /// Processes a client's message.
     ///
-    /// `nonce` is a random string without commas, and `known` looks up a user's credential. An unknown user gets the same error as a wrong
-    /// password.
+    /// `nonce` is a random string without commas, and `known` looks up a user's credential. An
+    /// unknown user gets the same error as a wrong password.
     pub fn step(
         self,
         message: &[u8],
@@ -97,27 +100,33 @@ impl Login {
         match self {
             Login::Plain => {
                 let mut parts = text.split('\0');
-                let (Some(authorization_id), Some(user), Some(password), None) = (parts.next(), parts.next(), parts.next(), parts.next())
+                let (Some(authorization_id), Some(user), Some(password), None) =
+                    (parts.next(), parts.next(), parts.next(), parts.next())
                 else {
                     return Err(ScramError::Malformed("message"));
                 };
                 match user.is_empty() || password.is_empty() {
                     true => Err(ScramError::Malformed("message")),
-                    false if !authorization_id.is_empty() && authorization_id != user => Err(ScramError::ForAnother),
+                    false if !authorization_id.is_empty() && authorization_id != user => {
+                        Err(ScramError::ForAnother)
+                    }
                     false => Ok(LoginStep::Claimed(user.to_owned(), Password::new(password))),
                 }
             }
             Login::First(mechanism) => {
                 let first = ClientFirst::read(text)?;
                 let credential = known(&first.user, mechanism).ok_or(ScramError::Password)?;
-                let (exchange, server_first) = ServerExchange::begin(mechanism, &first, credential, nonce);
+                let (exchange, server_first) =
+                    ServerExchange::begin(mechanism, &first, credential, nonce);
                 Ok(LoginStep::Challenge(Login::Proof(Box::new(exchange), first.user), server_first))
             }
             // The password may have been changed or deleted since the client's first message.
-            Login::Proof(exchange, user) => match known(&user, exchange.mechanism).as_ref() == Some(&exchange.credential) {
-                true => Ok(LoginStep::Proven(user, exchange.finish(text)?)),
-                false => Err(ScramError::Password),
-            },
+            Login::Proof(exchange, user) => {
+                match known(&user, exchange.mechanism).as_ref() == Some(&exchange.credential) {
+                    true => Ok(LoginStep::Proven(user, exchange.finish(text)?)),
+                    false => Err(ScramError::Password),
+                }
+            }
         }
     }
 }
@@ -128,7 +137,11 @@ mod tests {
 
     #[test]
     fn plain_messages() {
-        let check = |message: &str| match Login::begin(SaslMechanism::Plain).step(message.as_bytes(), "", |_, _| None) {
+        let check = |message: &str| match Login::begin(SaslMechanism::Plain).step(
+            message.as_bytes(),
+            "",
+            |_, _| None,
+        ) {
             Ok(LoginStep::Claimed(user, password)) => format!("{user} {}", password.reveal()),
             Ok(_) => "more".to_owned(),
             Err(error) => error.to_string(),
@@ -151,11 +164,24 @@ mod tests {
     #[test]
     fn credential_change_during_exchange_fails_authentication() {
         let mechanism = Mechanism::Sha256;
-        let credential = |password| Credential::of_salted(mechanism, &mechanism.salted(password, b"salt", 4096), b"salt".to_vec(), 4096);
-        for (current_password, is_proven) in [(Some("old"), true), (Some("new"), false), (None, false)] {
-            let (client, first) = crate::access::ClientExchange::begin(mechanism, "alice", "old", "x", "");
-            let step = Login::First(mechanism).step(first.as_bytes(), "y", |_, _| Some(credential("old")));
-            let Ok(LoginStep::Challenge(login, challenge)) = step else { panic!("it is asked for its proof") };
+        let credential = |password| {
+            Credential::of_salted(
+                mechanism,
+                &mechanism.salted(password, b"salt", 4096),
+                b"salt".to_vec(),
+                4096,
+            )
+        };
+        for (current_password, is_proven) in
+            [(Some("old"), true), (Some("new"), false), (None, false)]
+        {
+            let (client, first) =
+                crate::access::ClientExchange::begin(mechanism, "alice", "old", "x", "");
+            let step =
+                Login::First(mechanism).step(first.as_bytes(), "y", |_, _| Some(credential("old")));
+            let Ok(LoginStep::Challenge(login, challenge)) = step else {
+                panic!("it is asked for its proof")
+            };
             let (proof, _) = client.answer(&challenge).expect("is answered");
             assert_eq!(
                 login.step(proof.as_bytes(), "", |_, _| current_password.map(credential)).is_ok(),
@@ -167,7 +193,11 @@ mod tests {
 
     #[test]
     fn unknown_user_fails_like_a_wrong_password() {
-        let step = Login::begin(SaslMechanism::Scram(Mechanism::Sha256)).step(b"n,,n=nobody,r=x", "y", |_, _| None);
+        let step = Login::begin(SaslMechanism::Scram(Mechanism::Sha256)).step(
+            b"n,,n=nobody,r=x",
+            "y",
+            |_, _| None,
+        );
         assert!(matches!(step, Err(ScramError::Password)));
     }
 }

@@ -1,4 +1,5 @@
-//! SCRAM (RFC 5802, RFC 7677): deriving a credential from a password, and both sides of the exchange.
+//! SCRAM (RFC 5802, RFC 7677): deriving a credential from a password, and both sides of the
+//! exchange.
 //!
 //! | Sender | Message | Purpose |
 //! |---|---|---|
@@ -21,7 +22,8 @@ use subtle::ConstantTimeEq as _;
 
 /// The GS2 header for no channel binding, the only one that Kafka clients send.
 const NO_BINDING: &str = "n,,";
-/// The highest iteration count that a client accepts from a server, which is not authenticated at that point.
+/// The highest iteration count that a client accepts from a server, which is not authenticated at
+/// that point.
 const CLIENT_ITERATIONS_MAX: u32 = 1 << 20;
 
 /// A SCRAM mechanism, identified by its hash function.
@@ -73,7 +75,13 @@ impl Mechanism {
             Mechanism::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, vec![0; 32]),
             Mechanism::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, vec![0; 64]),
         };
-        pbkdf2::derive(algorithm, NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN), salt, password.as_bytes(), &mut salted);
+        pbkdf2::derive(
+            algorithm,
+            NonZeroU32::new(iterations).unwrap_or(NonZeroU32::MIN),
+            salt,
+            password.as_bytes(),
+            &mut salted,
+        );
         salted
     }
 
@@ -127,8 +135,14 @@ pub struct Credential {
 }
 
 impl Credential {
-    /// Derives a credential from a salted password, the form in which admin clients send it (KIP-554).
-    pub fn of_salted(mechanism: Mechanism, salted: &[u8], salt: Vec<u8>, iterations: u32) -> Credential {
+    /// Derives a credential from a salted password, the form in which admin clients send it
+    /// (KIP-554).
+    pub fn of_salted(
+        mechanism: Mechanism,
+        salted: &[u8],
+        salt: Vec<u8>,
+        iterations: u32,
+    ) -> Credential {
         let client_key = mechanism.mac(salted, b"Client Key");
         let server_key = mechanism.mac(salted, b"Server Key");
         Credential { salt, stored_key: mechanism.digest(&client_key), server_key, iterations }
@@ -167,7 +181,10 @@ pub enum ScramError {
     #[error("the password is wrong")]
     Password,
     /// The server's signature is invalid.
-    #[error("invalid SCRAM server signature: the server did not prove that it has the user's credential and may be an impostor")]
+    #[error(
+        "invalid SCRAM server signature: the server did not prove that it has the user's \
+         credential and may be an impostor"
+    )]
     Server,
     /// The server sent this error.
     #[error("the server rejected the authentication: {0}")]
@@ -183,9 +200,14 @@ fn attribute<'a>(message: &'a str, name: &str) -> Option<&'a str> {
     attributes(message).find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
-/// RFC 5802, section 5.1: `m` marks a mandatory extension, and authentication must fail if any message contains it.
+/// RFC 5802, section 5.1: `m` marks a mandatory extension, and authentication must fail if any
+/// message contains it.
 fn reject_reserved(message: &str) -> Result<(), ScramError> {
-    if attribute(message, "m").is_some() { Err(ScramError::Malformed("reserved attribute 'm'")) } else { Ok(()) }
+    if attribute(message, "m").is_some() {
+        Err(ScramError::Malformed("reserved attribute 'm'"))
+    } else {
+        Ok(())
+    }
 }
 
 /// The client side of an exchange, waiting for the server-first message.
@@ -199,15 +221,31 @@ pub struct ClientExchange {
 impl ClientExchange {
     /// Starts an exchange, and returns the client-first message.
     ///
-    /// `nonce` is a random string without commas. `extensions` is empty, or has a comma before each extension.
-    pub fn begin(mechanism: Mechanism, user: &str, password: &str, nonce: &str, extensions: &str) -> (ClientExchange, String) {
+    /// `nonce` is a random string without commas. `extensions` is empty, or has a comma before each
+    /// extension.
+    pub fn begin(
+        mechanism: Mechanism,
+        user: &str,
+        password: &str,
+        nonce: &str,
+        extensions: &str,
+    ) -> (ClientExchange, String) {
         let user = user.replace('=', "=3D").replace(',', "=2C");
         let first_bare = format!("n={user},r={nonce}{extensions}");
         let first = format!("{NO_BINDING}{first_bare}");
-        (ClientExchange { mechanism, password: password.to_owned(), nonce: nonce.to_owned(), first_bare }, first)
+        (
+            ClientExchange {
+                mechanism,
+                password: password.to_owned(),
+                nonce: nonce.to_owned(),
+                first_bare,
+            },
+            first,
+        )
     }
 
-    /// Processes the server-first message. Returns the client-final message and the signature that the server must send.
+    /// Processes the server-first message. Returns the client-final message and the signature that
+    /// the server must send.
     pub fn answer(self, server_first: &str) -> Result<(String, ServerProof), ScramError> {
         reject_reserved(server_first)?;
         if let Some(reason) = attribute(server_first, "e") {
@@ -215,22 +253,32 @@ impl ClientExchange {
         }
         let malformed = || ScramError::Malformed("server's first message");
         let nonce = attribute(server_first, "r").ok_or_else(malformed)?;
-        let salt = attribute(server_first, "s").and_then(|salt| STANDARD.decode(salt).ok()).ok_or_else(malformed)?;
-        let iterations: u32 = attribute(server_first, "i").and_then(|count| count.parse().ok()).ok_or_else(malformed)?;
+        let salt = attribute(server_first, "s")
+            .and_then(|salt| STANDARD.decode(salt).ok())
+            .ok_or_else(malformed)?;
+        let iterations: u32 = attribute(server_first, "i")
+            .and_then(|count| count.parse().ok())
+            .ok_or_else(malformed)?;
         if nonce.len() <= self.nonce.len() || !nonce.starts_with(&self.nonce) {
             return Err(ScramError::Nonce);
         }
-        if iterations < Mechanism::ITERATIONS_MIN.unsigned_abs() || iterations > CLIENT_ITERATIONS_MAX {
+        if iterations < Mechanism::ITERATIONS_MIN.unsigned_abs()
+            || iterations > CLIENT_ITERATIONS_MAX
+        {
             return Err(ScramError::Iterations(iterations));
         }
         let last_bare = format!("c={},r={nonce}", STANDARD.encode(NO_BINDING));
         let auth_message = format!("{},{server_first},{last_bare}", self.first_bare);
         let salted = self.mechanism.salted(&self.password, &salt, iterations);
         let client_key = self.mechanism.mac(&salted, b"Client Key");
-        let signature = self.mechanism.mac(&self.mechanism.digest(&client_key), auth_message.as_bytes());
+        let signature =
+            self.mechanism.mac(&self.mechanism.digest(&client_key), auth_message.as_bytes());
         let server_key = self.mechanism.mac(&salted, b"Server Key");
         let proof = STANDARD.encode(xor(&client_key, &signature));
-        Ok((format!("{last_bare},p={proof}"), ServerProof(self.mechanism.mac(&server_key, auth_message.as_bytes()))))
+        Ok((
+            format!("{last_bare},p={proof}"),
+            ServerProof(self.mechanism.mac(&server_key, auth_message.as_bytes())),
+        ))
     }
 }
 
@@ -244,7 +292,8 @@ impl ServerProof {
         if let Some(reason) = attribute(server_last, "e") {
             return Err(ScramError::Refused(reason.to_owned()));
         }
-        let given = attribute(server_last, "v").and_then(|signature| STANDARD.decode(signature).ok());
+        let given =
+            attribute(server_last, "v").and_then(|signature| STANDARD.decode(signature).ok());
         let given = given.ok_or(ScramError::Malformed("server's last message"))?;
         if constant_time_eq(&given, &self.0) { Ok(()) } else { Err(ScramError::Server) }
     }
@@ -266,7 +315,9 @@ impl ClientFirst {
         reject_reserved(message)?;
         let malformed = || ScramError::Malformed("client's first message");
         let mut parts = message.splitn(3, ',');
-        let (Some(binding), Some(authorization_id), Some(bare)) = (parts.next(), parts.next(), parts.next()) else {
+        let (Some(binding), Some(authorization_id), Some(bare)) =
+            (parts.next(), parts.next(), parts.next())
+        else {
             return Err(malformed());
         };
         if !matches!(binding, "n" | "y") {
@@ -300,12 +351,31 @@ pub struct ServerExchange {
 }
 
 impl ServerExchange {
-    /// Starts an exchange, and returns the server-first message. `server_nonce` is a random string without commas.
-    pub fn begin(mechanism: Mechanism, first: &ClientFirst, credential: Credential, server_nonce: &str) -> (ServerExchange, String) {
+    /// Starts an exchange, and returns the server-first message. `server_nonce` is a random string
+    /// without commas.
+    pub fn begin(
+        mechanism: Mechanism,
+        first: &ClientFirst,
+        credential: Credential,
+        server_nonce: &str,
+    ) -> (ServerExchange, String) {
         let nonce = format!("{}{server_nonce}", first.nonce);
-        let server_first = format!("r={nonce},s={},i={}", STANDARD.encode(&credential.salt), credential.iterations);
+        let server_first = format!(
+            "r={nonce},s={},i={}",
+            STANDARD.encode(&credential.salt),
+            credential.iterations
+        );
         let auth_message = format!("{},{server_first}", first.bare);
-        (ServerExchange { mechanism, credential, nonce, header: first.header.clone(), auth_message }, server_first)
+        (
+            ServerExchange {
+                mechanism,
+                credential,
+                nonce,
+                header: first.header.clone(),
+                auth_message,
+            },
+            server_first,
+        )
     }
 
     /// Verifies the client-final message, and returns the server-final message.
@@ -317,19 +387,27 @@ impl ServerExchange {
         if attribute(last_bare, "c") != Some(&STANDARD.encode(&self.header)) {
             return Err(malformed());
         }
-        // librdkafka before 2.6.1, which many kcat builds use, prepends the client nonce a second time. Kafka 3.9 accepts that and Kafka 4
-        // does not. The suffix still contains the server nonce, which prevents replays.
+        // librdkafka before 2.6.1, which many kcat builds use, prepends the client nonce a second
+        // time. Kafka 3.9 accepts that and Kafka 4 does not. The suffix still contains the server
+        // nonce, which prevents replays.
         if !attribute(last_bare, "r").is_some_and(|nonce| nonce.ends_with(&self.nonce)) {
             return Err(ScramError::Nonce);
         }
         let auth_message = format!("{},{last_bare}", self.auth_message);
         let signature = self.mechanism.mac(&self.credential.stored_key, auth_message.as_bytes());
         if proof.len() != signature.len()
-            || !constant_time_eq(&self.mechanism.digest(&xor(&proof, &signature)), &self.credential.stored_key)
+            || !constant_time_eq(
+                &self.mechanism.digest(&xor(&proof, &signature)),
+                &self.credential.stored_key,
+            )
         {
             return Err(ScramError::Password);
         }
-        Ok(format!("v={}", STANDARD.encode(self.mechanism.mac(&self.credential.server_key, auth_message.as_bytes()))))
+        Ok(format!(
+            "v={}",
+            STANDARD
+                .encode(self.mechanism.mac(&self.credential.server_key, auth_message.as_bytes()))
+        ))
     }
 }
 
@@ -338,29 +416,50 @@ mod tests {
     use super::*;
 
     fn credential(mechanism: Mechanism, password: &str, salt: &[u8]) -> Credential {
-        Credential::of_salted(mechanism, &mechanism.salted(password, salt, 4096), salt.to_vec(), 4096)
+        Credential::of_salted(
+            mechanism,
+            &mechanism.salted(password, salt, 4096),
+            salt.to_vec(),
+            4096,
+        )
     }
 
     /// The example of RFC 7677.
     #[test]
     fn matches_the_rfc_7677_example() {
-        let (client, first) = ClientExchange::begin(Mechanism::Sha256, "user", "pencil", "rOprNGfwEbeRWgbNEkqO", "");
+        let (client, first) =
+            ClientExchange::begin(Mechanism::Sha256, "user", "pencil", "rOprNGfwEbeRWgbNEkqO", "");
         assert_eq!(first, "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").expect("base64");
         let known = credential(Mechanism::Sha256, "pencil", &salt);
         let first = ClientFirst::read(&first).expect("a first message");
-        let (server, server_first) = ServerExchange::begin(Mechanism::Sha256, &first, known, "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0");
-        assert_eq!(server_first, "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
+        let (server, server_first) = ServerExchange::begin(
+            Mechanism::Sha256,
+            &first,
+            known,
+            "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0",
+        );
+        assert_eq!(
+            server_first,
+            "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
+        );
         let (last, proof) = client.answer(&server_first).expect("an answer");
-        assert_eq!(last, "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=");
+        assert_eq!(
+            last,
+            "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
+        );
         let server_last = server.finish(&last).expect("the right password");
         assert_eq!(server_last, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
         assert_eq!(proof.check(&server_last), Ok(()));
         assert_eq!(proof.check("v=AAAA"), Err(ScramError::Server));
-        assert_eq!(proof.check("e=other-error"), Err(ScramError::Refused("other-error".to_owned())));
+        assert_eq!(
+            proof.check("e=other-error"),
+            Err(ScramError::Refused("other-error".to_owned()))
+        );
     }
 
-    /// The expected value is from Python's `hashlib.pbkdf2_hmac`. RFC 7677 has an example only for SHA-256.
+    /// The expected value is from Python's `hashlib.pbkdf2_hmac`. RFC 7677 has an example only for
+    /// SHA-256.
     #[test]
     fn sha512_salted_password_matches_a_known_value() {
         let expected = "LP46HBUWYrHqSdE/WVZ0ocZmrdcN8V09AiVOmQWZOHgmHadAf9EcL+5LCjDfUVSxp1L4ahM4Dd1L3Zp8lY7HaQ==";
@@ -372,7 +471,12 @@ mod tests {
         let (client, first) = ClientExchange::begin(mechanism, user, password, "abc", "");
         let first = ClientFirst::read(&first)?;
         assert_eq!(first.user, user);
-        let (server, server_first) = ServerExchange::begin(mechanism, &first, credential(mechanism, "right", b"salt"), "def");
+        let (server, server_first) = ServerExchange::begin(
+            mechanism,
+            &first,
+            credential(mechanism, "right", b"salt"),
+            "def",
+        );
         let (last, proof) = client.answer(&server_first)?;
         proof.check(&server.finish(&last)?)
     }
@@ -396,7 +500,11 @@ mod tests {
                 let mut parts: Vec<&str> = valid.split(',').collect();
                 parts.insert(position, "m=x");
                 let message = parts.join(",");
-                assert_eq!(receive(&message), Err(ScramError::Malformed("reserved attribute 'm'")), "{message}");
+                assert_eq!(
+                    receive(&message),
+                    Err(ScramError::Malformed("reserved attribute 'm'")),
+                    "{message}"
+                );
             }
         }
 
@@ -418,20 +526,51 @@ mod tests {
 
     #[test]
     fn malformed_messages_are_rejected() {
-        for first in ["", "n,,", "n,,n=u", "n,,r=x", "p=tls-unique,,n=u,r=x", "n,,n=,r=x", "n,,n=a=b,r=x", "n,,n=u,r="] {
-            assert_eq!(ClientFirst::read(first), Err(ScramError::Malformed("client's first message")), "{first}");
+        for first in [
+            "",
+            "n,,",
+            "n,,n=u",
+            "n,,r=x",
+            "p=tls-unique,,n=u,r=x",
+            "n,,n=,r=x",
+            "n,,n=a=b,r=x",
+            "n,,n=u,r=",
+        ] {
+            assert_eq!(
+                ClientFirst::read(first),
+                Err(ScramError::Malformed("client's first message")),
+                "{first}"
+            );
         }
         assert_eq!(ClientFirst::read("n,a=root,n=u,r=x"), Err(ScramError::ForAnother));
         assert!(ClientFirst::read("n,a=u,n=u,r=x").is_ok());
-        let respond = |text: &str| ClientExchange::begin(Mechanism::Sha256, "u", "p", "abc", "").0.answer(text).map(|(last, _)| last);
+        let respond = |text: &str| {
+            ClientExchange::begin(Mechanism::Sha256, "u", "p", "abc", "")
+                .0
+                .answer(text)
+                .map(|(last, _)| last)
+        };
         assert_eq!(respond("r=xyz1,s=AAAA,i=4096"), Err(ScramError::Nonce));
-        assert_eq!(respond("r=abc,s=AAAA,i=4096"), Err(ScramError::Nonce), "the server must add to it");
+        assert_eq!(
+            respond("r=abc,s=AAAA,i=4096"),
+            Err(ScramError::Nonce),
+            "the server must add to it"
+        );
         assert_eq!(respond("r=abcd,s=AAAA,i=1"), Err(ScramError::Iterations(1)));
-        assert_eq!(respond("r=abcd,s=AAAA,i=4000000000"), Err(ScramError::Iterations(4_000_000_000)));
+        assert_eq!(
+            respond("r=abcd,s=AAAA,i=4000000000"),
+            Err(ScramError::Iterations(4_000_000_000))
+        );
         assert_eq!(respond("r=abcd"), Err(ScramError::Malformed("server's first message")));
         let server = || {
             let first = ClientFirst::read("n,,n=u,r=abc").expect("a first message");
-            ServerExchange::begin(Mechanism::Sha256, &first, credential(Mechanism::Sha256, "p", b"salt"), "def").0
+            ServerExchange::begin(
+                Mechanism::Sha256,
+                &first,
+                credential(Mechanism::Sha256, "p", b"salt"),
+                "def",
+            )
+            .0
         };
         for (last, why) in [
             ("", ScramError::Malformed("client's last message")),

@@ -1,4 +1,5 @@
-//! Derives a user name from a client certificate: formats the subject as Java does (RFC 2253), then applies the principal mapping rules.
+//! Derives a user name from a client certificate: formats the subject as Java does (RFC 2253), then
+//! applies the principal mapping rules.
 //!
 //! The certificate is not verified here.
 
@@ -19,13 +20,16 @@ const KEYWORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-/// Returns the subject of a DER certificate, such as `CN=alice,O=example`, or `None` if it cannot be parsed.
+/// Returns the subject of a DER certificate, such as `CN=alice,O=example`, or `None` if it cannot
+/// be parsed.
 pub fn subject_of(certificate: &[u8]) -> Option<String> {
     format_name(X509Certificate::from_der(certificate).ok()?.1.subject())
 }
 
 fn format_name(name: &X509Name<'_>) -> Option<String> {
-    let components = name.iter().map(|component| Some(component.iter().map(format_attribute).collect::<Option<Vec<_>>>()?.join("+")));
+    let components = name.iter().map(|component| {
+        Some(component.iter().map(format_attribute).collect::<Option<Vec<_>>>()?.join("+"))
+    });
     let mut components: Vec<String> = components.collect::<Option<_>>()?;
     // RFC 2253 lists the most specific component first.
     components.reverse();
@@ -37,12 +41,17 @@ fn format_attribute(name: &AttributeTypeAndValue<'_>) -> Option<String> {
     let keyword = KEYWORDS.iter().find(|(number, _)| *number == kind).map(|(_, keyword)| *keyword);
     Some(match keyword.zip(str::from_utf8(name.as_slice()).ok()) {
         Some((keyword, text)) => format!("{keyword}={}", escaped(text)),
-        None => name.attr_value().to_der_vec().ok()?.iter().fold(format!("{kind}=#"), |shown, byte| format!("{shown}{byte:02x}")),
+        None => name
+            .attr_value()
+            .to_der_vec()
+            .ok()?
+            .iter()
+            .fold(format!("{kind}=#"), |shown, byte| format!("{shown}{byte:02x}")),
     })
 }
 
-/// Formats an object identifier in dotted notation. Each byte holds seven bits, and the first two arcs share one number. The crate's own
-/// formatting is wrong from 2.40 upwards.
+/// Formats an object identifier in dotted notation. Each byte holds seven bits, and the first two
+/// arcs share one number. The crate's own formatting is wrong from 2.40 upwards.
 fn format_oid(kind: &[u8]) -> String {
     let mut parts = Vec::new();
     let mut part = 0_u128;
@@ -63,7 +72,9 @@ fn escaped(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for (at, character) in text.char_indices() {
         let is_edge = at == 0 || at + character.len_utf8() == text.len();
-        if matches!(character, ',' | '=' | '+' | '<' | '>' | '#' | ';' | '"' | '\\') || (character == ' ' && is_edge) {
+        if matches!(character, ',' | '=' | '+' | '<' | '>' | '#' | ';' | '"' | '\\')
+            || (character == ' ' && is_edge)
+        {
             shown.push('\\');
         }
         match character {
@@ -74,7 +85,8 @@ fn escaped(text: &str) -> String {
     shown
 }
 
-/// The rules of `ssl.principal.mapping.rules`, which map a subject to a user name. The first matching rule applies.
+/// The rules of `ssl.principal.mapping.rules`, which map a subject to a user name. The first
+/// matching rule applies.
 #[derive(Clone, Debug)]
 pub struct SubjectRules(Vec<SubjectRule>);
 
@@ -88,7 +100,10 @@ enum SubjectRule {
 
 /// A syntax error in the mapping rules.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invalid rule '{given}': expected DEFAULT or RULE:pattern/replacement/, optionally followed by L (lower case) or U (upper case)")]
+#[error(
+    "invalid rule '{given}': expected DEFAULT or RULE:pattern/replacement/, optionally followed \
+     by L (lower case) or U (upper case)"
+)]
 pub struct SubjectRuleError {
     /// The input from the invalid rule onwards.
     pub given: String,
@@ -103,7 +118,8 @@ impl SubjectRules {
             let invalid = || SubjectRuleError { given: rest.to_owned() };
             let (rule, after) = match rest.strip_prefix("DEFAULT") {
                 Some(after) => (SubjectRule::Default, after),
-                None => parse_replace_rule(rest.strip_prefix("RULE:").ok_or_else(invalid)?).ok_or_else(invalid)?,
+                None => parse_replace_rule(rest.strip_prefix("RULE:").ok_or_else(invalid)?)
+                    .ok_or_else(invalid)?,
             };
             rules.push(rule);
             let after = after.trim_start();
@@ -134,14 +150,18 @@ impl SubjectRules {
     }
 }
 
-/// Parses `pattern/replacement/` with an optional `L` or `U`, and returns the rule with the remaining text.
+/// Parses `pattern/replacement/` with an optional `L` or `U`, and returns the rule with the
+/// remaining text.
 fn parse_replace_rule(text: &str) -> Option<(SubjectRule, &str)> {
     let (pattern, rest) = until_slash(text)?;
     let (replacement, rest) = until_slash(rest)?;
     let case = rest.chars().next().filter(|case| matches!(case, 'L' | 'U'));
     let pattern = Regex::new(&format!("^(?:{pattern})$")).ok()?;
     let replacement = convert_replacement(replacement, &pattern)?;
-    Some((SubjectRule::Replace(pattern, replacement, case), rest.get(case.map_or(0, char::len_utf8)..)?))
+    Some((
+        SubjectRule::Replace(pattern, replacement, case),
+        rest.get(case.map_or(0, char::len_utf8)..)?,
+    ))
 }
 
 /// Splits `text` at the first unescaped slash.
@@ -155,8 +175,8 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
     Some((text.get(..end)?, text.get(end + 1..)?))
 }
 
-/// Converts a replacement from Java's syntax (`Matcher.appendReplacement`) to that of [`Regex`]. Returns `None` if a `$` is followed by
-/// neither a number nor a known group name.
+/// Converts a replacement from Java's syntax (`Matcher.appendReplacement`) to that of [`Regex`].
+/// Returns `None` if a `$` is followed by neither a number nor a known group name.
 ///
 /// As in Kafka's `SslPrincipalMapper`, a number without a matching group is literal text.
 fn convert_replacement(java: &str, pattern: &Regex) -> Option<String> {
@@ -170,9 +190,12 @@ fn convert_replacement(java: &str, pattern: &Regex) -> Option<String> {
                 Some((pattern.capture_names().position(|known| known == Some(name))?, after))
             }
             '$' => {
-                let digits_len = Some(rest.bytes().take_while(u8::is_ascii_digit).count()).filter(|len| *len > 0)?;
+                let digits_len = Some(rest.bytes().take_while(u8::is_ascii_digit).count())
+                    .filter(|len| *len > 0)?;
                 // Take the longest run of digits that is a group number.
-                let mut numbers = (1..=digits_len).rev().filter_map(|len| Some((rest.get(..len)?.parse().ok()?, rest.get(len..)?)));
+                let mut numbers = (1..=digits_len)
+                    .rev()
+                    .filter_map(|len| Some((rest.get(..len)?.parse().ok()?, rest.get(len..)?)));
                 numbers.find(|(number, _)| *number < pattern.captures_len())
             }
             _ => None,
@@ -195,8 +218,12 @@ mod tests {
 
     /// Encodes a subject in DER, with one attribute per component.
     fn subject(names: &[(&[u8], &str)]) -> Vec<u8> {
-        let one = |tag: u8, content: &[u8]| [&[tag, u8::try_from(content.len()).expect("short")], content].concat();
-        let name = |(kind, text): &(&[u8], &str)| one(0x31, &one(0x30, &[one(6, kind), one(12, text.as_bytes())].concat()));
+        let one = |tag: u8, content: &[u8]| {
+            [&[tag, u8::try_from(content.len()).expect("short")], content].concat()
+        };
+        let name = |(kind, text): &(&[u8], &str)| {
+            one(0x31, &one(0x30, &[one(6, kind), one(12, text.as_bytes())].concat()))
+        };
         one(0x30, &names.iter().flat_map(name).collect::<Vec<u8>>())
     }
 
@@ -205,7 +232,10 @@ mod tests {
         let (common, organization, mail): (&[u8], &[u8], &[u8]) =
             (&[0x55, 4, 3], &[0x55, 4, 10], &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 1]);
         let check = |names: &[(&[u8], &str)], shown: &str| {
-            assert_eq!(format_name(&X509Name::from_der(&subject(names)).expect("a name").1).as_deref(), Some(shown));
+            assert_eq!(
+                format_name(&X509Name::from_der(&subject(names)).expect("a name").1).as_deref(),
+                Some(shown)
+            );
         };
         check(&[(common, "client")], "CN=client");
         check(&[(organization, "A, B"), (common, " x")], "CN=\\ x,O=A\\, B");
@@ -218,9 +248,14 @@ mod tests {
     #[test]
     fn rules_map_subjects_to_users() {
         let check = |rules: &str, subject: &str, user: Option<&str>| {
-            assert_eq!(SubjectRules::read(rules).expect(rules).user_of(subject).as_deref(), user, "{rules}");
+            assert_eq!(
+                SubjectRules::read(rules).expect(rules).user_of(subject).as_deref(),
+                user,
+                "{rules}"
+            );
         };
-        let rules = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?)$/$1@$2/L, DEFAULT";
+        let rules =
+            "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?)$/$1@$2/L, DEFAULT";
         check(rules, "CN=kafka,OU=ServiceUsers,O=x", Some("kafka"));
         check(rules, "CN=Ann,OU=Admin", Some("ann@admin"));
         check(rules, "CN=x", Some("CN=x"));
@@ -231,7 +266,9 @@ mod tests {
         check(r"RULE:CN=(.*),O=(.*)/$1\/$2\$/", "CN=a,O=b", Some("a/b$"));
         check("RULE:CN=(.*)/$10_$1x$2/", "CN=a", Some("a0_ax$2"));
         check("RULE:(.)(.)(.)(.)(.)(.)(.)(.)(.)(.)/$10/", "CN=abcdefg", Some("g"));
-        for invalid in ["RULE:(a)/${user}/", "RULE:(a)/$/", "CN=x", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"] {
+        for invalid in
+            ["RULE:(a)/${user}/", "RULE:(a)/$/", "CN=x", "RULE:a/b", "RULE:(/b/", "DEFAULT DEFAULT"]
+        {
             assert!(SubjectRules::read(invalid).is_err(), "{invalid}");
         }
     }

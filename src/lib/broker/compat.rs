@@ -1,4 +1,5 @@
-//! Public paths and methods of earlier releases, as re-exports and delegates. The broker itself does not use them.
+//! Public paths and methods of earlier releases, as re-exports and delegates. The broker itself
+//! does not use them.
 
 use std::sync::Arc;
 
@@ -21,7 +22,10 @@ use crate::group::{self, Event, GroupError, Groups, Ticket};
 use crate::log::{EndTxn, TxnProof};
 use crate::replica::Assignment;
 use crate::txn::{self, Transactions, TxnRequest};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, ProducerId, Tick, TopicId, TopicPartition, TransactionalId, WallMs};
+use crate::types::{
+    BrokerEpoch, BrokerId, LeaderEpoch, ProducerId, Tick, TopicId, TopicPartition, TransactionalId,
+    WallMs,
+};
 use crate::wire::api::Api;
 use crate::wire::api::k27_write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use crate::wire::error::ErrorCode;
@@ -33,7 +37,8 @@ pub use crate::broker::state::metadata::MetadataSnapshot as Seen;
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use crate::broker::storage::partition::{
-    FetchResult as ReadGot, FetchingFollower as Copying, PartitionOffsets as Marks, ReadParams as ReadAsk, ReadPhase as Look,
+    FetchResult as ReadGot, FetchingFollower as Copying, PartitionOffsets as Marks,
+    ReadParams as ReadAsk, ReadPhase as Look,
 };
 
 /// The parts of a running node.
@@ -56,22 +61,33 @@ impl Node {
         wiring::publisher(self).follow(image)
     }
 
-    /// Runs a controller command, and returns once its result is committed and visible on this node.
-    pub async fn control(self: &Arc<Self>, command: Command) -> Result<controller::Reply, ControlError> {
+    /// Runs a controller command, and returns once its result is committed and visible on this
+    /// node.
+    pub async fn control(
+        self: &Arc<Self>,
+        command: Command,
+    ) -> Result<controller::Reply, ControlError> {
         self.controller_client.control(command).await
     }
 
     /// Creates the topics that do not exist yet, with default configs.
-    pub async fn create_on_demand(self: &Arc<Self>, names: &[&str]) -> Result<controller::Reply, ControlError> {
+    pub async fn create_on_demand(
+        self: &Arc<Self>,
+        names: &[&str],
+    ) -> Result<controller::Reply, ControlError> {
         self.controller_client.create_on_demand(names).await
     }
 
     /// Sends one heartbeat to the controller.
-    pub async fn beat(self: &Arc<Self>, beat: BrokerHeartbeat) -> Result<HeartbeatReply, ControlError> {
+    pub async fn beat(
+        self: &Arc<Self>,
+        beat: BrokerHeartbeat,
+    ) -> Result<HeartbeatReply, ControlError> {
         self.controller_client.send_heartbeat(beat).await
     }
 
-    /// Whether this node's metadata is no older than the broker session timeout plus one heartbeat interval.
+    /// Whether this node's metadata is no older than the broker session timeout plus one heartbeat
+    /// interval.
     pub fn is_up_to_date(&self) -> bool {
         self.controller_client.is_up_to_date()
     }
@@ -92,12 +108,19 @@ impl Node {
     }
 
     /// Sends ISR changes to the controller.
-    pub async fn alter_partitions(self: &Arc<Self>, changes: Vec<IsrChange>) -> Result<Vec<controller::IsrChangeResult>, ControlError> {
+    pub async fn alter_partitions(
+        self: &Arc<Self>,
+        changes: Vec<IsrChange>,
+    ) -> Result<Vec<controller::IsrChangeResult>, ControlError> {
         self.controller_client.alter_partitions(changes).await
     }
 
     /// Sends an event to a group's coordinator on this node and waits for the reply.
-    pub async fn ask_group(self: &Arc<Self>, group: &str, event: impl FnOnce(Ticket) -> Event) -> Result<group::Reply, Unavailable> {
+    pub async fn ask_group(
+        self: &Arc<Self>,
+        group: &str,
+        event: impl FnOnce(Ticket) -> Event,
+    ) -> Result<group::Reply, Unavailable> {
         self.group_service.submit(group, event).await
     }
 
@@ -122,17 +145,27 @@ impl Node {
     }
 
     /// Reads the state of the coordinator that owns `group`.
-    pub async fn read_group<R>(self: &Arc<Self>, group: &str, read: impl FnOnce(&Groups) -> R) -> Result<R, Unavailable> {
+    pub async fn read_group<R>(
+        self: &Arc<Self>,
+        group: &str,
+        read: impl FnOnce(&Groups) -> R,
+    ) -> Result<R, Unavailable> {
         self.group_service.read_group(group, read).await
     }
 
     /// Reads the state of every group coordinator on this node.
-    pub async fn read_groups<R>(self: &Arc<Self>, read: impl FnMut(&Groups) -> R) -> Result<Vec<R>, Unavailable> {
+    pub async fn read_groups<R>(
+        self: &Arc<Self>,
+        read: impl FnMut(&Groups) -> R,
+    ) -> Result<Vec<R>, Unavailable> {
         self.group_service.read_groups(read).await
     }
 
     /// Like [`Node::read_groups`], but yields `None` for a coordinator that is still loading.
-    pub fn read_loaded_groups<R>(self: &Arc<Self>, read: impl FnMut(&Groups) -> R) -> Vec<Option<R>> {
+    pub fn read_loaded_groups<R>(
+        self: &Arc<Self>,
+        read: impl FnMut(&Groups) -> R,
+    ) -> Vec<Option<R>> {
         self.group_service.read_loaded_groups(read)
     }
 
@@ -141,7 +174,8 @@ impl Node {
         self.group_service.partition_of_group(group)
     }
 
-    /// Adds partitions to a transaction, or verifies that they are in it. Returns one result per partition.
+    /// Adds partitions to a transaction, or verifies that they are in it. Returns one result per
+    /// partition.
     pub async fn in_txn(
         self: &Arc<Self>,
         requested: InTxn,
@@ -150,21 +184,34 @@ impl Node {
         producer_epoch: i16,
         partitions: &[(TopicPartition, TopicId)],
     ) -> Vec<Result<(), ErrorCode>> {
-        self.txn_service.add_or_verify(requested, transactional_id, producer_id, producer_epoch, partitions).await
+        self.txn_service
+            .add_or_verify(requested, transactional_id, producer_id, producer_epoch, partitions)
+            .await
     }
 
     /// Sends a request to a transaction's coordinator on this node and waits for the reply.
-    pub async fn ask_transaction(self: &Arc<Self>, id: &TransactionalId, ask: TxnRequest) -> Result<txn::Reply, Unavailable> {
+    pub async fn ask_transaction(
+        self: &Arc<Self>,
+        id: &TransactionalId,
+        ask: TxnRequest,
+    ) -> Result<txn::Reply, Unavailable> {
         self.txn_service.submit(id, ask).await
     }
 
     /// Reads the state of the coordinator that owns the transactional id.
-    pub async fn read_transaction<R>(self: &Arc<Self>, id: &str, read: impl FnOnce(&Transactions) -> R) -> Result<R, Unavailable> {
+    pub async fn read_transaction<R>(
+        self: &Arc<Self>,
+        id: &str,
+        read: impl FnOnce(&Transactions) -> R,
+    ) -> Result<R, Unavailable> {
         self.txn_service.read_transaction(id, read).await
     }
 
     /// Reads the state of every transaction coordinator on this node.
-    pub async fn read_transactions(self: &Arc<Self>, read: impl FnMut(&Transactions)) -> Result<(), Unavailable> {
+    pub async fn read_transactions(
+        self: &Arc<Self>,
+        read: impl FnMut(&Transactions),
+    ) -> Result<(), Unavailable> {
         self.txn_service.read_transactions(read).await
     }
 
@@ -179,14 +226,19 @@ impl Node {
         self.txn_service.verify_transaction(requested, transactional_id, by, partitions).await
     }
 
-    /// Writes transaction markers to partitions that this node leads, and waits until they are committed.
-    pub async fn write_txn_markers(self: &Arc<Self>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    /// Writes transaction markers to partitions that this node leads, and waits until they are
+    /// committed.
+    pub async fn write_txn_markers(
+        self: &Arc<Self>,
+        request: WriteTxnMarkersRequest,
+    ) -> WriteTxnMarkersResponse {
         self.txn_service.write_txn_markers(request).await
     }
 }
 
 impl Partition {
-    /// Calls [`Partition::assigned`] and returns `false`. A stale replica is detected when it fetches.
+    /// Calls [`Partition::assigned`] and returns `false`. A stale replica is detected when it
+    /// fetches.
     pub fn assigned_as_newcomer(&self, tick: Tick, _now: WallMs, assignment: Assignment) -> bool {
         self.assigned(tick, assignment);
         false
@@ -196,7 +248,9 @@ impl Partition {
 impl RequestMetrics {
     /// Counts the bytes of a request frame, and returns its arrival time.
     pub fn asked(&self, frame: &[u8]) -> Instant {
-        if let Some(api) = frame.first_chunk().and_then(|key| Api::try_from(i16::from_be_bytes(*key)).ok()) {
+        if let Some(api) =
+            frame.first_chunk().and_then(|key| Api::try_from(i16::from_be_bytes(*key)).ok())
+        {
             self.received(api, frame.len());
         }
         Instant::now()

@@ -11,12 +11,14 @@ use crate::raft::RaftError;
 use crate::types::files::OLD_METADATA;
 use crate::types::{BrokerId, Uuid};
 
-/// Emptying the whole data directory would lose unreplicated partitions, and those whose last in-sync replica is here.
-const LEARN_METADATA: &str = "if the other nodes are healthy, move only that directory away; the node then fetches the metadata from them and \
-         keeps its records";
+/// Emptying the whole data directory would lose unreplicated partitions, and those whose last
+/// in-sync replica is here.
+const LEARN_METADATA: &str = "if the other nodes are healthy, move only that directory away; the \
+     node then fetches the metadata from them and keeps its records";
 
 /// The advice if no other node has the metadata.
-const RESTORE_METADATA: &str = "restore that directory from a backup; 'klog log dump' can read the records without it";
+const RESTORE_METADATA: &str =
+    "restore that directory from a backup; 'klog log dump' can read the records without it";
 
 /// An error from [`Server::start`](crate::broker::Server::start).
 #[derive(Debug, thiserror::Error)]
@@ -60,15 +62,19 @@ pub enum StartError {
         error: io::Error,
     },
     /// `sasl.enabled.mechanisms` names an unsupported mechanism.
-    #[error("sasl.enabled.mechanisms: unsupported mechanism {name}; expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")]
+    #[error(
+        "sasl.enabled.mechanisms: unsupported mechanism {name}; expected PLAIN, SCRAM-SHA-256, \
+         SCRAM-SHA-512 or OAUTHBEARER"
+    )]
     NoSuchLogin {
         /// The configured value.
         name: String,
     },
     /// All listeners require SASL, but no user exists.
     #[error(
-        "sasl.enabled.mechanisms is set but no user exists, so no client could authenticate: create a super user with 'klog \
-         serve --first-user NAME', or declare PLAIN users in listener.name.NAME.plain.sasl.jaas.config"
+        "sasl.enabled.mechanisms is set but no user exists, so no client could authenticate: \
+         create a super user with 'klog serve --first-user NAME', or declare PLAIN users in \
+         listener.name.NAME.plain.sasl.jaas.config"
     )]
     NobodyCanLogIn,
     /// The broker configs are invalid.
@@ -90,16 +96,19 @@ pub enum StartError {
         name: String,
     },
     /// `super.users` contains an invalid principal.
-    #[error("super.users: invalid principal '{name}'; expected User:NAME, with entries separated by ';'")]
+    #[error(
+        "super.users: invalid principal '{name}'; expected User:NAME, with entries separated by \
+         ';'"
+    )]
     NoUser {
         /// The configured value.
         name: String,
     },
     /// The authorizer would deny every request.
     #[error(
-        "authorizer.class.name is set but there are no super users or ACLs, so every request would be denied: add --set \
-         super.users=User:NAME (unauthenticated clients are User:ANONYMOUS) or, with sasl.enabled.mechanisms, --first-user \
-         NAME"
+        "authorizer.class.name is set but there are no super users or ACLs, so every request \
+         would be denied: add --set super.users=User:NAME (unauthenticated clients are \
+         User:ANONYMOUS) or, with sasl.enabled.mechanisms, --first-user NAME"
     )]
     NobodyMay,
     /// The node failed while starting.
@@ -117,7 +126,8 @@ pub enum MetadataError {
     #[error(transparent)]
     Folder(#[from] FolderError),
     /// The directory belongs to another node.
-    #[error("{} belongs to node {found}, not to node {own}: start with --node-id {found}, or use another directory (--data)", path.display())]
+    #[error("{} belongs to node {found}, not to node {own}: start with --node-id {found}, or use \
+         another directory (--data)", path.display())]
     OtherNode {
         /// The directory.
         path: PathBuf,
@@ -137,16 +147,16 @@ pub enum MetadataError {
         own: Uuid,
     },
     /// The directory belongs to Apache Kafka, which would not start if klog added its files.
-    #[error("{} belongs to Apache Kafka (it contains {KAFKAS_LOG}): use another directory (--data); 'klog mirror' copies topics \
-         from a running Kafka cluster", path.display())]
+    #[error("{} belongs to Apache Kafka (it contains {KAFKAS_LOG}): use another directory \
+         (--data); 'klog mirror' copies topics from a running Kafka cluster", path.display())]
     OfKafka {
         /// The directory.
         path: PathBuf,
     },
     /// The directory has partitions but no metadata log.
     #[error(
-        "{} contains partitions but no metadata log (klog-quorum/raft.log): it belongs to another broker, or the log was \
-         lost; restore the log, or use another directory (--data)",
+        "{} contains partitions but no metadata log (klog-quorum/raft.log): it belongs to another \
+         broker, or the log was lost; restore the log, or use another directory (--data)",
         path.display()
     )]
     NoMetadata {
@@ -155,9 +165,9 @@ pub enum MetadataError {
     },
     /// The directory has partitions but no `meta.properties`.
     #[error(
-        "{} contains partitions but no meta.properties: restore the file, or recreate it with the lines cluster.id=ID and \
-         node.id=N. Starting with a wrong cluster id reports the correct one. The node id is not checked: using another \
-         node's id deletes partitions",
+        "{} contains partitions but no meta.properties: restore the file, or recreate it with the \
+         lines cluster.id=ID and node.id=N. Starting with a wrong cluster id reports the correct \
+         one. The node id is not checked: using another node's id deletes partitions",
         path.display()
     )]
     NoOwner {
@@ -165,17 +175,18 @@ pub enum MetadataError {
         path: PathBuf,
     },
     /// The metadata was restored from an older backup, or comes from another cluster.
-    #[error("{} was written with newer metadata than the cluster has now: restore the newer klog-quorum, or use another directory \
-         (--data)", path.display())]
+    #[error("{} was written with newer metadata than the cluster has now: restore the newer \
+         klog-quorum, or use another directory (--data)", path.display())]
     OldMetadata {
         /// The directory.
         path: PathBuf,
     },
     /// The metadata log has lost committed entries, and there is no other voter to fetch them from.
     #[error(
-        "{} was written with newer metadata than it contains now: the last {lost_count} change(s) are corrupt or missing. \
-         Restore klog-quorum from a backup. To start without those changes, which deletes the topics they created, back up \
-         what you need and remove the files klog-applied and klog-broker-epoch. If other nodes have joined this one, move \
+        "{} was written with newer metadata than it contains now: the last {lost_count} change(s) \
+         are corrupt or missing. Restore klog-quorum from a backup. To start without those \
+         changes, which deletes the topics they created, back up what you need and remove the \
+         files klog-applied and klog-broker-epoch. If other nodes have joined this one, move \
          klog-quorum away instead and list them in --peers",
         path.display()
     )]
@@ -186,7 +197,8 @@ pub enum MetadataError {
         lost_count: u64,
     },
     /// The directory was written by a klog version without cluster support.
-    #[error("{} was written by an older klog, which stored the metadata in {OLD_METADATA}: use another directory (--data)", path.display())]
+    #[error("{} was written by an older klog, which stored the metadata in {OLD_METADATA}: use \
+         another directory (--data)", path.display())]
     TooOld {
         /// The directory.
         path: PathBuf,
@@ -209,11 +221,12 @@ pub enum PartitionsError {
 pub enum ControlError {
     /// This node is not the controller, and the controller cannot be reached.
     #[error(
-        "this node is not the controller, or there is no controller; a request that reached an earlier controller may still \
-         be applied"
+        "this node is not the controller, or there is no controller; a request that reached an \
+         earlier controller may still be applied"
     )]
     NotController,
-    /// The controller changed while the command was in flight. The command may or may not have been applied.
+    /// The controller changed while the command was in flight. The command may or may not have been
+    /// applied.
     #[error("the controller changed while the request was in flight; it may have been applied")]
     Lost,
     /// The controller did not respond in time.

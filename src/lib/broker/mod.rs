@@ -46,7 +46,8 @@ pub use state::metadata::{Metadata, MetadataSnapshot};
 pub use storage::disk::{Disk, DiskState};
 pub use storage::isr_proposals::{IsrProposal, IsrProposals};
 pub use storage::partition::{
-    FetchResult, FetchingFollower, Isolation, Partition, PartitionOffsets, PartitionReadError, ReadParams, ReadPhase, WriteError, Written,
+    FetchResult, FetchingFollower, Isolation, Partition, PartitionOffsets, PartitionReadError,
+    ReadParams, ReadPhase, WriteError, Written,
 };
 pub use storage::partitions::{Partitions, Table, Topic};
 pub use telemetry::notices::Notices;

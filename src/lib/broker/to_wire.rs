@@ -14,26 +14,30 @@ use crate::share::ShareError;
 use crate::txn::{self, TxnError};
 use crate::wire::error::ErrorCode;
 
-/// The code for a partition that was removed during a request. It may have been deleted or reassigned; the client finds out which when it
-/// refreshes its metadata.
+/// The code for a partition that was removed during a request. It may have been deleted or
+/// reassigned; the client finds out which when it refreshes its metadata.
 const GONE: ErrorCode = ErrorCode::NotLeaderOrFollower;
 
 /// Maps the controller's rejection of a command.
 pub fn refusal(rejection: &ControllerError) -> ErrorCode {
     match rejection {
-        ControllerError::BadName(_) | ControllerError::Collision { .. } | ControllerError::SameFolders { .. } => {
-            ErrorCode::InvalidTopicException
-        }
+        ControllerError::BadName(_)
+        | ControllerError::Collision { .. }
+        | ControllerError::SameFolders { .. } => ErrorCode::InvalidTopicException,
         ControllerError::Exists { .. } => ErrorCode::TopicAlreadyExists,
-        ControllerError::UnknownTopic { .. } | ControllerError::UnknownPartition { .. } => ErrorCode::UnknownTopicOrPartition,
+        ControllerError::UnknownTopic { .. } | ControllerError::UnknownPartition { .. } => {
+            ErrorCode::UnknownTopicOrPartition
+        }
         ControllerError::UnknownTopicId { .. } => ErrorCode::UnknownTopicId,
-        ControllerError::PartitionsNotPositive | ControllerError::NoIncrease { .. } | ControllerError::FixedPartitions { .. } => {
-            ErrorCode::InvalidPartitions
+        ControllerError::PartitionsNotPositive
+        | ControllerError::NoIncrease { .. }
+        | ControllerError::FixedPartitions { .. } => ErrorCode::InvalidPartitions,
+        ControllerError::TooManyPartitions { .. } | ControllerError::TooManyMatches => {
+            ErrorCode::PolicyViolation
         }
-        ControllerError::TooManyPartitions { .. } | ControllerError::TooManyMatches => ErrorCode::PolicyViolation,
-        ControllerError::ReplicationNotPositive | ControllerError::TooFewNodes { .. } | ControllerError::ReplicationChanges { .. } => {
-            ErrorCode::InvalidReplicationFactor
-        }
+        ControllerError::ReplicationNotPositive
+        | ControllerError::TooFewNodes { .. }
+        | ControllerError::ReplicationChanges { .. } => ErrorCode::InvalidReplicationFactor,
         ControllerError::BadAssignment { .. }
         | ControllerError::NobodyActive { .. }
         | ControllerError::ReassignmentUnclean { .. }
@@ -82,7 +86,9 @@ pub fn denied(kind: ResourceKind) -> ErrorCode {
 /// Maps a rejected SCRAM credential change.
 pub fn credential(rejection: &CredentialError) -> ErrorCode {
     match rejection {
-        CredentialError::NoName | CredentialError::Iterations { .. } | CredentialError::LongSalt => ErrorCode::UnacceptableCredential,
+        CredentialError::NoName
+        | CredentialError::Iterations { .. }
+        | CredentialError::LongSalt => ErrorCode::UnacceptableCredential,
         CredentialError::UnknownMechanism => ErrorCode::UnsupportedSaslMechanism,
         CredentialError::NotThere => ErrorCode::ResourceNotFound,
         CredentialError::Twice => ErrorCode::DuplicateResource,
@@ -99,8 +105,8 @@ pub fn control(error: &ControlError) -> ErrorCode {
     }
 }
 
-/// Maps a failure to allocate a producer id. As in Kafka, every cause gets a code that all producers retry. Older producers treat
-/// controller errors as fatal.
+/// Maps a failure to allocate a producer id. As in Kafka, every cause gets a code that all
+/// producers retry. Older producers treat controller errors as fatal.
 pub fn no_producer_id(error: &ControlError) -> ErrorCode {
     match error {
         ControlError::NotController
@@ -135,7 +141,9 @@ pub fn invalid_batch(error: &InvalidBatch) -> ErrorCode {
 /// Maps a replica's rejection of a request that needs the leader.
 pub fn replica_rejection(rejection: &replica::ReplicaError) -> ErrorCode {
     match rejection {
-        replica::ReplicaError::NotLeader { .. } | replica::ReplicaError::StaleReplica { .. } => ErrorCode::NotLeaderOrFollower,
+        replica::ReplicaError::NotLeader { .. } | replica::ReplicaError::StaleReplica { .. } => {
+            ErrorCode::NotLeaderOrFollower
+        }
         replica::ReplicaError::Fenced { .. } => ErrorCode::FencedLeaderEpoch,
         replica::ReplicaError::UnknownEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
         replica::ReplicaError::TooFewInSync { .. } => ErrorCode::NotEnoughReplicas,
@@ -148,10 +156,15 @@ pub fn append(error: &AppendError) -> ErrorCode {
     match error {
         AppendError::Io(_) | AppendError::Poisoned => ErrorCode::KafkaStorageError,
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OutOfOrderSequenceNumber,
-        // Producers respond by aborting and bumping their epoch (KIP-360). OUT_OF_ORDER_SEQUENCE_NUMBER is fatal for librdkafka.
+        // Producers respond by aborting and bumping their epoch (KIP-360).
+        // OUT_OF_ORDER_SEQUENCE_NUMBER is fatal for librdkafka.
         AppendError::SequenceAborted { .. } => ErrorCode::UnknownProducerId,
-        AppendError::OldProducerEpoch { .. } | AppendError::MarkerTooLate { .. } => ErrorCode::InvalidProducerEpoch,
-        AppendError::TransactionOpen { .. } | AppendError::NoTransaction { .. } => ErrorCode::InvalidTxnState,
+        AppendError::OldProducerEpoch { .. } | AppendError::MarkerTooLate { .. } => {
+            ErrorCode::InvalidProducerEpoch
+        }
+        AppendError::TransactionOpen { .. } | AppendError::NoTransaction { .. } => {
+            ErrorCode::InvalidTxnState
+        }
         AppendError::OldCoordinatorEpoch { .. } => ErrorCode::TransactionCoordinatorFenced,
         AppendError::NotNext { .. } | AppendError::Damaged(_) => ErrorCode::CorruptMessage,
     }
@@ -263,11 +276,17 @@ pub fn group(error: GroupError) -> ErrorCode {
         GroupError::CannotUpgrade => ErrorCode::GroupIdNotFound,
         GroupError::SubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
         GroupError::MetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,
-        GroupError::Dead | GroupError::NotCommitted(AppendFailure::NotReplicated) => ErrorCode::CoordinatorNotAvailable,
-        GroupError::NotCommitted(AppendFailure::NotLeader | AppendFailure::Storage) => ErrorCode::NotCoordinator,
+        GroupError::Dead | GroupError::NotCommitted(AppendFailure::NotReplicated) => {
+            ErrorCode::CoordinatorNotAvailable
+        }
+        GroupError::NotCommitted(AppendFailure::NotLeader | AppendFailure::Storage) => {
+            ErrorCode::NotCoordinator
+        }
         GroupError::NotCommitted(AppendFailure::TooLarge) => ErrorCode::UnknownServerError,
         GroupError::NotCommitted(AppendFailure::OldProducer) => ErrorCode::InvalidProducerEpoch,
-        GroupError::NotCommitted(AppendFailure::OldCoordinator) => ErrorCode::TransactionCoordinatorFenced,
+        GroupError::NotCommitted(AppendFailure::OldCoordinator) => {
+            ErrorCode::TransactionCoordinatorFenced
+        }
         GroupError::NotCommitted(AppendFailure::NoTransaction) => ErrorCode::InvalidTxnState,
     }
 }
@@ -289,20 +308,27 @@ pub fn transaction(error: TxnError) -> ErrorCode {
         TxnError::Fenced => ErrorCode::ProducerFenced,
         TxnError::InvalidState => ErrorCode::InvalidTxnState,
         TxnError::Busy => ErrorCode::ConcurrentTransactions,
-        TxnError::ProducerIdNeeded | TxnError::NotCommitted(txn::AppendFailure::NotReplicated) => ErrorCode::CoordinatorNotAvailable,
-        TxnError::NotCommitted(txn::AppendFailure::NotLeader | txn::AppendFailure::Storage) => ErrorCode::NotCoordinator,
+        TxnError::ProducerIdNeeded | TxnError::NotCommitted(txn::AppendFailure::NotReplicated) => {
+            ErrorCode::CoordinatorNotAvailable
+        }
+        TxnError::NotCommitted(txn::AppendFailure::NotLeader | txn::AppendFailure::Storage) => {
+            ErrorCode::NotCoordinator
+        }
         TxnError::NotCommitted(txn::AppendFailure::TooLarge) => ErrorCode::UnknownServerError,
     }
 }
 
-/// Maps the result of writing a transaction marker to `__consumer_offsets`. Coordinator errors become NOT_LEADER_OR_FOLLOWER, because the
-/// sender looks for the partition's leader and not for a group coordinator.
+/// Maps the result of writing a transaction marker to `__consumer_offsets`. Coordinator errors
+/// become NOT_LEADER_OR_FOLLOWER, because the sender looks for the partition's leader and not for a
+/// group coordinator.
 pub fn offsets_marker(offsets_marker: Result<Result<(), GroupError>, Unavailable>) -> ErrorCode {
     match offsets_marker {
         Ok(Ok(())) => ErrorCode::None,
         Err(_) => ErrorCode::NotLeaderOrFollower,
         Ok(Err(error)) => match group(error) {
-            ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable => ErrorCode::NotLeaderOrFollower,
+            ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable => {
+                ErrorCode::NotLeaderOrFollower
+            }
             other => other,
         },
     }

@@ -1,4 +1,5 @@
-//! Maps the addresses that brokers advertise to addresses that this machine can reach, and suggests a map if one is missing.
+//! Maps the addresses that brokers advertise to addresses that this machine can reach, and suggests
+//! a map if one is missing.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
@@ -15,7 +16,8 @@ const SUGGESTED_ENTRIES_MAX: usize = 12;
 #[derive(Clone, Debug, Default)]
 pub(super) struct AddressMap {
     entries: Vec<Entry>,
-    /// Whether brokers may share an address, because a TLS router there selects one by the server name.
+    /// Whether brokers may share an address, because a TLS router there selects one by the server
+    /// name.
     pub uses_sni: bool,
 }
 
@@ -35,7 +37,8 @@ pub(super) struct HostPort {
 }
 
 impl AddressMap {
-    /// Adds comma-separated entries, or removes all if `list` is empty. Returns `None`, and changes nothing, if an entry is invalid.
+    /// Adds comma-separated entries, or removes all if `list` is empty. Returns `None`, and changes
+    /// nothing, if an entry is invalid.
     pub fn add(&mut self, list: &str) -> Option<()> {
         let entries: Vec<Entry> = items(list).map(Entry::parse).collect::<Option<_>>()?;
         if entries.is_empty() {
@@ -45,15 +48,20 @@ impl AddressMap {
         Some(())
     }
 
-    /// Returns the replacement of `address` (`host:port`). The most specific entry applies, and of equal ones the last.
+    /// Returns the replacement of `address` (`host:port`). The most specific entry applies, and of
+    /// equal ones the last.
     pub fn get(&self, address: &str) -> Option<String> {
         let address = HostPort::parse(address)?;
-        let specificity = |entry: &&Entry| (!entry.is_wildcard, entry.advertised.host.len(), entry.advertised.port.is_some());
-        let Entry { reachable, .. } = self.entries.iter().filter(|entry| entry.matches(&address)).max_by_key(specificity)?;
+        let specificity = |entry: &&Entry| {
+            (!entry.is_wildcard, entry.advertised.host.len(), entry.advertised.port.is_some())
+        };
+        let Entry { reachable, .. } =
+            self.entries.iter().filter(|entry| entry.matches(&address)).max_by_key(specificity)?;
         Some(format!("{}:{}", reachable.host, reachable.port.or(address.port)?))
     }
 
-    /// Fails if the map sends two brokers to one address. One of them would receive the other's requests.
+    /// Fails if the map sends two brokers to one address. One of them would receive the other's
+    /// requests.
     pub fn check(&self, cluster: &Cluster) -> Result<(), ConfigError> {
         if self.entries.is_empty() || self.uses_sni {
             return Ok(());
@@ -61,13 +69,17 @@ impl AddressMap {
         let mut seen = BTreeMap::new();
         for broker in cluster.brokers.values() {
             let reachable = self.apply(&broker.address);
-            if let Some(other) = seen.insert(canonical(&reachable), broker).filter(|other| other.address != broker.address) {
+            if let Some(other) = seen
+                .insert(canonical(&reachable), broker)
+                .filter(|other| other.address != broker.address)
+            {
                 return Err(ConfigError::BadValue {
                     key: ConnectProperty::ADDRESS_MAP,
                     value: format!("{}={reachable},{}={reachable}", other.address, broker.address),
                     expected: format!(
-                        "a separate address for each broker, but it sends brokers {} and {} to the same one; forward a port to each, or \
-                         set address.map.sni=true if a TLS router listens there",
+                        "a separate address for each broker, but it sends brokers {} and {} to \
+                         the same one; forward a port to each, or set address.map.sni=true if a \
+                         TLS router listens there",
                         other.id, broker.id
                     ),
                 });
@@ -76,36 +88,57 @@ impl AddressMap {
         Ok(())
     }
 
-    /// Explains why the advertised address `failed` may be unreachable, with the flags to try. `reached` has the addresses that the client
-    /// has connected to, the bootstrap address first.
+    /// Explains why the advertised address `failed` may be unreachable, with the flags to try.
+    /// `reached` has the addresses that the client has connected to, the bootstrap address first.
     ///
-    /// Returns `None` if the broker is probably just down, because it is mapped or because another broker needs no map.
+    /// Returns `None` if the broker is probably just down, because it is mapped or because another
+    /// broker needs no map.
     pub fn suggest(&self, failed: &str, cluster: &Cluster, reached: &[String]) -> Option<String> {
         let brokers: Vec<&BrokerInfo> = cluster.brokers.values().collect();
-        let unmapped = || brokers.iter().enumerate().filter(|(_, broker)| self.get(&broker.address).is_none());
-        let was_reached = |address: &str| reached.iter().any(|other| canonical(other) == canonical(address));
-        if !unmapped().any(|(_, broker)| broker.address == failed) || unmapped().any(|(_, broker)| was_reached(&broker.address)) {
+        let unmapped =
+            || brokers.iter().enumerate().filter(|(_, broker)| self.get(&broker.address).is_none());
+        let was_reached =
+            |address: &str| reached.iter().any(|other| canonical(other) == canonical(address));
+        if !unmapped().any(|(_, broker)| broker.address == failed)
+            || unmapped().any(|(_, broker)| was_reached(&broker.address))
+        {
             return None;
         }
         let bootstrap = self.apply(reached.first()?);
         let host = HostPort::parse(&bootstrap)?.host;
-        let port = |broker: &BrokerInfo| HostPort::parse(&broker.address).and_then(|address| address.port).unwrap_or_default();
+        let port = |broker: &BrokerInfo| {
+            HostPort::parse(&broker.address).and_then(|address| address.port).unwrap_or_default()
+        };
         // Brokers with distinct ports usually share a host, as containers do.
-        let share_a_host = brokers.iter().all(|broker| brokers.iter().filter(|other| port(other) == port(broker)).count() == 1);
+        let share_a_host = brokers
+            .iter()
+            .all(|broker| brokers.iter().filter(|other| port(other) == port(broker)).count() == 1);
         let flag = |(index, broker): (usize, &&BrokerInfo)| {
             let entry = match (brokers.len(), share_a_host) {
                 (1, _) => format!("{}={bootstrap}", broker.address),
                 (_, true) => format!("{}={host}:{}", broker.address, port(broker)),
                 (_, false) => format!("{}=localhost:{}", broker.address, SUGGESTED_PORT + index),
             };
-            if entry.contains('[') { format!(" --address-map '{entry}'") } else { format!(" --address-map {entry}") }
+            if entry.contains('[') {
+                format!(" --address-map '{entry}'")
+            } else {
+                format!(" --address-map {entry}")
+            }
         };
         // The address comes from the broker, and the user may paste the flags into a shell.
         let valid = unmapped().filter(|(_, broker)| HostPort::parse(&broker.address).is_some());
         let flags: String = valid.take(SUGGESTED_ENTRIES_MAX).map(flag).collect();
-        let action = if share_a_host { "try" } else { "use --proxy, or forward a local port to each broker and try" };
-        (!flags.is_empty())
-            .then(|| format!("the bootstrap address {bootstrap} works, but this advertised address does not: {action}{flags}"))
+        let action = if share_a_host {
+            "try"
+        } else {
+            "use --proxy, or forward a local port to each broker and try"
+        };
+        (!flags.is_empty()).then(|| {
+            format!(
+                "the bootstrap address {bootstrap} works, but this advertised address does not: \
+                 {action}{flags}"
+            )
+        })
     }
 
     fn apply(&self, address: &str) -> String {
@@ -119,13 +152,15 @@ impl Entry {
         let suffix = advertised.strip_prefix('*');
         let advertised = HostPort::parse(suffix.unwrap_or(advertised))?;
         let reachable = HostPort::parse(reachable)?;
-        let has_hosts = (suffix.is_some() || !advertised.host.is_empty()) && !reachable.host.is_empty();
+        let has_hosts =
+            (suffix.is_some() || !advertised.host.is_empty()) && !reachable.host.is_empty();
         has_hosts.then_some(Entry { is_wildcard: suffix.is_some(), advertised, reachable })
     }
 
     fn matches(&self, address: &HostPort) -> bool {
         let HostPort { host, port } = &self.advertised;
-        let is_host = if self.is_wildcard { address.host.ends_with(host) } else { address.host == *host };
+        let is_host =
+            if self.is_wildcard { address.host.ends_with(host) } else { address.host == *host };
         is_host && (port.is_none() || *port == address.port)
     }
 }
@@ -139,14 +174,20 @@ impl HostPort {
         };
         let host = match host.strip_prefix('[') {
             Some(rest) => format!("[{}]", rest.strip_suffix(']')?.parse::<Ipv6Addr>().ok()?),
-            None if host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) => host.to_ascii_lowercase(),
+            None if host
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) =>
+            {
+                host.to_ascii_lowercase()
+            }
             None => return None,
         };
         Some(HostPort { host, port })
     }
 }
 
-/// Gives the names of the loopback address one spelling. A port forward usually listens on all of them.
+/// Gives the names of the loopback address one spelling. A port forward usually listens on all of
+/// them.
 fn canonical(address: &str) -> String {
     match address.rsplit_once(':') {
         Some(("127.0.0.1" | "[::1]", port)) => format!("localhost:{port}"),

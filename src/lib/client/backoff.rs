@@ -1,4 +1,5 @@
-//! Exponential backoff with jitter (KIP-580), so that clients that failed together do not all retry together.
+//! Exponential backoff with jitter (KIP-580), so that clients that failed together do not all retry
+//! together.
 
 use std::time::Duration;
 
@@ -7,13 +8,15 @@ use super::ClientConfig;
 /// The largest deviation from the nominal delay, as a fraction of it.
 const JITTER: f64 = 0.2;
 
-/// Returns the delay before retry number `attempt`, counted from 0: [`exponential`] plus or minus 20 %, and at most `max`.
-/// If `first >= max`, the delay is always exactly `max`. Tests that depend on the delay rely on this.
+/// Returns the delay before retry number `attempt`, counted from 0: [`exponential`] plus or minus
+/// 20 %, and at most `max`. If `first >= max`, the delay is always exactly `max`. Tests that depend
+/// on the delay rely on this.
 pub(super) fn backoff(first: Duration, max: Duration, attempt: u32) -> Duration {
     backoff_with(first, max, attempt, fastrand::f64())
 }
 
-/// Returns `first` doubled `attempt` times, and at most `max`. It has no jitter: use it directly only for timeouts.
+/// Returns `first` doubled `attempt` times, and at most `max`. It has no jitter: use it directly
+/// only for timeouts.
 pub(super) fn exponential(first: Duration, max: Duration, attempt: u32) -> Duration {
     first.saturating_mul(1 << attempt.min(16)).min(max)
 }
@@ -32,7 +35,9 @@ fn backoff_with(first: Duration, max: Duration, attempt: u32, random: f64) -> Du
         return max;
     }
     let factor = 1.0 + JITTER * (2.0 * random - 1.0);
-    Duration::try_from_secs_f64(exponential(first, max, attempt).as_secs_f64() * factor).unwrap_or(max).min(max)
+    Duration::try_from_secs_f64(exponential(first, max, attempt).as_secs_f64() * factor)
+        .unwrap_or(max)
+        .min(max)
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::peer::PeerError;
 use super::{
-    Admin, Client, ClientError, Cluster, ConfigEntry, ConfigResource, Consumer, Fetched, PartitionOffsets, Producer, RetryStatus,
-    TopicInfo, TopicWriter, Topics,
+    Admin, Client, ClientError, Cluster, ConfigEntry, ConfigResource, Consumer, Fetched,
+    PartitionOffsets, Producer, RetryStatus, TopicInfo, TopicWriter, Topics,
 };
 use crate::types::{Offset, TopicId, TopicName, TopicPartition};
 use crate::wire::records::Compression;
@@ -14,9 +14,10 @@ use crate::wire::records::Compression;
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use super::{
-    AclEntry as Rule, BatchInfo as BatchFacts, BrokerErrors as Unheard, CommitResults as CommittedEach, DeliveryReport as Deliveries,
-    FailedAttempt as Tried, NO_TIMESTAMP as NO_TIME, PartitionOffsets as Marks, RecordMetadata as Stored, RetryStatus as Setback,
-    concurrently as together, try_concurrently as try_together,
+    AclEntry as Rule, BatchInfo as BatchFacts, BrokerErrors as Unheard,
+    CommitResults as CommittedEach, DeliveryReport as Deliveries, FailedAttempt as Tried,
+    NO_TIMESTAMP as NO_TIME, PartitionOffsets as Marks, RecordMetadata as Stored,
+    RetryStatus as Setback, concurrently as together, try_concurrently as try_together,
 };
 
 impl Admin {
@@ -28,7 +29,11 @@ impl Admin {
 
     #[doc(hidden)]
     #[deprecated = "use `try_configs_of`"]
-    pub async fn configs_if_told(&self, resource: ConfigResource, documentation: bool) -> Option<Vec<ConfigEntry>> {
+    pub async fn configs_if_told(
+        &self,
+        resource: ConfigResource,
+        documentation: bool,
+    ) -> Option<Vec<ConfigEntry>> {
         self.try_configs_of(resource, documentation).await
     }
 }
@@ -90,13 +95,21 @@ impl Cluster {
 impl Client {
     #[doc(hidden)]
     #[deprecated = "use `refresh_topic`"]
-    pub async fn topic_now(&self, name: &TopicName, create: bool) -> Result<TopicInfo, ClientError> {
+    pub async fn topic_now(
+        &self,
+        name: &TopicName,
+        create: bool,
+    ) -> Result<TopicInfo, ClientError> {
         self.refresh_topic(name, create).await
     }
 
     #[doc(hidden)]
     #[deprecated = "use `wait_for_topic`"]
-    pub async fn topic_made(&self, name: &TopicName, partitions_min: usize) -> Result<TopicInfo, ClientError> {
+    pub async fn topic_made(
+        &self,
+        name: &TopicName,
+        partitions_min: usize,
+    ) -> Result<TopicInfo, ClientError> {
         self.wait_for_topic(name, partitions_min).await
     }
 }

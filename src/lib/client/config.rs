@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::security::SecurityConfig;
 use crate::config::items;
 
-/// Client configuration. Set the fields directly, or by Kafka property name with [`ClientConfig::set`].
+/// Client configuration. Set the fields directly, or by Kafka property name with
+/// [`ClientConfig::set`].
 ///
 /// Defaults match Kafka's unless a field says otherwise.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,30 +15,38 @@ pub struct ClientConfig {
     pub bootstrap_servers: Vec<String>,
     /// `client.id`: identifies the client in broker logs and quotas. Default: `klog`.
     pub client_id: String,
-    /// `client.rack`: enables fetching from a replica in the same rack (KIP-392). Also sent to the group coordinator.
+    /// `client.rack`: enables fetching from a replica in the same rack (KIP-392). Also sent to the
+    /// group coordinator.
     pub rack: String,
     /// `request.timeout.ms`: how long a request may wait while no data arrives from the broker.
     pub request_timeout: Duration,
     /// `default.api.timeout.ms`: the total time allowed for a call, including retries.
     pub api_timeout: Duration,
-    /// How long admin calls retry a partition whose leader is missing or unresponsive. Default: 4 s (Kafka: 60 s), extended on
-    /// high-latency networks. Setting the `default.api.timeout.ms` property also sets this field.
+    /// How long admin calls retry a partition whose leader is missing or unresponsive. Default: 4 s
+    /// (Kafka: 60 s), extended on high-latency networks. Setting the `default.api.timeout.ms`
+    /// property also sets this field.
     pub leader_timeout: Duration,
-    /// `socket.connection.setup.timeout.ms`: the timeout for connecting and for the first response. Default: 4 s (Kafka: 10 s).
+    /// `socket.connection.setup.timeout.ms`: the timeout for connecting and for the first response.
+    /// Default: 4 s (Kafka: 10 s).
     pub connect_timeout: Duration,
     /// `socket.keepalive.enable`: sends TCP keepalive probes after one idle minute. Default: true.
     pub keeps_alive: bool,
-    /// `reconnect.backoff.ms`: the delay after a failed connection attempt. It doubles with each failure, with up to 20 % jitter.
+    /// `reconnect.backoff.ms`: the delay after a failed connection attempt. It doubles with each
+    /// failure, with up to 20 % jitter.
     pub reconnect_backoff: Duration,
-    /// `reconnect.backoff.max.ms`: the maximum reconnect delay. If the two properties conflict, the one set last wins.
+    /// `reconnect.backoff.max.ms`: the maximum reconnect delay. If the two properties conflict, the
+    /// one set last wins.
     pub reconnect_backoff_max: Duration,
-    /// `retry.backoff.ms`: the delay before the first retry. It doubles with each failure, with up to 20 % jitter.
+    /// `retry.backoff.ms`: the delay before the first retry. It doubles with each failure, with up
+    /// to 20 % jitter.
     pub retry_backoff: Duration,
-    /// `retry.backoff.max.ms`: the maximum retry delay. Set it equal to `retry_backoff` for a constant delay without jitter.
+    /// `retry.backoff.max.ms`: the maximum retry delay. Set it equal to `retry_backoff` for a
+    /// constant delay without jitter.
     pub retry_backoff_max: Duration,
     /// `metadata.max.age.ms`: how often metadata is refreshed when no error forces a refresh.
     pub metadata_age_max: Duration,
-    /// `allow.auto.create.topics`: whether a producer may auto-create a missing topic. Consumers never do. Default: false.
+    /// `allow.auto.create.topics`: whether a producer may auto-create a missing topic. Consumers
+    /// never do. Default: false.
     pub allow_auto_create: bool,
     /// TLS and SASL configuration.
     pub security: SecurityConfig,
@@ -88,13 +97,16 @@ pub enum Codec {
 /// The strategy that chooses a partition for records that do not specify one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Partitioner {
-    /// By the murmur2 hash of the key, as Java's producer does; records without a key stick to one partition for a batch.
+    /// By the murmur2 hash of the key, as Java's producer does; records without a key stick to one
+    /// partition for a batch.
     Murmur2,
     /// By the CRC-32 of the key, as librdkafka's `consistent` does; no key counts as an empty one.
     Consistent,
-    /// Like `Consistent`, but spreads records with a null or empty key. This is `consistent_random`, the default of librdkafka and kcat.
+    /// Like `Consistent`, but spreads records with a null or empty key. This is
+    /// `consistent_random`, the default of librdkafka and kcat.
     ConsistentRandom,
-    /// By the FNV-1a hash of the key, as sarama and librdkafka's `fnv1a_random` do; records without a key are spread.
+    /// By the FNV-1a hash of the key, as sarama and librdkafka's `fnv1a_random` do; records without
+    /// a key are spread.
     Fnv1a,
     /// Chooses a random partition for each record, ignoring the key.
     Random,
@@ -107,7 +119,8 @@ pub enum Partitioner {
 pub struct ProducerConfig {
     /// `acks`.
     pub acks: Acks,
-    /// `enable.idempotence`: retries neither duplicate nor reorder records. See [`ProducerConfig::is_idempotent`].
+    /// `enable.idempotence`: retries neither duplicate nor reorder records. See
+    /// [`ProducerConfig::is_idempotent`].
     pub idempotence: bool,
     /// `compression.type`, with `:level`.
     pub compression: Codec,
@@ -115,32 +128,38 @@ pub struct ProducerConfig {
     pub gzip_level: Option<i32>,
     /// `compression.zstd.level`: used if `compression` has no level.
     pub zstd_level: Option<i32>,
-    /// `batch.size`: the size at which a batch is full. Default: 512 KiB, reduced automatically for topics with a lower limit.
+    /// `batch.size`: the size at which a batch is full. Default: 512 KiB, reduced automatically for
+    /// topics with a lower limit.
     pub batch_bytes: usize,
     /// `linger.ms`: how long a batch waits for more records, capped at half of `delivery_timeout`.
     ///
-    /// The default, `None`, is adaptive: 5 ms, rising to 100 ms when hundreds of partitions are active. The first record after an idle
-    /// period is sent immediately.
+    /// The default, `None`, is adaptive: 5 ms, rising to 100 ms when hundreds of partitions are
+    /// active. The first record after an idle period is sent immediately.
     pub linger: Option<Duration>,
     /// `buffer.memory`: the memory limit for unacknowledged records. Default: 64 MiB.
     pub buffer_bytes: usize,
-    /// `max.request.size`: the maximum record size. Default: 100 MiB, so the broker's limit normally applies first.
+    /// `max.request.size`: the maximum record size. Default: 100 MiB, so the broker's limit
+    /// normally applies first.
     pub request_bytes_max: usize,
     /// `max.in.flight.requests.per.connection`: 1 to 5.
     pub in_flight_max: usize,
-    /// `delivery.timeout.ms`: the time allowed to deliver a record. The timer restarts whenever earlier records are acknowledged.
+    /// `delivery.timeout.ms`: the time allowed to deliver a record. The timer restarts whenever
+    /// earlier records are acknowledged.
     pub delivery_timeout: Duration,
     /// `retries`: the maximum number of retries for a batch.
     pub retries: u32,
     /// `partitioner`: for records without a partition.
     pub partitioner: Partitioner,
-    /// `partitioner.adaptive.partitioning.enable`: sticky partitioning avoids partitions that have a backlog (KIP-794).
+    /// `partitioner.adaptive.partitioning.enable`: sticky partitioning avoids partitions that have
+    /// a backlog (KIP-794).
     pub adaptive: bool,
-    /// `transaction.timeout.ms`: how long a transaction may be open before the coordinator aborts it.
+    /// `transaction.timeout.ms`: how long a transaction may be open before the coordinator aborts
+    /// it.
     pub transaction_timeout: Duration,
 }
 
-/// What a consumer does if it has no committed offset, or its position is out of range (`auto.offset.reset`).
+/// What a consumer does if it has no committed offset, or its position is out of range
+/// (`auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
     /// Read from the start of the log.
@@ -181,7 +200,8 @@ pub enum Assignor {
     RoundRobin,
     /// `sticky`: balanced, keeping existing assignments when possible.
     Sticky,
-    /// `cooperative-sticky`: like `sticky`, but members keep consuming during a rebalance (KIP-429).
+    /// `cooperative-sticky`: like `sticky`, but members keep consuming during a rebalance
+    /// (KIP-429).
     CooperativeSticky,
 }
 
@@ -203,7 +223,8 @@ pub struct ConsumerConfig {
     pub instance_id: Option<String>,
     /// `group.protocol`.
     pub group_protocol: GroupProtocol,
-    /// `group.remote.assignor`: the server-side assignor for [`GroupProtocol::Consumer`]. `None` lets the coordinator choose.
+    /// `group.remote.assignor`: the server-side assignor for [`GroupProtocol::Consumer`]. `None`
+    /// lets the coordinator choose.
     pub remote_assignor: Option<String>,
     /// `session.timeout.ms`.
     pub session_timeout: Duration,
@@ -215,8 +236,9 @@ pub struct ConsumerConfig {
     pub assignors: Vec<Assignor>,
     /// `auto.offset.reset`. Default: earliest.
     pub offset_reset: OffsetReset,
-    /// `enable.auto.commit`: a value for the application to act on. A [`Consumer`](super::Consumer) never commits automatically, because
-    /// only the application knows which records it has processed. Default: false.
+    /// `enable.auto.commit`: a value for the application to act on. A [`Consumer`](super::Consumer)
+    /// never commits automatically, because only the application knows which records it has
+    /// processed. Default: false.
     pub auto_commit: bool,
     /// `auto.commit.interval.ms`: how often the application should commit if `auto_commit` is set.
     pub auto_commit_interval: Duration,
@@ -228,7 +250,8 @@ pub struct ConsumerConfig {
     pub fetch_bytes_max: i32,
     /// `max.partition.fetch.bytes`. Default: 4 MiB.
     pub partition_bytes_max: i32,
-    /// `queued.max.messages.kbytes` (librdkafka): the limit on prefetched data. This field is in bytes. Default: 32 MiB.
+    /// `queued.max.messages.kbytes` (librdkafka): the limit on prefetched data. This field is in
+    /// bytes. Default: 32 MiB.
     pub queued_bytes_max: usize,
     /// `isolation.level`. Default: read_committed.
     pub isolation: Isolation,
@@ -261,12 +284,14 @@ impl Default for ClientConfig {
 }
 
 impl ProducerConfig {
-    /// Returns whether idempotence is in effect. It requires both `enable.idempotence=true` and `acks=all`.
+    /// Returns whether idempotence is in effect. It requires both `enable.idempotence=true` and
+    /// `acks=all`.
     pub fn is_idempotent(&self) -> bool {
         self.idempotence && self.acks == Acks::All
     }
 
-    /// Returns the effective codec, with the level from `compression.type` or else from the codec's level property.
+    /// Returns the effective codec, with the level from `compression.type` or else from the codec's
+    /// level property.
     pub fn codec(&self) -> Codec {
         match self.compression {
             Codec::Gzip(None) => Codec::Gzip(self.gzip_level),
@@ -276,7 +301,8 @@ impl ProducerConfig {
     }
 }
 
-/// The largest value of a duration property, about 49 days. Adding it to an `Instant` cannot overflow.
+/// The largest value of a duration property, about 49 days. Adding it to an `Instant` cannot
+/// overflow.
 pub(super) const DURATION_MAX: Duration = Duration::from_millis(u32::MAX as u64);
 
 impl ClientConfig {
@@ -284,8 +310,10 @@ impl ClientConfig {
     pub(super) fn clamped(mut self) -> ClientConfig {
         let producer = &mut self.producer;
         let consumer = &mut self.consumer;
-        // With more batches in flight than a broker remembers, a retried batch could be written twice.
-        producer.in_flight_max = producer.in_flight_max.clamp(1, crate::types::limits::PRODUCER_BATCHES_KEPT);
+        // With more batches in flight than a broker remembers, a retried batch could be written
+        // twice.
+        producer.in_flight_max =
+            producer.in_flight_max.clamp(1, crate::types::limits::PRODUCER_BATCHES_KEPT);
         consumer.queued_bytes_max = consumer.queued_bytes_max.max(1);
         // A record needs time for its delivery after it has lingered.
         producer.linger = producer.linger.map(|linger| linger.min(producer.delivery_timeout / 2));
@@ -297,9 +325,20 @@ impl ClientConfig {
             &mut self.connect_timeout,
             &mut self.metadata_age_max,
         ];
-        let backoffs = [&mut self.reconnect_backoff, &mut self.reconnect_backoff_max, &mut self.retry_backoff, &mut self.retry_backoff_max];
-        let producer_times = [&mut producer.delivery_timeout, &mut producer.transaction_timeout].into_iter().chain(&mut producer.linger);
-        let group_times = [&mut consumer.session_timeout, &mut consumer.heartbeat_interval, &mut consumer.poll_interval_max];
+        let backoffs = [
+            &mut self.reconnect_backoff,
+            &mut self.reconnect_backoff_max,
+            &mut self.retry_backoff,
+            &mut self.retry_backoff_max,
+        ];
+        let producer_times = [&mut producer.delivery_timeout, &mut producer.transaction_timeout]
+            .into_iter()
+            .chain(&mut producer.linger);
+        let group_times = [
+            &mut consumer.session_timeout,
+            &mut consumer.heartbeat_interval,
+            &mut consumer.poll_interval_max,
+        ];
         let consumer_times = [&mut consumer.auto_commit_interval, &mut consumer.fetch_wait_max];
         timeouts
             .into_iter()
@@ -362,10 +401,13 @@ impl Default for ConsumerConfig {
 impl ClientConfig {
     /// Returns the default configuration for these bootstrap servers (`host:port,host:port`).
     ///
-    /// A protocol prefix on any server, as in `SASL_SSL://host:port`, also sets `security.protocol` for all of them.
+    /// A protocol prefix on any server, as in `SASL_SSL://host:port`, also sets `security.protocol`
+    /// for all of them.
     pub fn new(bootstrap_servers: &str) -> ClientConfig {
-        let mut config =
-            ClientConfig { bootstrap_servers: items(bootstrap_servers).map(str::to_owned).collect(), ..ClientConfig::default() };
+        let mut config = ClientConfig {
+            bootstrap_servers: items(bootstrap_servers).map(str::to_owned).collect(),
+            ..ClientConfig::default()
+        };
         for (prefix, _) in items(bootstrap_servers).filter_map(|server| server.split_once("://")) {
             // Any other prefix is a listener name.
             let mut implied = SecurityConfig::default();

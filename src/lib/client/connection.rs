@@ -26,8 +26,8 @@ use crate::wire::codec::{Wire, Writer};
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, decode_response, encode_request};
 
-/// The version of a connection's first ApiVersions request. Version 4 adds nothing that is needed, and Azure Event Hubs disconnects
-/// clients that use it.
+/// The version of a connection's first ApiVersions request. Version 4 adds nothing that is needed,
+/// and Azure Event Hubs disconnects clients that use it.
 const NEGOTIATION_VERSION: i16 = 3;
 
 /// The lowest and highest version of each API that a broker supports.
@@ -106,7 +106,11 @@ impl<R: ApiRequest> Pending<R> {
 
 impl Connection {
     /// Opens a connection that belongs to no [`Client`](super::Client).
-    pub async fn open(address: &str, config: &ClientConfig, connector: &Connector) -> Result<Connection, ClientError> {
+    pub async fn open(
+        address: &str,
+        config: &ClientConfig,
+        connector: &Connector,
+    ) -> Result<Connection, ClientError> {
         connector.connect(address, config).await
     }
 
@@ -143,20 +147,31 @@ impl Connection {
         loop {
             let encoded = self.encode_version(version, &request, Vec::new())?;
             let frame = self.receive_frame(self.enqueue(encoded).await?).await?;
-            // A broker that lacks this version of the request responds in version 0 and lists the versions that it has (KIP-511).
-            let is_unsupported = frame.get(4..6) == Some(&ErrorCode::UnsupportedVersion.code().to_be_bytes()[..]);
-            let response: ApiVersionsResponse = self.parse::<ApiVersionsRequest>(if is_unsupported { 0 } else { version }, frame)?;
-            let apis =
-                response.api_keys.iter().filter_map(|api| Some((Api::try_from(api.api_key).ok()?, (api.min_version, api.max_version))));
+            // A broker that lacks this version of the request responds in version 0 and lists the
+            // versions that it has (KIP-511).
+            let is_unsupported =
+                frame.get(4..6) == Some(&ErrorCode::UnsupportedVersion.code().to_be_bytes()[..]);
+            let response: ApiVersionsResponse =
+                self.parse::<ApiVersionsRequest>(if is_unsupported { 0 } else { version }, frame)?;
+            let apis = response.api_keys.iter().filter_map(|api| {
+                Some((Api::try_from(api.api_key).ok()?, (api.min_version, api.max_version)))
+            });
             self.apis = apis.collect_map();
             match ErrorCode::from(response.error_code) {
                 ErrorCode::None => {
-                    self.features =
-                        response.finalized_features.into_iter().map(|feature| (feature.name, feature.max_version_level)).collect_map();
+                    self.features = response
+                        .finalized_features
+                        .into_iter()
+                        .map(|feature| (feature.name, feature.max_version_level))
+                        .collect_map();
                     return Ok(());
                 }
                 ErrorCode::UnsupportedVersion if version > 0 => {
-                    version = self.apis.get(&Api::ApiVersions).map_or(0, |(_, max)| (*max).min(version - 1)).max(0);
+                    version = self
+                        .apis
+                        .get(&Api::ApiVersions)
+                        .map_or(0, |(_, max)| (*max).min(version - 1))
+                        .max(0);
                 }
                 code => return Err(ClientError::broker(&self.address, code, None)),
             }
@@ -184,7 +199,10 @@ impl Connection {
 
     /// Returns the API versions that the broker supports.
     pub fn ranges(&self) -> ApiRanges {
-        self.apis.iter().filter_map(|(api, range)| Some((ApiKey::try_from(api.number()).ok()?, *range))).collect_map()
+        self.apis
+            .iter()
+            .filter_map(|(api, range)| Some((ApiKey::try_from(api.number()).ok()?, *range)))
+            .collect_map()
     }
 
     /// Like [`Self::ranges`], including the APIs that [`ApiKey`] lacks.
@@ -192,7 +210,8 @@ impl Connection {
         &self.apis
     }
 
-    /// Returns the level of a cluster feature such as `transaction.version`, or 0 if it is disabled or unknown.
+    /// Returns the level of a cluster feature such as `transaction.version`, or 0 if it is disabled
+    /// or unknown.
     pub fn feature(&self, name: &str) -> i16 {
         self.features.get(name).copied().unwrap_or_default()
     }
@@ -215,11 +234,14 @@ impl Connection {
     fn common_version(&self, api: Api, max_version: i16) -> Result<i16, ClientError> {
         let (client_min, client_max) = api.versions();
         let name = api.name();
-        let (min, max) = self.apis.get(&api).copied().ok_or_else(|| self.unsupported(name.to_owned()))?;
+        let (min, max) =
+            self.apis.get(&api).copied().ok_or_else(|| self.unsupported(name.to_owned()))?;
         let client_max = client_max.min(max_version).min(highest_usable_version(api));
         match max.min(client_max) {
             version if version >= min && version >= client_min => Ok(version),
-            _ => Err(self.unsupported(format!("{name} versions {client_min} to {client_max}, only {min} to {max}"))),
+            _ => Err(self.unsupported(format!(
+                "{name} versions {client_min} to {client_max}, only {min} to {max}"
+            ))),
         }
     }
 
@@ -235,33 +257,54 @@ impl Connection {
 
     /// Queues a request. Requests are written in the order of these calls.
     ///
-    /// `records` has the bytes of the request's [`Records::Elsewhere`](crate::wire::codec::Records), by slot. They are not copied.
-    pub async fn submit<R: ApiRequest>(&self, max_version: i16, request: &R, records: Vec<Bytes>) -> Result<Pending<R>, ClientError> {
+    /// `records` has the bytes of the request's
+    /// [`Records::Elsewhere`](crate::wire::codec::Records), by slot. They are not copied.
+    pub async fn submit<R: ApiRequest>(
+        &self,
+        max_version: i16,
+        request: &R,
+        records: Vec<Bytes>,
+    ) -> Result<Pending<R>, ClientError> {
         let encoded = self.encode(max_version, request, records)?;
         Ok(Pending(self.enqueue(encoded).await?, PhantomData))
     }
 
-    /// Waits for a response. The timeout restarts whenever bytes arrive, because a broker that sends is only slow.
+    /// Waits for a response. The timeout restarts whenever bytes arrive, because a broker that
+    /// sends is only slow.
     ///
-    /// A timeout closes the connection, since later responses would have to wait behind the missing one.
-    pub async fn receive<R: ApiRequest>(&self, Pending(in_flight, _): Pending<R>) -> Result<R::Response, ClientError> {
+    /// A timeout closes the connection, since later responses would have to wait behind the missing
+    /// one.
+    pub async fn receive<R: ApiRequest>(
+        &self,
+        Pending(in_flight, _): Pending<R>,
+    ) -> Result<R::Response, ClientError> {
         let version = in_flight.version;
         self.decode::<R>(version, self.receive_frame(in_flight).await?)
     }
 
-    /// Sends a request that gets no response (Produce with `acks=0`), and waits until it is written.
+    /// Sends a request that gets no response (Produce with `acks=0`), and waits until it is
+    /// written.
     pub async fn send_without_response<R: ApiRequest>(
         &self,
         max_version: i16,
         request: &R,
         records: Vec<Bytes>,
     ) -> Result<(), ClientError> {
-        let encoded = Encoded { expects_response: false, ..self.encode_version(self.version::<R>(max_version)?, request, records)? };
+        let encoded = Encoded {
+            expects_response: false,
+            ..self.encode_version(self.version::<R>(max_version)?, request, records)?
+        };
         self.receive_frame(self.enqueue(encoded).await?).await.map(drop)
     }
 
-    /// Encodes a request in the highest common version. Fails if that version cannot express the request.
-    pub(super) fn encode(&self, max_version: i16, request: &dyn AnyRequest, records: Vec<Bytes>) -> Result<Encoded, ClientError> {
+    /// Encodes a request in the highest common version. Fails if that version cannot express the
+    /// request.
+    pub(super) fn encode(
+        &self,
+        max_version: i16,
+        request: &dyn AnyRequest,
+        records: Vec<Bytes>,
+    ) -> Result<Encoded, ClientError> {
         let version = self.common_version(request.api(), max_version)?;
         match request.feature_missing_in(version) {
             Some(feature) => Err(self.unsupported(feature.to_owned())),
@@ -269,15 +312,33 @@ impl Connection {
         }
     }
 
-    fn encode_version(&self, version: i16, request: &dyn AnyRequest, records: Vec<Bytes>) -> Result<Encoded, ClientError> {
+    fn encode_version(
+        &self,
+        version: i16,
+        request: &dyn AnyRequest,
+        records: Vec<Bytes>,
+    ) -> Result<Encoded, ClientError> {
         let api = request.api();
         let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
-        let written = request.write(&RequestHeader { key: api.number(), version, correlation_id, client_id: Some(self.client_id.clone()) });
+        let written = request.write(&RequestHeader {
+            key: api.number(),
+            version,
+            correlation_id,
+            client_id: Some(self.client_id.clone()),
+        });
         if written.has_long_text {
             // The broker would close the connection, which looks like an outage.
-            return Err(ClientError::Usage("a name or value exceeds the protocol's limit of 32767 bytes"));
+            return Err(ClientError::Usage(
+                "a name or value exceeds the protocol's limit of 32767 bytes",
+            ));
         }
-        Ok(Encoded { api, version, correlation_id, parts: frame_parts(written, records), expects_response: true })
+        Ok(Encoded {
+            api,
+            version,
+            correlation_id,
+            parts: frame_parts(written, records),
+            expects_response: true,
+        })
     }
 
     /// Passes a request to the connection's task, after re-authenticating if that is due.
@@ -286,7 +347,8 @@ impl Connection {
         let _session_guard = match &self.sasl_session {
             // The SASL requests are the re-authentication, which already holds the lock.
             Some(session) if api != Api::SaslHandshake && api != Api::SaslAuthenticate => {
-                // The error is retriable: the next connection shows whether the failure is permanent.
+                // The error is retriable: the next connection shows whether the failure is
+                // permanent.
                 Some(session.lock_authenticated(self).await.map_err(|reason| {
                     self.close(&reason);
                     self.disconnected(api)
@@ -296,9 +358,17 @@ impl Connection {
         };
         let (sender, response) = oneshot::channel();
         let written_at = Arc::default();
-        let outgoing = Outgoing { correlation_id, parts, response: sender, expects_response, written_at: Arc::clone(&written_at) };
+        let outgoing = Outgoing {
+            correlation_id,
+            parts,
+            response: sender,
+            expects_response,
+            written_at: Arc::clone(&written_at),
+        };
         match tokio::time::timeout(self.request_timeout, self.queue.send(outgoing)).await {
-            Ok(Ok(())) => Ok(InFlight { api, version, timeout: self.request_timeout, response, written_at }),
+            Ok(Ok(())) => {
+                Ok(InFlight { api, version, timeout: self.request_timeout, response, written_at })
+            }
             Ok(Err(_)) => Err(self.disconnected(api)),
             Err(_) => Err(self.time_out(api, self.request_timeout)),
         }
@@ -310,7 +380,8 @@ impl Connection {
             if let Ok(frame) = tokio::time::timeout_at(deadline, &mut request.response).await {
                 return frame.map_err(|_| self.disconnected(request.api));
             }
-            let extended = self.state.last_progress(request.written_at.get().copied()) + request.timeout;
+            let extended =
+                self.state.last_progress(request.written_at.get().copied()) + request.timeout;
             if extended <= deadline {
                 return Err(self.time_out(request.api, request.timeout));
             }
@@ -319,34 +390,54 @@ impl Connection {
     }
 
     /// Decodes a response and applies its throttle time.
-    pub(super) fn decode<R: ApiRequest>(&self, version: i16, frame: Bytes) -> Result<R::Response, ClientError> {
+    pub(super) fn decode<R: ApiRequest>(
+        &self,
+        version: i16,
+        frame: Bytes,
+    ) -> Result<R::Response, ClientError> {
         concurrent::record_response();
         let mut response = self.parse::<R>(version, frame)?;
-        if let Some(ms) = response.throttle_time_ms().and_then(|ms| u64::try_from(*ms).ok()).filter(|ms| *ms > 0) {
+        if let Some(ms) =
+            response.throttle_time_ms().and_then(|ms| u64::try_from(*ms).ok()).filter(|ms| *ms > 0)
+        {
             self.record_throttle(ms);
         }
         Ok(response)
     }
 
     fn parse<R: ApiRequest>(&self, version: i16, frame: Bytes) -> Result<R::Response, ClientError> {
-        let malformed = |source| ClientError::Malformed { address: self.address.clone(), api: R::API.name(), source };
+        let malformed = |source| ClientError::Malformed {
+            address: self.address.clone(),
+            api: R::API.name(),
+            source,
+        };
         decode_response::<R>(version, frame).map(|(_, response)| response).map_err(malformed)
     }
 
-    /// Extends the timeouts, because the broker reads no requests during the throttle time (KIP-219).
+    /// Extends the timeouts, because the broker reads no requests during the throttle time
+    /// (KIP-219).
     fn record_throttle(&self, ms: u64) {
-        let remaining_ms = self.state.last_read.get().saturating_duration_since(Instant::now()).as_millis();
-        self.throttled_ms.fetch_add(ms.saturating_sub(u64::try_from(remaining_ms).unwrap_or(u64::MAX)), Ordering::Relaxed);
+        let remaining_ms =
+            self.state.last_read.get().saturating_duration_since(Instant::now()).as_millis();
+        self.throttled_ms.fetch_add(
+            ms.saturating_sub(u64::try_from(remaining_ms).unwrap_or(u64::MAX)),
+            Ordering::Relaxed,
+        );
         self.state.last_read.advance(Duration::from_millis(ms));
     }
 
     fn time_out(&self, api: Api, after: Duration) -> ClientError {
         self.close("a request timed out");
-        ClientError::Timeout { what: format!("{} to {}", api.name(), self.address), after, setting: "request.timeout.ms" }
+        ClientError::Timeout {
+            what: format!("{} to {}", api.name(), self.address),
+            after,
+            setting: "request.timeout.ms",
+        }
     }
 
     fn disconnected(&self, api: Api) -> ClientError {
-        self.diagnostics.record_connect(&self.address, self.state.closed.get().and_then(|closed| closed.cause));
+        self.diagnostics
+            .record_connect(&self.address, self.state.closed.get().and_then(|closed| closed.cause));
         ClientError::Disconnected {
             address: self.address.clone(),
             api: api.name(),
@@ -368,10 +459,14 @@ impl Drop for Connection {
 }
 
 pub(super) fn api_versions_request() -> ApiVersionsRequest {
-    ApiVersionsRequest { client_software_name: "klog".to_owned(), client_software_version: env!("CARGO_PKG_VERSION").to_owned() }
+    ApiVersionsRequest {
+        client_software_name: "klog".to_owned(),
+        client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+    }
 }
 
-/// OffsetFetch 10 identifies topics only by id, and InitProducerId 6 needs an unreleased broker feature.
+/// OffsetFetch 10 identifies topics only by id, and InitProducerId 6 needs an unreleased broker
+/// feature.
 fn highest_usable_version(api: Api) -> i16 {
     if api == Api::OffsetFetch {
         9
@@ -382,7 +477,8 @@ fn highest_usable_version(api: Api) -> i16 {
     }
 }
 
-/// Returns the buffers of a frame: the length prefix, then the encoded request with `records` in its gaps.
+/// Returns the buffers of a frame: the length prefix, then the encoded request with `records` in
+/// its gaps.
 fn frame_parts(written: Writer, records: Vec<Bytes>) -> Vec<Bytes> {
     let total = u32::try_from(written.total_len()).expect("requests are kept far below 4 GiB");
     let mut parts = vec![Bytes::copy_from_slice(&total.to_be_bytes())];
@@ -409,15 +505,20 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// Returns a connection and the broker's end of it, with a buffer of `buffer_bytes` between them.
+    /// Returns a connection and the broker's end of it, with a buffer of `buffer_bytes` between
+    /// them.
     fn pair(buffer_bytes: usize) -> (Connection, DuplexStream) {
         let (client, broker) = tokio::io::duplex(buffer_bytes);
         (start(client, |_| Ok(())), broker)
     }
 
-    fn start<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(socket: S, reset_on_close: fn(&S) -> io::Result<()>) -> Connection {
+    fn start<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+        socket: S,
+        reset_on_close: fn(&S) -> io::Result<()>,
+    ) -> Connection {
         let config = ClientConfig { request_timeout: TIMEOUT, ..ClientConfig::default() };
-        let mut connection = Connection::start(socket, reset_on_close, "h:1", &config, Diagnostics::default());
+        let mut connection =
+            Connection::start(socket, reset_on_close, "h:1", &config, Diagnostics::default());
         connection.apis = [(Api::Heartbeat, Api::Heartbeat.versions())].into();
         connection
     }
@@ -426,7 +527,8 @@ mod tests {
         let (_, version) = ApiKey::Heartbeat.versions();
         let mut out = Writer::default();
         write_response_header(ApiKey::Heartbeat, version, correlation_id, &mut out);
-        HeartbeatResponse { throttle_time_ms, ..HeartbeatResponse::default() }.put(ApiKey::Heartbeat.version(version), &mut out);
+        HeartbeatResponse { throttle_time_ms, ..HeartbeatResponse::default() }
+            .put(ApiKey::Heartbeat.version(version), &mut out);
         [&u32::try_from(out.bytes.len()).expect("is short").to_be_bytes()[..], &out.bytes].concat()
     }
 
@@ -434,20 +536,35 @@ mod tests {
     async fn abandoned_requests_reset_the_connection_unless_it_carried_unacknowledged_ones() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("binds");
         let request = HeartbeatRequest::default();
-        for (sends_unacknowledged, abandons, is_reset) in [(false, true, true), (true, true, false), (false, false, false)] {
-            let stream = TcpStream::connect(listener.local_addr().expect("is bound")).await.expect("connects");
-            let (connection, (mut broker, _)) = (start(stream, TcpStream::set_zero_linger), listener.accept().await.expect("accepts"));
+        for (sends_unacknowledged, abandons, is_reset) in
+            [(false, true, true), (true, true, false), (false, false, false)]
+        {
+            let stream = TcpStream::connect(listener.local_addr().expect("is bound"))
+                .await
+                .expect("connects");
+            let (connection, (mut broker, _)) = (
+                start(stream, TcpStream::set_zero_linger),
+                listener.accept().await.expect("accepts"),
+            );
             if sends_unacknowledged {
-                connection.send_without_response(i16::MAX, &request, Vec::new()).await.expect("is written");
+                connection
+                    .send_without_response(i16::MAX, &request, Vec::new())
+                    .await
+                    .expect("is written");
             }
             if abandons {
-                let pending = connection.submit(i16::MAX, &request, Vec::new()).await.expect("is queued");
+                let pending =
+                    connection.submit(i16::MAX, &request, Vec::new()).await.expect("is queued");
                 broker.readable().await.expect("arrives");
                 assert!(connection.receive(pending.timeout(Duration::ZERO)).await.is_err());
             }
             drop(connection);
             let end = broker.read_to_end(&mut Vec::new()).await.err().map(|error| error.kind());
-            assert_eq!(end, is_reset.then_some(io::ErrorKind::ConnectionReset), "{sends_unacknowledged}, {abandons}");
+            assert_eq!(
+                end,
+                is_reset.then_some(io::ErrorKind::ConnectionReset),
+                "{sends_unacknowledged}, {abandons}"
+            );
         }
     }
 
@@ -474,14 +591,26 @@ mod tests {
     #[tokio::test]
     async fn throttle_time_extends_the_request_timeout() {
         let (connection, mut broker) = pair(1 << 10);
-        for (timeout, correlation_id, throttle_time_ms) in [(TIMEOUT, 0, 60_000), (Duration::ZERO, 1, 0)] {
+        for (timeout, correlation_id, throttle_time_ms) in
+            [(TIMEOUT, 0, 60_000), (Duration::ZERO, 1, 0)]
+        {
             let respond = async {
                 let len = broker.read_i32().await.expect("a length");
-                broker.read_exact(&mut vec![0; usize::try_from(len).expect("a length")]).await.expect("a request");
-                broker.write_all(&response_frame(correlation_id, throttle_time_ms)).await.expect("is read");
+                broker
+                    .read_exact(&mut vec![0; usize::try_from(len).expect("a length")])
+                    .await
+                    .expect("a request");
+                broker
+                    .write_all(&response_frame(correlation_id, throttle_time_ms))
+                    .await
+                    .expect("is read");
             };
-            let pending = connection.submit(i16::MAX, &HeartbeatRequest::default(), Vec::new()).await.expect("is queued");
-            let (response, ()) = tokio::join!(connection.receive(pending.timeout(timeout)), respond);
+            let pending = connection
+                .submit(i16::MAX, &HeartbeatRequest::default(), Vec::new())
+                .await
+                .expect("is queued");
+            let (response, ()) =
+                tokio::join!(connection.receive(pending.timeout(timeout)), respond);
             response.expect("the second request gets the first response's throttle time");
         }
     }
@@ -490,7 +619,8 @@ mod tests {
     async fn a_request_without_a_response_completes_once_it_is_written() {
         let (connection, mut broker) = pair(16);
         let request = HeartbeatRequest { group_id: "g".repeat(100), ..HeartbeatRequest::default() };
-        let mut sent = std::pin::pin!(connection.send_without_response(i16::MAX, &request, Vec::new()));
+        let mut sent =
+            std::pin::pin!(connection.send_without_response(i16::MAX, &request, Vec::new()));
         let mut half = [0; 60];
         tokio::select! {
             biased;

@@ -1,6 +1,8 @@
-//! Opens connections to brokers: name resolution, TCP, the proxy, TLS, version negotiation and SASL.
+//! Opens connections to brokers: name resolution, TCP, the proxy, TLS, version negotiation and
+//! SASL.
 //!
-//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial`] opens a socket.
+//! Only a [`Route`] turns an advertised address into an address to dial, and only [`dial`] opens a
+//! socket.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -16,16 +18,21 @@ use tokio::time::timeout;
 use super::blocking::run_detached;
 use super::sasl::{CredentialProvider, Credentials, RATE_LIMITED};
 use super::socks::SocksProxy;
-use super::{Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics, backoff, security};
+use super::{
+    Boxed, ClientConfig, ClientError, ConnectFailure, ConnectOptions, Connection, Diagnostics,
+    backoff, security,
+};
 
-/// How long an attempt runs alone before the next address or broker is tried in parallel (RFC 8305).
+/// How long an attempt runs alone before the next address or broker is tried in parallel (RFC
+/// 8305).
 pub(super) const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// glibc gives each of up to three name servers five seconds.
 const DNS_TIMEOUT_MIN: Duration = Duration::from_secs(12);
-/// The idle time before the first TCP keepalive probe. Load balancers silently drop a connection that is idle for a few minutes, and the
-/// next request would then wait for `request.timeout.ms`.
+/// The idle time before the first TCP keepalive probe. Load balancers silently drop a connection
+/// that is idle for a few minutes, and the next request would then wait for `request.timeout.ms`.
 const KEEPALIVE_IDLE_S: u32 = 60;
-/// The first and the longest wait after a broker has reported its connection rate limit, which it counts per second.
+/// The first and the longest wait after a broker has reported its connection rate limit, which it
+/// counts per second.
 const RATE_LIMIT_BACKOFF: Duration = Duration::from_millis(500);
 const RATE_LIMIT_BACKOFF_MAX: Duration = Duration::from_secs(4);
 
@@ -53,9 +60,13 @@ impl Connector {
         &self.credentials.options
     }
 
-    /// Connects to the first IP address of `address` (`host:port`) that responds, and authenticates. Waits out a connection rate limit
-    /// for up to `request.timeout.ms`.
-    pub fn connect<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Boxed<'a, Connection> {
+    /// Connects to the first IP address of `address` (`host:port`) that responds, and
+    /// authenticates. Waits out a connection rate limit for up to `request.timeout.ms`.
+    pub fn connect<'a>(
+        &'a self,
+        address: &'a str,
+        config: &'a ClientConfig,
+    ) -> Boxed<'a, Connection> {
         Box::pin(async move {
             let started = Instant::now();
             let time_limit = config.request_timeout.min(config.api_timeout);
@@ -73,14 +84,27 @@ impl Connector {
         })
     }
 
-    fn connect_once<'a>(&'a self, address: &'a str, config: &'a ClientConfig) -> Boxed<'a, Connection> {
+    fn connect_once<'a>(
+        &'a self,
+        address: &'a str,
+        config: &'a ClientConfig,
+    ) -> Boxed<'a, Connection> {
         Box::pin(async move {
             let options = self.options();
             let security = &config.security;
             let get_credentials = || Credentials::get(address, security, &self.credentials);
-            // Commands run first, because a broker would close an unauthenticated connection while one prompts for input.
-            let early = if security.login && options.supplies_credentials(security) { Some(get_credentials().await?) } else { None };
-            let route = Route { address: address.to_owned(), mapped: options.address_map.get(address), proxy: options.proxy.clone() };
+            // Commands run first, because a broker would close an unauthenticated connection while
+            // one prompts for input.
+            let early = if security.login && options.supplies_credentials(security) {
+                Some(get_credentials().await?)
+            } else {
+                None
+            };
+            let route = Route {
+                address: address.to_owned(),
+                mapped: options.address_map.get(address),
+                proxy: options.proxy.clone(),
+            };
             let mut connection = self.open(Arc::new(route), config).await?;
             if security.login {
                 let credentials = match early {
@@ -93,21 +117,35 @@ impl Connector {
         })
     }
 
-    async fn open(&self, route: Arc<Route>, config: &ClientConfig) -> Result<Connection, ClientError> {
+    async fn open(
+        &self,
+        route: Arc<Route>,
+        config: &ClientConfig,
+    ) -> Result<Connection, ClientError> {
         let address = route.address.as_str();
         let diagnostics = &self.options().diagnostics;
         let dns_timeout = config.connect_timeout.max(DNS_TIMEOUT_MIN);
         let Ok(resolved) = timeout(dns_timeout, resolve(route.first_hop())).await else {
             diagnostics.record_connect(address, Some(ConnectFailure::DnsTimeout));
-            return Err(route.first_hop_error(timed_out("the DNS lookup returned no address", dns_timeout)));
+            return Err(
+                route.first_hop_error(timed_out("the DNS lookup returned no address", dns_timeout))
+            );
         };
         let config = Arc::new(config.clone());
-        let attempt = |candidate| handshake(candidate, Arc::clone(&route), Arc::clone(&config), diagnostics.clone());
-        let rank = |error: &_| if let ClientError::Connect { source, .. } = error { Rank::of(source) } else { Rank::Other };
-        let result = match resolved {
-            Ok(candidates) => {
-                race(candidates, attempt, rank).await.map_err(|error| error.unwrap_or_else(|| route.first_hop_error(no_addresses())))
+        let attempt = |candidate| {
+            handshake(candidate, Arc::clone(&route), Arc::clone(&config), diagnostics.clone())
+        };
+        let rank = |error: &_| {
+            if let ClientError::Connect { source, .. } = error {
+                Rank::of(source)
+            } else {
+                Rank::Other
             }
+        };
+        let result = match resolved {
+            Ok(candidates) => race(candidates, attempt, rank)
+                .await
+                .map_err(|error| error.unwrap_or_else(|| route.first_hop_error(no_addresses()))),
             Err(source) => Err(route.first_hop_error(source)),
         };
         result.map_err(|error| route.record(error, diagnostics))
@@ -126,7 +164,10 @@ impl Route {
     }
 
     fn first_hop_error(&self, source: io::Error) -> ClientError {
-        connect_error(&self.address, if let Some(proxy) = &self.proxy { proxy.unusable(&source) } else { source })
+        connect_error(
+            &self.address,
+            if let Some(proxy) = &self.proxy { proxy.unusable(&source) } else { source },
+        )
     }
 
     /// Records the cause of a failure to connect, and adds the mapped address to the error.
@@ -135,10 +176,17 @@ impl Route {
         let ClientError::Connect { source, .. } = error else { return error };
         // Only the TLS handshake reads from the broker before the connection is established.
         let is_eof = source.kind() == io::ErrorKind::UnexpectedEof;
-        let cause = ConnectFailure::from_io(&source).or(is_eof.then_some(ConnectFailure::TlsHandshakeClosed));
-        diagnostics.record_connect(&self.address, cause.or(self.mapped.as_ref().map(|_| ConnectFailure::MappedAddress)));
+        let cause = ConnectFailure::from_io(&source)
+            .or(is_eof.then_some(ConnectFailure::TlsHandshakeClosed));
+        diagnostics.record_connect(
+            &self.address,
+            cause.or(self.mapped.as_ref().map(|_| ConnectFailure::MappedAddress)),
+        );
         match &self.mapped {
-            Some(mapped) => connect_error(&self.address, io::Error::new(source.kind(), format!("mapped to {mapped}: {source}"))),
+            Some(mapped) => connect_error(
+                &self.address,
+                io::Error::new(source.kind(), format!("mapped to {mapped}: {source}")),
+            ),
             None => connect_error(&self.address, source),
         }
     }
@@ -146,7 +194,8 @@ impl Route {
 
 /// Connects to one IP address of a broker or of the proxy, and negotiates API versions.
 ///
-/// Negotiation is part of the attempt, because a stalled process or a server of another protocol also accepts TCP connections.
+/// Negotiation is part of the attempt, because a stalled process or a server of another protocol
+/// also accepts TCP connections.
 async fn handshake(
     candidate: SocketAddr,
     route: Arc<Route>,
@@ -156,17 +205,29 @@ async fn handshake(
     let address = route.address.as_str();
     let failed = |source| connect_error(address, source);
     let expired = |what| failed(timed_out(what, config.connect_timeout));
-    let dialed =
-        timeout(config.connect_timeout, dial(candidate)).await.unwrap_or_else(|_| Err(timed_out("no response", config.connect_timeout)));
+    let dialed = timeout(config.connect_timeout, dial(candidate))
+        .await
+        .unwrap_or_else(|_| Err(timed_out("no response", config.connect_timeout)));
     let mut stream = dialed.map_err(|source| route.first_hop_error(source))?;
     set_socket_options(&stream, &config).map_err(failed)?;
     if let Some(proxy) = &route.proxy {
-        stream = proxy.tunnel(stream, route.target(), config.connect_timeout).await.map_err(failed)?;
+        stream =
+            proxy.tunnel(stream, route.target(), config.connect_timeout).await.map_err(failed)?;
     }
     let mut connection = if config.security.tls {
-        let secured = timeout(config.connect_timeout, security::connect_tls(stream, address, &config.security)).await;
+        let secured = timeout(
+            config.connect_timeout,
+            security::connect_tls(stream, address, &config.security),
+        )
+        .await;
         let stream = secured.map_err(|_| expired("no TLS handshake"))?.map_err(failed)?;
-        Connection::start(stream, |stream| stream.get_ref().0.set_zero_linger(), address, &config, diagnostics)
+        Connection::start(
+            stream,
+            |stream| stream.get_ref().0.set_zero_linger(),
+            address,
+            &config,
+            diagnostics,
+        )
     } else {
         Connection::start(stream, TcpStream::set_zero_linger, address, &config, diagnostics)
     };
@@ -176,9 +237,12 @@ async fn handshake(
     }
 }
 
-/// Opens a bare TCP connection to `address` (`host:port`), without a timeout. Inter-broker connections have their own handshake.
+/// Opens a bare TCP connection to `address` (`host:port`), without a timeout. Inter-broker
+/// connections have their own handshake.
 pub(super) async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
-    race(resolve(address).await?, dial, Rank::of).await.map_err(|error| error.unwrap_or_else(no_addresses))
+    race(resolve(address).await?, dial, Rank::of)
+        .await
+        .map_err(|error| error.unwrap_or_else(no_addresses))
 }
 
 /// Returns the socket addresses to dial for `address` (`host:port`).
@@ -194,10 +258,15 @@ async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     reject_self_connection(TcpStream::connect(address).await?)
 }
 
-/// If nothing listens on a local port, the kernel may choose that port as the source port. The socket then connects to itself, and a
-/// broker that starts later cannot bind the port.
+/// If nothing listens on a local port, the kernel may choose that port as the source port. The
+/// socket then connects to itself, and a broker that starts later cannot bind the port.
 fn reject_self_connection(stream: TcpStream) -> io::Result<TcpStream> {
-    if stream.local_addr().ok().zip(stream.peer_addr().ok()).is_none_or(|(local, peer)| local != peer) {
+    if stream
+        .local_addr()
+        .ok()
+        .zip(stream.peer_addr().ok())
+        .is_none_or(|(local, peer)| local != peer)
+    {
         return Ok(stream);
     }
     // A normal close would keep the port in TIME_WAIT for a minute.
@@ -211,10 +280,15 @@ fn set_socket_options(stream: &TcpStream, config: &ClientConfig) -> io::Result<(
     stream.set_nodelay(true)
 }
 
-/// Starts an attempt for each address, at most [`ATTEMPT_DELAY`] apart, and returns the first success ("Happy Eyeballs", RFC 8305).
+/// Starts an attempt for each address, at most [`ATTEMPT_DELAY`] apart, and returns the first
+/// success ("Happy Eyeballs", RFC 8305).
 ///
 /// Fails with the error of the highest rank, or with `None` if there are no addresses.
-async fn race<T: Send + 'static, E: Send + 'static, F: Future<Output = Result<T, E>> + Send + 'static>(
+async fn race<
+    T: Send + 'static,
+    E: Send + 'static,
+    F: Future<Output = Result<T, E>> + Send + 'static,
+>(
     addresses: Vec<SocketAddr>,
     attempt: impl Fn(SocketAddr) -> F,
     rank: fn(&E) -> Rank,
@@ -279,13 +353,16 @@ mod tests {
 
     /// Races simulated attempts, each of which fails with its port as the errno.
     async fn race_ports(ports: &[i32]) -> Result<(), Option<i32>> {
-        let address = |port: &i32| SocketAddr::from(([127, 0, 0, 1], u16::try_from(*port).expect("a port")));
+        let address =
+            |port: &i32| SocketAddr::from(([127, 0, 0, 1], u16::try_from(*port).expect("a port")));
         let attempt = async |to: SocketAddr| match i32::from(to.port()) {
             HANGS => std::future::pending().await,
             SUCCEEDS => Ok(()),
             errno => Err(io::Error::from_raw_os_error(errno)),
         };
-        race(ports.iter().map(address).collect(), attempt, Rank::of).await.map_err(|error| error?.raw_os_error())
+        race(ports.iter().map(address).collect(), attempt, Rank::of)
+            .await
+            .map_err(|error| error?.raw_os_error())
     }
 
     #[tokio::test]
@@ -297,7 +374,10 @@ mod tests {
     #[tokio::test]
     async fn a_host_refuses_only_if_all_routable_addresses_do() {
         for (low, high) in [(ENETUNREACH, ECONNREFUSED), (ECONNREFUSED, EHOSTUNREACH)] {
-            assert_eq!([race_ports(&[low, high]).await, race_ports(&[high, low]).await], [Err(Some(high)); 2]);
+            assert_eq!(
+                [race_ports(&[low, high]).await, race_ports(&[high, low]).await],
+                [Err(Some(high)); 2]
+            );
         }
     }
 
@@ -308,7 +388,8 @@ mod tests {
         // No other test takes ports at this address.
         socket.bind("127.0.7.2:0".parse().expect("an address")).expect("binds");
         let address = socket.local_addr().expect("is bound");
-        let result = reject_self_connection(socket.connect(address).await.expect("connects to itself"));
+        let result =
+            reject_self_connection(socket.connect(address).await.expect("connects to itself"));
         assert_eq!(result.err().map(|error| error.kind()), Some(io::ErrorKind::ConnectionRefused));
         std::net::TcpListener::bind(address).expect("the port is free");
     }
@@ -316,7 +397,8 @@ mod tests {
     #[tokio::test]
     async fn keepalive_starts_before_a_load_balancer_drops_an_idle_connection() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
-        let stream = TcpStream::connect(listener.local_addr().expect("is bound")).await.expect("connects");
+        let stream =
+            TcpStream::connect(listener.local_addr().expect("is bound")).await.expect("connects");
         set_socket_options(&stream, &ClientConfig::default()).expect("is a socket");
         assert_eq!(nix::sys::socket::getsockopt(&stream, sockopt::KeepAlive), Ok(true));
         assert!(rustix::net::sockopt::tcp_keepidle(&stream).is_ok_and(|idle| idle.as_secs() < 240));

@@ -52,17 +52,37 @@ impl Client {
                 CoordinatorKey::Group(group) => (0, group),
                 CoordinatorKey::Transaction(id) => (1, id),
             };
-            let request = FindCoordinatorRequest { key: name.clone(), key_type, coordinator_keys: vec![name.clone()] };
+            let request = FindCoordinatorRequest {
+                key: name.clone(),
+                key_type,
+                coordinator_keys: vec![name.clone()],
+            };
             let response = self.request(Target::Any, &request).send().await?;
             let (id, advertised, code, message) = match response.coordinators.into_iter().next() {
-                Some(found) => (found.node_id, address(&found.host, found.port), found.error_code, found.error_message),
-                None => (response.node_id, address(&response.host, response.port), response.error_code, response.error_message),
+                Some(found) => (
+                    found.node_id,
+                    address(&found.host, found.port),
+                    found.error_code,
+                    found.error_message,
+                ),
+                None => (
+                    response.node_id,
+                    address(&response.host, response.port),
+                    response.error_code,
+                    response.error_message,
+                ),
             };
             ClientError::check(|| key.to_string(), code, message)?;
-            let coordinator =
-                BrokerId::new(id).ok_or_else(|| ClientError::broker(key.to_string(), ErrorCode::CoordinatorNotAvailable, None))?;
+            let coordinator = BrokerId::new(id).ok_or_else(|| {
+                ClientError::broker(key.to_string(), ErrorCode::CoordinatorNotAvailable, None)
+            })?;
             // If the coordinator has moved, another broker may now listen at its cached address.
-            if self.cluster().brokers.get(&coordinator).is_none_or(|known| known.address != advertised) {
+            if self
+                .cluster()
+                .brokers
+                .get(&coordinator)
+                .is_none_or(|known| known.address != advertised)
+            {
                 self.fetch_metadata(Topics::None, false).await?;
             }
             lock(&self.shared.coordinators).insert(key.clone(), coordinator);
@@ -76,9 +96,11 @@ impl Client {
         self.rotate_brokers();
     }
 
-    /// Sends the request with which a member leaves its group. It is retried for three seconds, unless no broker is reachable.
+    /// Sends the request with which a member leaves its group. It is retried for three seconds,
+    /// unless no broker is reachable.
     ///
-    /// Any final response counts as success, because a coordinator that rejects the request does not know the member.
+    /// Any final response counts as success, because a coordinator that rejects the request does
+    /// not know the member.
     pub(crate) async fn leave_group<R: ApiRequest<Response: Send> + Sync>(
         &self,
         group: &str,
@@ -90,7 +112,11 @@ impl Client {
         let response = client.request(Target::Coordinator(&key), request).retry(error_code).send();
         let Ok(response) = tokio::time::timeout(LEAVE_TIMEOUT, response).await else {
             let message = format!("no response within {} s", LEAVE_TIMEOUT.as_secs());
-            return Err(ClientError::broker(key.to_string(), ErrorCode::CoordinatorNotAvailable, Some(message)));
+            return Err(ClientError::broker(
+                key.to_string(),
+                ErrorCode::CoordinatorNotAvailable,
+                Some(message),
+            ));
         };
         response.map(drop)
     }
@@ -98,5 +124,10 @@ impl Client {
 
 /// Returns whether `code` means that the coordinator has moved or is not ready.
 pub(crate) fn is_coordinator_error(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator)
+    matches!(
+        code,
+        ErrorCode::CoordinatorLoadInProgress
+            | ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::NotCoordinator
+    )
 }

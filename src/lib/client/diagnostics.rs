@@ -1,4 +1,5 @@
-//! The typed causes of connection and authentication failures, which [`ClientError`](super::ClientError) carries only as text.
+//! The typed causes of connection and authentication failures, which
+//! [`ClientError`](super::ClientError) carries only as text.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,10 +14,11 @@ use super::socks::ProxyError;
 /// Brokers can advertise any number of addresses over time.
 const SERVERS_MAX: usize = 1024;
 
-/// Records the cause of each server's latest failure, so that an application can suggest a fix without parsing error messages.
+/// Records the cause of each server's latest failure, so that an application can suggest a fix
+/// without parsing error messages.
 ///
-/// It is part of [`ConnectOptions`](super::ConnectOptions). After an error, look up the server that the error names. Clones share their
-/// records, and several clients can use one instance.
+/// It is part of [`ConnectOptions`](super::ConnectOptions). After an error, look up the server that
+/// the error names. Clones share their records, and several clients can use one instance.
 #[derive(Clone, Debug, Default)]
 pub struct Diagnostics(Arc<Mutex<BTreeMap<String, Failures>>>);
 
@@ -32,7 +34,8 @@ struct Failures {
 pub enum ConnectFailure {
     /// The DNS lookup timed out.
     DnsTimeout,
-    /// The broker closed the connection. A listener that requires SASL does so without giving a reason.
+    /// The broker closed the connection. A listener that requires SASL does so without giving a
+    /// reason.
     Closed,
     /// The server reset the connection.
     Reset,
@@ -93,16 +96,20 @@ pub enum AuthFailure {
 }
 
 impl Diagnostics {
-    /// Returns the cause of the latest failed connection to `server`, or `None` if it has no [`ConnectFailure`].
+    /// Returns the cause of the latest failed connection to `server`, or `None` if it has no
+    /// [`ConnectFailure`].
     ///
-    /// `server` is an address in [`NoBroker`](super::ClientError::NoBroker), or the source in [`NoToken`](super::ClientError::NoToken).
+    /// `server` is an address in [`NoBroker`](super::ClientError::NoBroker), or the source in
+    /// [`NoToken`](super::ClientError::NoToken).
     pub fn connect_failure(&self, server: &str) -> Option<ConnectFailure> {
         lock(&self.0).get(server)?.connect
     }
 
-    /// Returns the cause of the latest failed authentication to `server`, or `None` if it has no [`AuthFailure`].
+    /// Returns the cause of the latest failed authentication to `server`, or `None` if it has no
+    /// [`AuthFailure`].
     ///
-    /// `server` is the address in [`Login`](super::ClientError::Login), or the source in [`NoToken`](super::ClientError::NoToken).
+    /// `server` is the address in [`Login`](super::ClientError::Login), or the source in
+    /// [`NoToken`](super::ClientError::NoToken).
     pub fn auth_failure(&self, server: &str) -> Option<AuthFailure> {
         lock(&self.0).get(server)?.auth
     }
@@ -126,7 +133,8 @@ impl Diagnostics {
 }
 
 impl ConnectFailure {
-    /// Classifies a socket or TLS error. The meaning of an unexpected EOF depends on the phase, so callers classify that.
+    /// Classifies a socket or TLS error. The meaning of an unexpected EOF depends on the phase, so
+    /// callers classify that.
     pub(crate) fn from_io(error: &io::Error) -> Option<ConnectFailure> {
         if let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<ProxyError>()) {
             return Some(error.cause);
@@ -136,8 +144,12 @@ impl ConnectFailure {
         }
         let inner = error.get_ref()?;
         match inner.downcast_ref() {
-            Some(rustls::Error::InvalidCertificate(error)) => Some(ConnectFailure::Certificate(certificate_problem(error))),
-            Some(rustls::Error::AlertReceived(alert)) if rejects_certificate(*alert) => Some(ConnectFailure::ClientCertificateRejected),
+            Some(rustls::Error::InvalidCertificate(error)) => {
+                Some(ConnectFailure::Certificate(certificate_problem(error)))
+            }
+            Some(rustls::Error::AlertReceived(alert)) if rejects_certificate(*alert) => {
+                Some(ConnectFailure::ClientCertificateRejected)
+            }
             Some(rustls::Error::AlertReceived(_)) => Some(ConnectFailure::TlsAlert),
             Some(_) => None,
             // The HTTP client wraps errors to name the proxy.
@@ -149,10 +161,18 @@ impl ConnectFailure {
 fn certificate_problem(error: &CertificateError) -> CertificateProblem {
     match error {
         CertificateError::UnknownIssuer => CertificateProblem::UnknownIssuer,
-        CertificateError::Other(other) if other.0.is::<CaUsedAsEndEntity>() => CertificateProblem::SelfSigned,
-        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => CertificateProblem::WrongName,
-        CertificateError::Expired | CertificateError::ExpiredContext { .. } => CertificateProblem::Expired,
-        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => CertificateProblem::NotYetValid,
+        CertificateError::Other(other) if other.0.is::<CaUsedAsEndEntity>() => {
+            CertificateProblem::SelfSigned
+        }
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            CertificateProblem::WrongName
+        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            CertificateProblem::Expired
+        }
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            CertificateProblem::NotYetValid
+        }
         _ => CertificateProblem::Other,
     }
 }
@@ -195,7 +215,11 @@ mod tests {
             (false, alert(AlertDescription::DecodeError), Some(ConnectFailure::UnexpectedTls)),
             (false, b"HTTP/1.1 400".to_vec(), None),
             (true, Vec::new(), Some(ConnectFailure::TlsHandshakeClosed)),
-            (true, alert(AlertDescription::UnknownCA), Some(ConnectFailure::ClientCertificateRejected)),
+            (
+                true,
+                alert(AlertDescription::UnknownCA),
+                Some(ConnectFailure::ClientCertificateRejected),
+            ),
             (true, alert(AlertDescription::HandshakeFailure), Some(ConnectFailure::TlsAlert)),
         ] {
             let mut config = ClientConfig::default();
@@ -218,13 +242,22 @@ mod tests {
     #[tokio::test]
     async fn rejected_credentials_are_recorded() {
         let broker = FakeBroker::start(|api, _| {
-            Some(if api == ApiKey::SaslAuthenticate { ErrorCode::SaslAuthenticationFailed } else { ErrorCode::None })
+            Some(if api == ApiKey::SaslAuthenticate {
+                ErrorCode::SaslAuthenticationFailed
+            } else {
+                ErrorCode::None
+            })
         })
         .await;
         let client = broker.sasl_client();
         let diagnostics = Diagnostics::default();
         let address = &client.config().bootstrap_servers[0];
-        assert!(Connector::new(ConnectOptions::new(diagnostics.clone())).connect(address, client.config()).await.is_err());
+        assert!(
+            Connector::new(ConnectOptions::new(diagnostics.clone()))
+                .connect(address, client.config())
+                .await
+                .is_err()
+        );
         assert_eq!(diagnostics.auth_failure(address), Some(AuthFailure::Credentials));
     }
 }

@@ -7,7 +7,8 @@ use crate::types::{TopicName, TopicNameError, TopicPartition};
 use crate::wire::codec::DecodeError;
 use crate::wire::error::ErrorCode;
 
-/// The marker in the `error_message` of a Produce response. See [`ClientError::is_blocked_by_earlier_batch`].
+/// The marker in the `error_message` of a Produce response. See
+/// [`ClientError::is_blocked_by_earlier_batch`].
 const EARLIER_BATCH: &str = "an earlier batch";
 
 /// A failed attempt to reach one server.
@@ -118,8 +119,8 @@ pub enum ClientError {
         /// The topic name.
         topic: TopicName,
     },
-    /// The topic was deleted and recreated before the partition was read to its end. For callers that treat
-    /// [`Event::Remade`](super::Event::Remade) as an error.
+    /// The topic was deleted and recreated before the partition was read to its end. For callers
+    /// that treat [`Event::Remade`](super::Event::Remade) as an error.
     #[error("{tp} was not read to its end: the topic was deleted and recreated")]
     Remade {
         /// The partition.
@@ -153,8 +154,12 @@ pub enum ClientError {
         /// The partition.
         tp: TopicPartition,
     },
-    /// The log was truncated below the consumer's position, typically by an unclean leader election.
-    #[error("{tp}: the log was truncated at or before offset {end}; records already consumed before position {offset} no longer exist")]
+    /// The log was truncated below the consumer's position, typically by an unclean leader
+    /// election.
+    #[error(
+        "{tp}: the log was truncated at or before offset {end}; records already consumed before \
+         position {offset} no longer exist"
+    )]
     Truncated {
         /// The partition.
         tp: TopicPartition,
@@ -163,8 +168,8 @@ pub enum ClientError {
         /// An upper bound on the offset at which the log diverged.
         end: i64,
     },
-    /// The API was used incorrectly: for example, a commit without `group.id`, a manual assignment after subscribing, or a string that is
-    /// too long for the protocol.
+    /// The API was used incorrectly: for example, a commit without `group.id`, a manual assignment
+    /// after subscribing, or a string that is too long for the protocol.
     #[error("{0}")]
     Usage(&'static str),
     /// The topic name is invalid.
@@ -181,25 +186,29 @@ pub enum ClientError {
         /// The limit.
         bytes_max: usize,
     },
-    /// Another producer took over the transactional id, or the transaction timed out. The producer can only be closed.
+    /// Another producer took over the transactional id, or the transaction timed out. The producer
+    /// can only be closed.
     #[error(
-        "transactional id '{transactional_id}' is fenced: another producer uses it, or a transaction was open longer than \
-         transaction.timeout.ms"
+        "transactional id '{transactional_id}' is fenced: another producer uses it, or a \
+         transaction was open longer than transaction.timeout.ms"
     )]
     Fenced {
         /// The transactional id.
         transactional_id: String,
     },
-    /// A transaction commit got no definite response. The transaction is either committed or will be aborted.
-    #[error("transactional id '{transactional_id}': the outcome of the commit is unknown: {reason}")]
+    /// A transaction commit got no definite response. The transaction is either committed or will
+    /// be aborted.
+    #[error(
+        "transactional id '{transactional_id}': the outcome of the commit is unknown: {reason}"
+    )]
     Undecided {
         /// The transactional id.
         transactional_id: String,
         /// Why the commit request failed.
         reason: Box<ClientError>,
     },
-    /// A request was sent but got no definite response, so its change may have been applied. [`ClientError::code`] and
-    /// [`ClientError::is_retriable`] use the wrapped error.
+    /// A request was sent but got no definite response, so its change may have been applied.
+    /// [`ClientError::code`] and [`ClientError::is_retriable`] use the wrapped error.
     #[error("{0}; the change may still have been applied")]
     Unsure(Box<ClientError>),
     /// The producer or consumer was closed.
@@ -236,36 +245,52 @@ pub(super) fn partitions_text(count: usize) -> String {
 }
 
 fn attempts_text(tried: &[FailedAttempt]) -> String {
-    let each: Vec<String> = tried.iter().map(|tried| format!("{} ({})", tried.address, tried.reason)).collect();
+    let each: Vec<String> =
+        tried.iter().map(|tried| format!("{} ({})", tried.address, tried.reason)).collect();
     each.join(", ")
 }
 
-/// Returns the broker's message followed by the error code, or only the code if the message adds nothing.
+/// Returns the broker's message followed by the error code, or only the code if the message adds
+/// nothing.
 fn broker_text(code: ErrorCode, message: Option<&str>) -> String {
     match message {
         // After an authorization failure, Kafka may send a dump of the whole request.
         Some(message) if message.contains("Request(processor=") => code.name().to_owned(),
-        Some(message) if !message.is_empty() && message != code.name() => format!("{message} ({code})"),
+        Some(message) if !message.is_empty() && message != code.name() => {
+            format!("{message} ({code})")
+        }
         Some(_) | None => code.name().to_owned(),
     }
 }
 
 impl ClientError {
     /// Creates a [`ClientError::Broker`].
-    pub fn broker(subject: impl Into<String>, code: ErrorCode, message: Option<String>) -> ClientError {
+    pub fn broker(
+        subject: impl Into<String>,
+        code: ErrorCode,
+        message: Option<String>,
+    ) -> ClientError {
         ClientError::Broker { subject: subject.into(), code, message }
     }
 
     /// Returns a [`ClientError::Broker`] unless `code` is NONE.
-    pub(crate) fn check(subject: impl FnOnce() -> String, code: i16, message: Option<String>) -> Result<(), ClientError> {
+    pub(crate) fn check(
+        subject: impl FnOnce() -> String,
+        code: i16,
+        message: Option<String>,
+    ) -> Result<(), ClientError> {
         match ErrorCode::from(code) {
             ErrorCode::None => Ok(()),
             code => Err(ClientError::broker(subject(), code, message)),
         }
     }
 
-    /// Like [`ClientError::check`], for the code and message of one item of a request. An item that the response omits has failed.
-    pub(crate) fn check_item(subject: impl FnOnce() -> String, result: Option<(i16, Option<String>)>) -> Result<(), ClientError> {
+    /// Like [`ClientError::check`], for the code and message of one item of a request. An item that
+    /// the response omits has failed.
+    pub(crate) fn check_item(
+        subject: impl FnOnce() -> String,
+        result: Option<(i16, Option<String>)>,
+    ) -> Result<(), ClientError> {
         let (code, message) = result.unwrap_or((ErrorCode::UnknownServerError.code(), None));
         ClientError::check(subject, code, message)
     }
@@ -275,7 +300,8 @@ impl ClientError {
         if let ClientError::Broker { code, .. } = self.reason() { Some(*code) } else { None }
     }
 
-    /// Wraps the error in [`ClientError::Unsure`] if a write is in doubt. An error that is not retriable is a final response.
+    /// Wraps the error in [`ClientError::Unsure`] if a write is in doubt. An error that is not
+    /// retriable is a final response.
     pub(crate) fn in_doubt_if(self, in_doubt: bool) -> ClientError {
         if in_doubt && self.is_retriable() { ClientError::Unsure(Box::new(self)) } else { self }
     }
@@ -284,14 +310,18 @@ impl ClientError {
         if let ClientError::Unsure(reason) = self { reason } else { self }
     }
 
-    /// Returns whether the broker lacks the API or feature. Some services advertise an API and then reject every request for it.
+    /// Returns whether the broker lacks the API or feature. Some services advertise an API and then
+    /// reject every request for it.
     pub fn is_unsupported(&self) -> bool {
-        matches!(self, ClientError::Unsupported { .. }) || self.code() == Some(ErrorCode::UnsupportedVersion)
+        matches!(self, ClientError::Unsupported { .. })
+            || self.code() == Some(ErrorCode::UnsupportedVersion)
     }
 
-    /// Returns whether a klog broker rejected a batch only because it had rejected an earlier batch of the same producer.
+    /// Returns whether a klog broker rejected a batch only because it had rejected an earlier batch
+    /// of the same producer.
     ///
-    /// The protocol has no error code for that, so the broker reuses an unrelated retriable code and explains it in the response.
+    /// The protocol has no error code for that, so the broker reuses an unrelated retriable code
+    /// and explains it in the response.
     pub fn is_blocked_by_earlier_batch(&self) -> bool {
         matches!(self.reason(), ClientError::Broker { message: Some(message), .. } if message.contains(EARLIER_BATCH))
     }
@@ -312,53 +342,83 @@ impl ClientError {
 
     /// Returns whether the client could not connect at all. Such errors are retried only briefly.
     pub(crate) fn is_connect_error(&self) -> bool {
-        matches!(self, ClientError::NoBroker { .. } | ClientError::Connect { .. } | ClientError::NoToken { .. })
+        matches!(
+            self,
+            ClientError::NoBroker { .. }
+                | ClientError::Connect { .. }
+                | ClientError::NoToken { .. }
+        )
     }
 
     /// Copies the error for another caller. An I/O error keeps only its kind and message.
     pub(crate) fn duplicate(&self) -> ClientError {
         match self {
             ClientError::NoBroker { tried } => ClientError::NoBroker { tried: tried.clone() },
-            ClientError::Connect { address, source } => {
-                ClientError::Connect { address: address.clone(), source: io::Error::new(source.kind(), source.to_string()) }
-            }
+            ClientError::Connect { address, source } => ClientError::Connect {
+                address: address.clone(),
+                source: io::Error::new(source.kind(), source.to_string()),
+            },
             ClientError::Disconnected { address, api, reason } => {
                 ClientError::Disconnected { address: address.clone(), api, reason: reason.clone() }
             }
-            ClientError::Login { address, user, reason } => {
-                ClientError::Login { address: address.clone(), user: user.clone(), reason: reason.clone() }
+            ClientError::Login { address, user, reason } => ClientError::Login {
+                address: address.clone(),
+                user: user.clone(),
+                reason: reason.clone(),
+            },
+            ClientError::NoToken { from, reason } => {
+                ClientError::NoToken { from: from.clone(), reason: reason.clone() }
             }
-            ClientError::NoToken { from, reason } => ClientError::NoToken { from: from.clone(), reason: reason.clone() },
-            ClientError::Timeout { what, after, setting } => ClientError::Timeout { what: what.clone(), after: *after, setting },
-            ClientError::Broker { subject, code, message } => {
-                ClientError::Broker { subject: subject.clone(), code: *code, message: message.clone() }
+            ClientError::Timeout { what, after, setting } => {
+                ClientError::Timeout { what: what.clone(), after: *after, setting }
             }
+            ClientError::Broker { subject, code, message } => ClientError::Broker {
+                subject: subject.clone(),
+                code: *code,
+                message: message.clone(),
+            },
             ClientError::Unsupported { address, feature } => {
                 ClientError::Unsupported { address: address.clone(), feature: feature.clone() }
             }
-            ClientError::Malformed { address, api, source } => ClientError::Malformed { address: address.clone(), api, source: *source },
-            ClientError::CorruptRecords { tp, offset, reason } => {
-                ClientError::CorruptRecords { tp: tp.clone(), offset: *offset, reason: reason.clone() }
+            ClientError::Malformed { address, api, source } => {
+                ClientError::Malformed { address: address.clone(), api, source: *source }
             }
-            ClientError::UnknownTopic { topic } => ClientError::UnknownTopic { topic: topic.clone() },
+            ClientError::CorruptRecords { tp, offset, reason } => ClientError::CorruptRecords {
+                tp: tp.clone(),
+                offset: *offset,
+                reason: reason.clone(),
+            },
+            ClientError::UnknownTopic { topic } => {
+                ClientError::UnknownTopic { topic: topic.clone() }
+            }
             ClientError::UnknownPartition { tp, partitions_count } => {
-                ClientError::UnknownPartition { tp: tp.clone(), partitions_count: *partitions_count }
+                ClientError::UnknownPartition {
+                    tp: tp.clone(),
+                    partitions_count: *partitions_count,
+                }
             }
             ClientError::Remade { tp } => ClientError::Remade { tp: tp.clone() },
             ClientError::NoLeader { tp } => ClientError::NoLeader { tp: tp.clone() },
-            ClientError::OffsetOutOfRange { tp, offset } => ClientError::OffsetOutOfRange { tp: tp.clone(), offset: *offset },
+            ClientError::OffsetOutOfRange { tp, offset } => {
+                ClientError::OffsetOutOfRange { tp: tp.clone(), offset: *offset }
+            }
             ClientError::NoOffset { tp } => ClientError::NoOffset { tp: tp.clone() },
-            ClientError::Truncated { tp, offset, end } => ClientError::Truncated { tp: tp.clone(), offset: *offset, end: *end },
+            ClientError::Truncated { tp, offset, end } => {
+                ClientError::Truncated { tp: tp.clone(), offset: *offset, end: *end }
+            }
             ClientError::Usage(text) => ClientError::Usage(text),
             ClientError::TopicName(error) => ClientError::TopicName(error.clone()),
             ClientError::Config(error) => ClientError::Config(error.clone()),
             ClientError::RecordTooLarge { bytes_len, bytes_max } => {
                 ClientError::RecordTooLarge { bytes_len: *bytes_len, bytes_max: *bytes_max }
             }
-            ClientError::Fenced { transactional_id } => ClientError::Fenced { transactional_id: transactional_id.clone() },
-            ClientError::Undecided { transactional_id, reason } => {
-                ClientError::Undecided { transactional_id: transactional_id.clone(), reason: Box::new(reason.duplicate()) }
+            ClientError::Fenced { transactional_id } => {
+                ClientError::Fenced { transactional_id: transactional_id.clone() }
             }
+            ClientError::Undecided { transactional_id, reason } => ClientError::Undecided {
+                transactional_id: transactional_id.clone(),
+                reason: Box::new(reason.duplicate()),
+            },
             ClientError::Unsure(reason) => ClientError::Unsure(Box::new(reason.duplicate())),
             ClientError::Closed(what) => ClientError::Closed(what),
         }

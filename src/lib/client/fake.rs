@@ -1,4 +1,5 @@
-//! A scripted broker for the client's unit tests. It is the only broker of its cluster, and coordinates every group and transaction.
+//! A scripted broker for the client's unit tests. It is the only broker of its cluster, and
+//! coordinates every group and transaction.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,12 +12,19 @@ use tokio::sync::watch;
 use super::{Client, ClientConfig};
 use crate::types::Uuid;
 use crate::wire::api::ApiKey;
-use crate::wire::api::k00_produce::{ProduceResponse, ResponsePartitionResponse, ResponseTopic as ProducedTopic};
-use crate::wire::api::k02_list_offsets::{
-    ListOffsetsRequest, ListOffsetsResponse, ResponsePartition as ListedPartition, ResponseTopic as ListedTopic,
+use crate::wire::api::k00_produce::{
+    ProduceResponse, ResponsePartitionResponse, ResponseTopic as ProducedTopic,
 };
-use crate::wire::api::k03_metadata::{MetadataResponse, ResponseBroker, ResponsePartition, ResponseTopic};
-use crate::wire::api::k08_offset_commit::{OffsetCommitResponse, ResponsePartition as CommittedPartition, ResponseTopic as CommittedTopic};
+use crate::wire::api::k02_list_offsets::{
+    ListOffsetsRequest, ListOffsetsResponse, ResponsePartition as ListedPartition,
+    ResponseTopic as ListedTopic,
+};
+use crate::wire::api::k03_metadata::{
+    MetadataResponse, ResponseBroker, ResponsePartition, ResponseTopic,
+};
+use crate::wire::api::k08_offset_commit::{
+    OffsetCommitResponse, ResponsePartition as CommittedPartition, ResponseTopic as CommittedTopic,
+};
 use crate::wire::api::k10_find_coordinator::{FindCoordinatorResponse, ResponseCoordinator};
 use crate::wire::api::k11_join_group::{JoinGroupResponse, ResponseMember};
 use crate::wire::api::k13_leave_group::LeaveGroupResponse;
@@ -24,7 +32,9 @@ use crate::wire::api::k14_sync_group::SyncGroupResponse;
 use crate::wire::api::k17_sasl_handshake::SaslHandshakeResponse;
 use crate::wire::api::k18_api_versions::{ApiVersionsResponse, ResponseApiKey};
 use crate::wire::api::k22_init_producer_id::InitProducerIdResponse;
-use crate::wire::api::k24_add_partitions_to_txn::{AddPartitionsToTxnResponse, ResponseResultsByPartition, ResponseTopic as JoinedTopic};
+use crate::wire::api::k24_add_partitions_to_txn::{
+    AddPartitionsToTxnResponse, ResponseResultsByPartition, ResponseTopic as JoinedTopic,
+};
 use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnResponse;
 use crate::wire::api::k26_end_txn::EndTxnResponse;
 use crate::wire::api::k36_sasl_authenticate::SaslAuthenticateResponse;
@@ -34,10 +44,11 @@ use crate::wire::consumer_protocol::Subscription;
 use crate::wire::error::ErrorCode;
 use crate::wire::header::{RequestHeader, write_response_header};
 
-/// Chooses the error code for a request, given all requests received so far, including this one. `None` delays the response, and the script
-/// is called again when the next request arrives.
+/// Chooses the error code for a request, given all requests received so far, including this one.
+/// `None` delays the response, and the script is called again when the next request arrives.
 ///
-/// For FindCoordinator, BROKER_NOT_AVAILABLE names a dead broker, as a cluster does until it fences that broker.
+/// For FindCoordinator, BROKER_NOT_AVAILABLE names a dead broker, as a cluster does until it fences
+/// that broker.
 pub(super) type Script = fn(ApiKey, &[ApiKey]) -> Option<ErrorCode>;
 
 /// Returns the supported versions of an API, or `None` if the broker lacks it.
@@ -65,13 +76,28 @@ impl FakeBroker {
 
     /// Starts a broker whose ListOffsets responses are delayed.
     pub(super) async fn start_slow(list_offsets_delay: Duration) -> Arc<FakeBroker> {
-        FakeBroker::serve(|api| Some(api.versions()), |_, _| Some(ErrorCode::None), list_offsets_delay).await
+        FakeBroker::serve(
+            |api| Some(api.versions()),
+            |_, _| Some(ErrorCode::None),
+            list_offsets_delay,
+        )
+        .await
     }
 
-    async fn serve(versions: Versions, script: Script, list_offsets_delay: Duration) -> Arc<FakeBroker> {
+    async fn serve(
+        versions: Versions,
+        script: Script,
+        list_offsets_delay: Duration,
+    ) -> Arc<FakeBroker> {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("binds");
         let address = listener.local_addr().expect("is bound");
-        let broker = Arc::new(FakeBroker { address, script, versions, list_offsets_delay, received: watch::Sender::default() });
+        let broker = Arc::new(FakeBroker {
+            address,
+            script,
+            versions,
+            list_offsets_delay,
+            received: watch::Sender::default(),
+        });
         let serving = Arc::clone(&broker);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -93,7 +119,11 @@ impl FakeBroker {
     /// Returns a client that authenticates with SASL/PLAIN.
     pub(super) fn sasl_client(&self) -> Client {
         self.client(|config| {
-            for (key, value) in [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "PLAIN"), ("sasl.username", "u")] {
+            for (key, value) in [
+                ("security.protocol", "SASL_PLAINTEXT"),
+                ("sasl.mechanism", "PLAIN"),
+                ("sasl.username", "u"),
+            ] {
                 config.set(key, value).expect("is known");
             }
         })
@@ -106,7 +136,9 @@ impl FakeBroker {
 
     /// Waits until `count` requests of `api` have arrived.
     pub(super) async fn wait_for(&self, api: ApiKey, count: usize) {
-        let has_arrived = |received: &Vec<ApiKey>| count <= received.iter().filter(|received| **received == api).count();
+        let has_arrived = |received: &Vec<ApiKey>| {
+            count <= received.iter().filter(|received| **received == api).count()
+        };
         self.received.subscribe().wait_for(has_arrived).await.expect("is served");
     }
 
@@ -120,19 +152,36 @@ impl FakeBroker {
             let mut received = self.received.subscribe();
             self.received.send_modify(|received| received.push(api));
             let mut code = None;
-            let _ = received.wait_for(|received| (self.script)(api, received).inspect(|script| code = Some(*script)).is_some()).await;
+            let _ = received
+                .wait_for(|received| {
+                    (self.script)(api, received).inspect(|script| code = Some(*script)).is_some()
+                })
+                .await;
             if api == ApiKey::ListOffsets {
                 tokio::time::sleep(self.list_offsets_delay).await;
             }
             let mut out = Writer::default();
             write_response_header(api, header.version, header.correlation_id, &mut out);
-            self.write_response(api, header.version, code.expect("waited for"), &mut input, &mut out);
+            self.write_response(
+                api,
+                header.version,
+                code.expect("waited for"),
+                &mut input,
+                &mut out,
+            );
             let len = i32::try_from(out.bytes.len()).expect("is short");
             stream.write_all(&[&len.to_be_bytes()[..], &out.bytes].concat()).await?;
         }
     }
 
-    fn write_response(&self, api: ApiKey, version: i16, code: ErrorCode, input: &mut Reader, out: &mut Writer) {
+    fn write_response(
+        &self,
+        api: ApiKey,
+        version: i16,
+        code: ErrorCode,
+        input: &mut Reader,
+        out: &mut Writer,
+    ) {
         let v = api.version(version);
         let error_code = code.code();
         let topic_id = Uuid::from_bytes([7; 16]);
@@ -145,12 +194,22 @@ impl FakeBroker {
                     let (min_version, max_version) = (self.versions)(*api)?;
                     Some(ResponseApiKey { api_key: api.number(), min_version, max_version })
                 };
-                ApiVersionsResponse { error_code, api_keys: ApiKey::ALL.iter().filter_map(range).collect(), ..<_>::default() }.put(v, out);
+                ApiVersionsResponse {
+                    error_code,
+                    api_keys: ApiKey::ALL.iter().filter_map(range).collect(),
+                    ..<_>::default()
+                }
+                .put(v, out);
             }
             ApiKey::Metadata => {
                 let broker = ResponseBroker { node_id, host, port, rack: None };
                 let partition = ResponsePartition { leader_id: node_id, ..<_>::default() };
-                let topic = ResponseTopic { name: Some("t".to_owned()), topic_id, partitions: vec![partition], ..<_>::default() };
+                let topic = ResponseTopic {
+                    name: Some("t".to_owned()),
+                    topic_id,
+                    partitions: vec![partition],
+                    ..<_>::default()
+                };
                 let cluster_id = Some("fake".to_owned());
                 MetadataResponse {
                     error_code,
@@ -164,51 +223,91 @@ impl FakeBroker {
             }
             ApiKey::Produce => {
                 let partition = ResponsePartitionResponse { error_code, ..<_>::default() };
-                let topic = ProducedTopic { name: "t".to_owned(), topic_id, partition_responses: vec![partition] };
+                let topic = ProducedTopic {
+                    name: "t".to_owned(),
+                    topic_id,
+                    partition_responses: vec![partition],
+                };
                 ProduceResponse { responses: vec![topic], ..<_>::default() }.put(v, out);
             }
             // The log starts with seven old records, and gains a new one after each request.
             ApiKey::ListOffsets => {
-                let timestamp = ListOffsetsRequest::get(v, input).expect("a request").topics.remove(0).partitions.remove(0).timestamp;
+                let timestamp = ListOffsetsRequest::get(v, input)
+                    .expect("a request")
+                    .topics
+                    .remove(0)
+                    .partitions
+                    .remove(0)
+                    .timestamp;
                 let end = 6 + i64::try_from(self.received(api)).expect("are few");
                 let offset = match timestamp {
                     -1 => end,
                     0.. if end <= 7 => -1,
                     _ => 7,
                 };
-                let topic = ListedTopic { name: "t".to_owned(), partitions: vec![ListedPartition { offset, ..<_>::default() }] };
+                let topic = ListedTopic {
+                    name: "t".to_owned(),
+                    partitions: vec![ListedPartition { offset, ..<_>::default() }],
+                };
                 ListOffsetsResponse { topics: vec![topic], ..<_>::default() }.put(v, out);
             }
             ApiKey::FindCoordinator => {
                 let is_gone = code == ErrorCode::BrokerNotAvailable;
-                let (node_id, error_code) = if is_gone { (node_id + 1, ErrorCode::None.code()) } else { (node_id, error_code) };
-                let found = ResponseCoordinator { node_id, host, port, error_code, ..<_>::default() };
+                let (node_id, error_code) = if is_gone {
+                    (node_id + 1, ErrorCode::None.code())
+                } else {
+                    (node_id, error_code)
+                };
+                let found =
+                    ResponseCoordinator { node_id, host, port, error_code, ..<_>::default() };
                 FindCoordinatorResponse { coordinators: vec![found], ..<_>::default() }.put(v, out);
             }
-            // Every member rejoins as the leader of a group that subscribes to one topic, and keeps its assignment.
+            // Every member rejoins as the leader of a group that subscribes to one topic, and keeps
+            // its assignment.
             ApiKey::JoinGroup => {
-                let metadata = Subscription { topics: vec!["t".to_owned()], ..<_>::default() }.encode();
+                let metadata =
+                    Subscription { topics: vec!["t".to_owned()], ..<_>::default() }.encode();
                 let members = vec![ResponseMember { metadata, ..<_>::default() }];
-                JoinGroupResponse { error_code, skip_assignment: true, members, ..<_>::default() }.put(v, out);
+                JoinGroupResponse { error_code, skip_assignment: true, members, ..<_>::default() }
+                    .put(v, out);
             }
             ApiKey::OffsetCommit => {
                 let partitions = vec![CommittedPartition { partition_index: 0, error_code }];
                 let topic = CommittedTopic { name: "t".to_owned(), topic_id, partitions };
                 OffsetCommitResponse { topics: vec![topic], ..<_>::default() }.put(v, out);
             }
-            ApiKey::AddOffsetsToTxn => AddOffsetsToTxnResponse { error_code, ..<_>::default() }.put(v, out),
+            ApiKey::AddOffsetsToTxn => {
+                AddOffsetsToTxnResponse { error_code, ..<_>::default() }.put(v, out)
+            }
             ApiKey::LeaveGroup => LeaveGroupResponse { error_code, ..<_>::default() }.put(v, out),
             ApiKey::SyncGroup => SyncGroupResponse { error_code, ..<_>::default() }.put(v, out),
-            ApiKey::InitProducerId => InitProducerIdResponse { error_code, ..<_>::default() }.put(v, out),
-            ApiKey::AddPartitionsToTxn => {
-                let partition = ResponseResultsByPartition { partition_index: 0, partition_error_code: error_code };
-                let topic = JoinedTopic { name: "t".to_owned(), results_by_partition: vec![partition] };
-                AddPartitionsToTxnResponse { results_by_topic_v3_and_below: vec![topic], ..<_>::default() }.put(v, out);
+            ApiKey::InitProducerId => {
+                InitProducerIdResponse { error_code, ..<_>::default() }.put(v, out)
             }
-            ApiKey::ConsumerGroupHeartbeat => ConsumerGroupHeartbeatResponse { error_code, ..<_>::default() }.put(v, out),
-            ApiKey::SaslHandshake => SaslHandshakeResponse { error_code, ..<_>::default() }.put(v, out),
+            ApiKey::AddPartitionsToTxn => {
+                let partition = ResponseResultsByPartition {
+                    partition_index: 0,
+                    partition_error_code: error_code,
+                };
+                let topic =
+                    JoinedTopic { name: "t".to_owned(), results_by_partition: vec![partition] };
+                AddPartitionsToTxnResponse {
+                    results_by_topic_v3_and_below: vec![topic],
+                    ..<_>::default()
+                }
+                .put(v, out);
+            }
+            ApiKey::ConsumerGroupHeartbeat => {
+                ConsumerGroupHeartbeatResponse { error_code, ..<_>::default() }.put(v, out)
+            }
+            ApiKey::SaslHandshake => {
+                SaslHandshakeResponse { error_code, ..<_>::default() }.put(v, out)
+            }
             // Sessions expire immediately.
-            ApiKey::SaslAuthenticate => SaslAuthenticateResponse { error_code, session_lifetime_ms: 1, ..<_>::default() }.put(v, out),
+            ApiKey::SaslAuthenticate => {
+                SaslAuthenticateResponse { error_code, session_lifetime_ms: 1, ..<_>::default() }
+                    .put(v, out)
+            }
             ApiKey::EndTxn => EndTxnResponse { error_code, ..<_>::default() }.put(v, out),
             other => unreachable!("no test sends {}", other.name()),
         }

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use super::consumer::protocol::{Subscription, decode_assignment};
 use crate::types::TopicPartition;
 use crate::wire::codec::DecodeError;
-use crate::wire::group_records::{GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitValue};
+use crate::wire::group_records::{
+    GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitValue,
+};
 use crate::wire::records::ControlType;
 use crate::wire::txn_records::{TransactionLogKey, TransactionLogValue};
 
@@ -16,7 +18,8 @@ pub const GROUPS_TOPIC: &str = "__consumer_offsets";
 /// The internal topic that stores the state of transactions.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
-/// A record of an internal topic, or a transaction marker in any topic. A value of `None` is a tombstone.
+/// A record of an internal topic, or a transaction marker in any topic. A value of `None` is a
+/// tombstone.
 #[derive(Clone, Debug, PartialEq)]
 pub enum InternalRecord {
     /// A group's committed offset for a partition.
@@ -103,19 +106,30 @@ pub struct GroupStateMember {
 }
 
 impl InternalRecord {
-    /// Decodes a record of `topic`. Returns `None` for an ordinary record, and for a record type of a newer Kafka.
-    pub fn decode(topic: &str, is_control: bool, key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<InternalRecord>, DecodeError> {
+    /// Decodes a record of `topic`. Returns `None` for an ordinary record, and for a record type of
+    /// a newer Kafka.
+    pub fn decode(
+        topic: &str,
+        is_control: bool,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+    ) -> Result<Option<InternalRecord>, DecodeError> {
         let Some(key) = key else { return Ok(None) };
         if is_control {
             let coordinator_epoch = value.and_then(ControlType::coordinator_epoch);
-            return Ok(ControlType::from_key(key).map(|control| InternalRecord::Marker { control, coordinator_epoch }));
+            return Ok(ControlType::from_key(key)
+                .map(|control| InternalRecord::Marker { control, coordinator_epoch }));
         }
         let key = Bytes::copy_from_slice(key);
         let value = value.map(Bytes::copy_from_slice);
         match topic {
             GROUPS_TOPIC => group_record(&key, value),
             TRANSACTIONS_TOPIC => {
-                let Some(TransactionLogKey { transactional_id: id }) = TransactionLogKey::decode(&key)? else { return Ok(None) };
+                let Some(TransactionLogKey { transactional_id: id }) =
+                    TransactionLogKey::decode(&key)?
+                else {
+                    return Ok(None);
+                };
                 let state = value.as_ref().map(TransactionLogValue::decode).transpose()?;
                 Ok(Some(InternalRecord::Transaction { id, state }))
             }
@@ -128,7 +142,12 @@ fn group_record(key: &Bytes, value: Option<Bytes>) -> Result<Option<InternalReco
     Ok(match GroupRecordKey::decode(key)? {
         Some(GroupRecordKey::Offset(key)) => {
             let committed = value.as_ref().map(OffsetCommitValue::decode).transpose()?;
-            Some(InternalRecord::Offset { group: key.group, topic: key.topic, partition: key.partition, committed })
+            Some(InternalRecord::Offset {
+                group: key.group,
+                topic: key.topic,
+                partition: key.partition,
+                committed,
+            })
         }
         Some(GroupRecordKey::Group(key)) => {
             let state = value.as_ref().map(GroupMetadataValue::decode).transpose()?;
@@ -138,8 +157,8 @@ fn group_record(key: &Bytes, value: Option<Bytes>) -> Result<Option<InternalReco
     })
 }
 
-/// Decodes a key of KIP-848, KIP-932 or KIP-1071: a version that selects the record type, the group id, and for some types a second string.
-/// These keys never use the flexible encoding.
+/// Decodes a key of KIP-848, KIP-932 or KIP-1071: a version that selects the record type, the group
+/// id, and for some types a second string. These keys never use the flexible encoding.
 fn newer_group_record(key: &Bytes, value: Option<Bytes>) -> Option<InternalRecord> {
     let number = key.get(..2)?.try_into().map(i16::from_be_bytes).ok()?;
     let (kind, has_second) = match number {
@@ -181,7 +200,11 @@ fn group_state(value: GroupMetadataValue) -> GroupState {
         protocol: value.protocol,
         leader: value.leader,
         since_ms: value.current_state_timestamp,
-        members: value.members.into_iter().map(|member| group_member(member, is_consumer)).collect(),
+        members: value
+            .members
+            .into_iter()
+            .map(|member| group_member(member, is_consumer))
+            .collect(),
     }
 }
 
@@ -209,7 +232,8 @@ mod tests {
     #[test]
     fn keys_of_newer_protocols_are_named() {
         let key = [&8i16.to_be_bytes()[..], b"\0\x01g", b"\0\x02m1"].concat();
-        let decoded = InternalRecord::decode(GROUPS_TOPIC, false, Some(&key), None).expect("readable");
+        let decoded =
+            InternalRecord::decode(GROUPS_TOPIC, false, Some(&key), None).expect("readable");
         let expected = InternalRecord::Part {
             kind: "ConsumerGroupCurrentMemberAssignment",
             group: "g".to_owned(),
@@ -221,10 +245,20 @@ mod tests {
 
     #[test]
     fn damaged_and_foreign_records_do_not_panic() {
-        let offset = GroupRecordKey::Offset(OffsetCommitKey { group: "g".into(), topic: "t".into(), partition: 7 }).encode();
+        let offset = GroupRecordKey::Offset(OffsetCommitKey {
+            group: "g".into(),
+            topic: "t".into(),
+            partition: 7,
+        })
+        .encode();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC, "other"] {
             for len in 0..offset.len() {
-                let _ = InternalRecord::decode(topic, false, Some(&offset[..len]), Some(&offset[len..]));
+                let _ = InternalRecord::decode(
+                    topic,
+                    false,
+                    Some(&offset[..len]),
+                    Some(&offset[len..]),
+                );
             }
             assert_eq!(InternalRecord::decode(topic, false, None, None), Ok(None));
         }
@@ -233,28 +267,43 @@ mod tests {
 
     #[test]
     fn records_written_by_apache_kafka_decode() {
-        let golden = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/kafka-data");
-        let log = |dir: &str| std::fs::read(golden.join(dir).join("00000000000000000000.log")).expect("a golden log");
+        let golden =
+            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/kafka-data");
+        let log = |dir: &str| {
+            std::fs::read(golden.join(dir).join("00000000000000000000.log")).expect("a golden log")
+        };
         let states = |topic: &str, bytes: &[u8]| {
             let mut seen = Vec::new();
             for batch in crate::wire::records::split_batches(bytes) {
                 let decompressed = batch.expect("a batch").unpack(1 << 20).expect("unpacks");
                 for record in decompressed.records() {
                     let record = record.expect("a record");
-                    let decoded = InternalRecord::decode(topic, false, record.key, record.value).expect("readable").expect("known");
+                    let decoded = InternalRecord::decode(topic, false, record.key, record.value)
+                        .expect("readable")
+                        .expect("known");
                     seen.push(match decoded {
-                        InternalRecord::Transaction { id, state } => format!("{id} {}", state.map_or("-", |state| state.status())),
-                        InternalRecord::Offset { group, topic, partition, committed } => {
-                            format!("{group} {topic}-{partition} {:?}", committed.map(|committed| committed.offset))
+                        InternalRecord::Transaction { id, state } => {
+                            format!("{id} {}", state.map_or("-", |state| state.status()))
                         }
-                        other => format!("{other:?}").split_whitespace().next().unwrap_or_default().to_owned(),
+                        InternalRecord::Offset { group, topic, partition, committed } => {
+                            format!(
+                                "{group} {topic}-{partition} {:?}",
+                                committed.map(|committed| committed.offset)
+                            )
+                        }
+                        other => format!("{other:?}")
+                            .split_whitespace()
+                            .next()
+                            .unwrap_or_default()
+                            .to_owned(),
                     });
                 }
             }
             seen
         };
         let transactions = states(TRANSACTIONS_TOPIC, &log("__transaction_state-0"));
-        let commit = ["Empty", "Ongoing", "PrepareCommit", "CompleteCommit"].map(|state| format!("tx-commit {state}"));
+        let commit = ["Empty", "Ongoing", "PrepareCommit", "CompleteCommit"]
+            .map(|state| format!("tx-commit {state}"));
         assert!(commit.iter().all(|state| transactions.contains(state)), "{transactions:?}");
         assert!(transactions.contains(&"tx-abort PrepareAbort".to_owned()), "{transactions:?}");
         assert_eq!(transactions.len(), 12);

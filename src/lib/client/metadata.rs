@@ -1,8 +1,11 @@
-//! A snapshot of a cluster's brokers, topics and partition leaders, and the rules for merging responses into it.
+//! A snapshot of a cluster's brokers, topics and partition leaders, and the rules for merging
+//! responses into it.
 
 use std::collections::BTreeMap;
 
-use crate::types::{BrokerId, LeaderEpoch, OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid};
+use crate::types::{
+    BrokerId, LeaderEpoch, OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
+};
 use crate::wire::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
 use crate::wire::error::ErrorCode;
 
@@ -37,7 +40,8 @@ pub struct PartitionInfo {
     pub index: PartitionIndex,
     /// The leader, if it has one.
     pub leader: Option<BrokerId>,
-    /// Whether there is a leader that the broker cannot name, because it lacks the listener that this client uses (LISTENER_NOT_FOUND).
+    /// Whether there is a leader that the broker cannot name, because it lacks the listener that
+    /// this client uses (LISTENER_NOT_FOUND).
     pub has_hidden_leader: bool,
     /// The leader epoch, if the broker reported it.
     pub epoch: Option<LeaderEpoch>,
@@ -55,7 +59,8 @@ impl PartitionInfo {
         self.leader.is_none() && !self.has_hidden_leader
     }
 
-    /// Returns the in-sync replicas that are online. The last in-sync replica stays in [`PartitionInfo::in_sync`] when it goes offline.
+    /// Returns the in-sync replicas that are online. The last in-sync replica stays in
+    /// [`PartitionInfo::in_sync`] when it goes offline.
     pub fn synced(&self) -> impl Iterator<Item = BrokerId> {
         self.in_sync.iter().copied().filter(|id| !self.offline.contains(id))
     }
@@ -89,10 +94,17 @@ pub enum Topics<'a> {
 
 impl Cluster {
     pub(crate) fn from_wire(response: MetadataResponse) -> Cluster {
-        let mut cluster = Cluster { id: response.cluster_id, controller: BrokerId::new(response.controller_id), ..Cluster::default() };
+        let mut cluster = Cluster {
+            id: response.cluster_id,
+            controller: BrokerId::new(response.controller_id),
+            ..Cluster::default()
+        };
         for broker in response.brokers {
             let Some(id) = BrokerId::new(broker.node_id) else { continue };
-            cluster.brokers.insert(id, BrokerInfo { id, address: address(&broker.host, broker.port), rack: broker.rack });
+            cluster.brokers.insert(
+                id,
+                BrokerInfo { id, address: address(&broker.host, broker.port), rack: broker.rack },
+            );
         }
         for topic in response.topics {
             let name = topic.name.clone().unwrap_or_default();
@@ -100,8 +112,12 @@ impl Cluster {
             let described = TopicName::new(&name).ok().map(|name| topic_from_wire(name, topic));
             match (code, described.filter(|topic| !topic.partitions.is_empty())) {
                 // A new topic is described even if its partitions have no leaders yet.
-                (ErrorCode::None | ErrorCode::LeaderNotAvailable, Some(topic)) => drop(cluster.topics.insert(topic.name.clone(), topic)),
-                (ErrorCode::None, None) => drop(cluster.failed.insert(name, ErrorCode::LeaderNotAvailable)),
+                (ErrorCode::None | ErrorCode::LeaderNotAvailable, Some(topic)) => {
+                    drop(cluster.topics.insert(topic.name.clone(), topic))
+                }
+                (ErrorCode::None, None) => {
+                    drop(cluster.failed.insert(name, ErrorCode::LeaderNotAvailable))
+                }
                 (code, _) => drop(cluster.failed.insert(name, code)),
             }
         }
@@ -113,7 +129,8 @@ impl Cluster {
         self.topics.get(&tp.topic)?.partition(tp.partition)
     }
 
-    /// Returns a topic's id, or `None` if the topic is unknown or the brokers have no topic ids (before Kafka 2.8).
+    /// Returns a topic's id, or `None` if the topic is unknown or the brokers have no topic ids
+    /// (before Kafka 2.8).
     pub fn topic_id(&self, topic: &TopicName) -> Option<TopicId> {
         self.topics.get(topic)?.id
     }
@@ -123,10 +140,19 @@ impl Cluster {
         then.zip(self.topic_id(topic)).is_some_and(|(then, now)| then != now)
     }
 
-    /// Sets a partition's leader if `epoch` is newer than the known one, and returns whether it was.
-    pub(crate) fn update_leader(&mut self, tp: &TopicPartition, leader: BrokerId, epoch: LeaderEpoch) -> bool {
-        let known = self.topics.get_mut(&tp.topic).and_then(|topic| topic.partition_mut(tp.partition));
-        let Some(partition) = known.filter(|partition| partition.epoch < Some(epoch)) else { return false };
+    /// Sets a partition's leader if `epoch` is newer than the known one, and returns whether it
+    /// was.
+    pub(crate) fn update_leader(
+        &mut self,
+        tp: &TopicPartition,
+        leader: BrokerId,
+        epoch: LeaderEpoch,
+    ) -> bool {
+        let known =
+            self.topics.get_mut(&tp.topic).and_then(|topic| topic.partition_mut(tp.partition));
+        let Some(partition) = known.filter(|partition| partition.epoch < Some(epoch)) else {
+            return false;
+        };
         partition.leader = Some(leader);
         partition.epoch = Some(epoch);
         true
@@ -134,8 +160,9 @@ impl Cluster {
 
     /// Merges a newer response, which replaces the brokers and the topics that it contains.
     ///
-    /// For an unchanged topic id, fewer partitions or an older leader epoch come from a lagging broker and are ignored. Without topic ids
-    /// the response always wins, because the epochs of a recreated topic restart from zero.
+    /// For an unchanged topic id, fewer partitions or an older leader epoch come from a lagging
+    /// broker and are ignored. Without topic ids the response always wins, because the epochs of a
+    /// recreated topic restart from zero.
     pub(crate) fn merge(&mut self, newer: &Cluster, all_topics: bool) {
         self.id.clone_from(&newer.id);
         self.controller = newer.controller;
@@ -150,12 +177,20 @@ impl Cluster {
         }
         for (name, topic) in &newer.topics {
             let mut topic = topic.clone();
-            if let Some(known) = self.topics.get(name).filter(|known| known.id.is_some() && known.id == topic.id) {
+            if let Some(known) =
+                self.topics.get(name).filter(|known| known.id.is_some() && known.id == topic.id)
+            {
                 for partition in &mut topic.partitions {
-                    let Some(old) = known.partition(partition.index).filter(|old| partition.epoch < old.epoch) else { continue };
+                    let Some(old) =
+                        known.partition(partition.index).filter(|old| partition.epoch < old.epoch)
+                    else {
+                        continue;
+                    };
                     *partition = old.clone();
                 }
-                topic.partitions.extend(known.partitions.iter().skip(topic.partitions.len()).cloned());
+                topic
+                    .partitions
+                    .extend(known.partitions.iter().skip(topic.partitions.len()).cloned());
             }
             self.topics.insert(name.clone(), topic);
         }
@@ -170,28 +205,43 @@ impl TopicInfo {
 
     /// Returns a partition's metadata.
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionInfo> {
-        self.partitions.binary_search_by_key(&index, |partition| partition.index).ok().and_then(|at| self.partitions.get(at))
+        self.partitions
+            .binary_search_by_key(&index, |partition| partition.index)
+            .ok()
+            .and_then(|at| self.partitions.get(at))
     }
 
     fn partition_mut(&mut self, index: PartitionIndex) -> Option<&mut PartitionInfo> {
-        self.partitions.binary_search_by_key(&index, |partition| partition.index).ok().and_then(|at| self.partitions.get_mut(at))
+        self.partitions
+            .binary_search_by_key(&index, |partition| partition.index)
+            .ok()
+            .and_then(|at| self.partitions.get_mut(at))
     }
 }
 
-/// Lists each partition up to the highest index exactly once. A partition that the response omits gets no leader: without an entry, a
-/// consumer would skip it and a producer would hash keys to the wrong partitions.
+/// Lists each partition up to the highest index exactly once. A partition that the response omits
+/// gets no leader: without an entry, a consumer would skip it and a producer would hash keys to the
+/// wrong partitions.
 fn topic_from_wire(name: TopicName, topic: ResponseTopic) -> TopicInfo {
     /// An index that implies more missing partitions than this is ignored, to limit memory.
     const MISSING_MAX: i32 = 1000;
-    let mut partitions: Vec<PartitionInfo> = topic.partitions.into_iter().filter_map(partition_from_wire).collect();
+    let mut partitions: Vec<PartitionInfo> =
+        topic.partitions.into_iter().filter_map(partition_from_wire).collect();
     let end = i32::try_from(partitions.len()).unwrap_or(i32::MAX).saturating_add(MISSING_MAX);
     partitions.retain(|partition| partition.index.get() < end);
     partitions.order_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
-    let is_missing = |number: &i32| partitions.binary_search_by_key(number, |partition| partition.index.get()).is_err();
-    let missing: Vec<i32> = (0..partitions.last().map_or(0, |last| last.index.get())).filter(is_missing).collect();
-    let leaderless =
-        |partition_index| ResponsePartition { partition_index, leader_id: -1, leader_epoch: -1, ..ResponsePartition::default() };
+    let is_missing = |number: &i32| {
+        partitions.binary_search_by_key(number, |partition| partition.index.get()).is_err()
+    };
+    let missing: Vec<i32> =
+        (0..partitions.last().map_or(0, |last| last.index.get())).filter(is_missing).collect();
+    let leaderless = |partition_index| ResponsePartition {
+        partition_index,
+        leader_id: -1,
+        leader_epoch: -1,
+        ..ResponsePartition::default()
+    };
     partitions.extend(missing.into_iter().map(leaderless).filter_map(partition_from_wire));
     partitions.order_by_key(|partition| partition.index);
     let id = Some(topic.topic_id).filter(|id| *id != Uuid::ZERO);
@@ -229,8 +279,18 @@ mod tests {
     }
 
     fn cluster_with(topic_id: Uuid, leader: i32, epoch: i32) -> Cluster {
-        let partition = ResponsePartition { partition_index: 0, leader_id: leader, leader_epoch: epoch, ..ResponsePartition::default() };
-        let topic = ResponseTopic { name: Some("t".into()), topic_id, partitions: vec![partition], ..ResponseTopic::default() };
+        let partition = ResponsePartition {
+            partition_index: 0,
+            leader_id: leader,
+            leader_epoch: epoch,
+            ..ResponsePartition::default()
+        };
+        let topic = ResponseTopic {
+            name: Some("t".into()),
+            topic_id,
+            partitions: vec![partition],
+            ..ResponseTopic::default()
+        };
         Cluster::from_wire(MetadataResponse { topics: vec![topic], ..MetadataResponse::default() })
     }
 
@@ -240,15 +300,36 @@ mod tests {
 
     #[test]
     fn omitted_and_duplicate_partitions_are_normalized() {
-        for (numbers, expected) in
-            [(&[2, 0, 1][..], "+++"), (&[3, 1], "-+-+"), (&[0, 0], "+"), (&[0, i32::MAX], "+"), (&[-1], ""), (&[], "")]
-        {
-            let partitions = numbers.iter().map(|number| ResponsePartition { partition_index: *number, ..<_>::default() }).collect();
-            let topic = ResponseTopic { name: Some("t".into()), partitions, ..ResponseTopic::default() };
-            let cluster = Cluster::from_wire(MetadataResponse { topics: vec![topic], ..MetadataResponse::default() });
+        for (numbers, expected) in [
+            (&[2, 0, 1][..], "+++"),
+            (&[3, 1], "-+-+"),
+            (&[0, 0], "+"),
+            (&[0, i32::MAX], "+"),
+            (&[-1], ""),
+            (&[], ""),
+        ] {
+            let partitions = numbers
+                .iter()
+                .map(|number| ResponsePartition { partition_index: *number, ..<_>::default() })
+                .collect();
+            let topic =
+                ResponseTopic { name: Some("t".into()), partitions, ..ResponseTopic::default() };
+            let cluster = Cluster::from_wire(MetadataResponse {
+                topics: vec![topic],
+                ..MetadataResponse::default()
+            });
             let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
-            assert_eq!(partitions.map(|partition| partition.leader.map_or('-', |_| '+')).collect::<String>(), expected);
-            assert_eq!(cluster.failed.get("t"), expected.is_empty().then_some(&ErrorCode::LeaderNotAvailable), "{numbers:?}");
+            assert_eq!(
+                partitions
+                    .map(|partition| partition.leader.map_or('-', |_| '+'))
+                    .collect::<String>(),
+                expected
+            );
+            assert_eq!(
+                cluster.failed.get("t"),
+                expected.is_empty().then_some(&ErrorCode::LeaderNotAvailable),
+                "{numbers:?}"
+            );
         }
     }
 
@@ -259,9 +340,20 @@ mod tests {
         assert_eq!(leader(&known), Some(1));
         known.merge(&cluster(3, 6), false);
         assert_eq!(leader(&known), Some(3));
-        let tp = TopicPartition { topic: name("t"), partition: PartitionIndex::new(0).expect("positive") };
-        assert!(!known.update_leader(&tp, BrokerId::new(9).expect("positive"), LeaderEpoch::new(6).expect("positive")));
-        assert!(known.update_leader(&tp, BrokerId::new(9).expect("positive"), LeaderEpoch::new(7).expect("positive")));
+        let tp = TopicPartition {
+            topic: name("t"),
+            partition: PartitionIndex::new(0).expect("positive"),
+        };
+        assert!(!known.update_leader(
+            &tp,
+            BrokerId::new(9).expect("positive"),
+            LeaderEpoch::new(6).expect("positive")
+        ));
+        assert!(known.update_leader(
+            &tp,
+            BrokerId::new(9).expect("positive"),
+            LeaderEpoch::new(7).expect("positive")
+        ));
         assert_eq!(leader(&known), Some(9));
     }
 
@@ -269,7 +361,10 @@ mod tests {
     fn a_stale_response_does_not_remove_partitions() {
         let mut known = cluster(1, 5);
         let topic = known.topics.get_mut("t").expect("is there");
-        topic.partitions.push(PartitionInfo { index: PartitionIndex::new(1).expect("positive"), ..topic.partitions[0].clone() });
+        topic.partitions.push(PartitionInfo {
+            index: PartitionIndex::new(1).expect("positive"),
+            ..topic.partitions[0].clone()
+        });
         known.merge(&cluster(1, 5), false);
         assert_eq!(known.topics["t"].partitions.len(), 2);
         known.merge(&cluster_with(Uuid::from_bytes([2; 16]), 1, 0), false);
@@ -278,7 +373,9 @@ mod tests {
 
     #[test]
     fn a_recreated_topic_restarts_its_epochs() {
-        for (before, after) in [(Uuid::ZERO, Uuid::ZERO), (Uuid::from_bytes([1; 16]), Uuid::from_bytes([2; 16]))] {
+        for (before, after) in
+            [(Uuid::ZERO, Uuid::ZERO), (Uuid::from_bytes([1; 16]), Uuid::from_bytes([2; 16]))]
+        {
             let mut known = cluster_with(before, 1, 5);
             known.merge(&cluster_with(after, 2, 0), false);
             assert_eq!(leader(&known), Some(2));
@@ -288,7 +385,13 @@ mod tests {
     #[test]
     fn deleted_topics_are_removed() {
         let mut known = cluster(1, 5);
-        known.merge(&Cluster { failed: [("t".to_owned(), ErrorCode::UnknownTopicOrPartition)].into(), ..Cluster::default() }, false);
+        known.merge(
+            &Cluster {
+                failed: [("t".to_owned(), ErrorCode::UnknownTopicOrPartition)].into(),
+                ..Cluster::default()
+            },
+            false,
+        );
         assert!(known.topics.is_empty());
         let mut known = cluster(1, 5);
         known.merge(&Cluster::default(), true);

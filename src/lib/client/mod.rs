@@ -1,6 +1,7 @@
 //! An async client for any Kafka-compatible cluster.
 //!
-//! A [`Client`] owns the connections and the cached metadata. Connect once, and create the other types from it:
+//! A [`Client`] owns the connections and the cached metadata. Connect once, and create the other
+//! types from it:
 //!
 //! | To | Use |
 //! |---|---|
@@ -9,11 +10,13 @@
 //! | Read records as a queue (KIP-932) | [`ShareConsumer`] |
 //! | Manage topics, configs, groups, ACLs and the cluster | [`Admin`] |
 //!
-//! [`ClientConfig::set`] takes Kafka's property names, which [`PROPERTIES`] lists. [`ConnectOptions`] adds proxies, address maps,
-//! password commands and MSK IAM. The client needs a Tokio runtime.
+//! [`ClientConfig::set`] takes Kafka's property names, which [`PROPERTIES`] lists.
+//! [`ConnectOptions`] adds proxies, address maps, password commands and MSK IAM. The client needs a
+//! Tokio runtime.
 //!
-//! Calls retry transient failures such as a leader change until `default.api.timeout.ms`, and then return a [`ClientError`]. A change that
-//! may have been applied despite the error fails with [`ClientError::Unsure`].
+//! Calls retry transient failures such as a leader change until `default.api.timeout.ms`, and then
+//! return a [`ClientError`]. A change that may have been applied despite the error fails with
+//! [`ClientError::Unsure`].
 //!
 //! # Producing
 //!
@@ -72,7 +75,8 @@
 //!
 //! # Transactions
 //!
-//! `read_committed` consumers see all records of a transaction or none. [`Producer::send_offsets`] adds a consumer's offsets to it.
+//! `read_committed` consumers see all records of a transaction or none. [`Producer::send_offsets`]
+//! adds a consumer's offsets to it.
 //!
 //! ```no_run
 //! use klog::client::{Client, ClientConfig, NewRecord, Producer};
@@ -150,7 +154,8 @@ mod socks;
 mod unresponsive;
 
 pub use crate::access::{
-    Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, Mechanism, Password, PatternFilter, PatternType, Permission, ResourceKind,
+    Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, Mechanism, Password, PatternFilter,
+    PatternType, Permission, ResourceKind,
 };
 pub use crate::wire::api::ApiKey;
 pub use crate::wire::api::k19_create_topics::TOPIC_DEFAULTS;
@@ -159,28 +164,46 @@ pub use crate::wire::group_records::OffsetCommitValue;
 pub use crate::wire::records::{Compression, ControlType, Header, Headers, TimestampType};
 pub use crate::wire::txn_records::TransactionLogValue;
 pub use admin::{
-    ActiveProducer, Admin, AlterConfig, AlterOp, BrokerErrors, ClusterInfo, CommittedOffset, ConfigEntry, ConfigKind, ConfigResource,
-    ConfigSource, ConfigSynonym, CreatedTopic, CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata,
-    ListedOffset, LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential,
-    ShareOffset, TransactionFilter, TransactionInfo, TransactionListing,
+    ActiveProducer, Admin, AlterConfig, AlterOp, BrokerErrors, ClusterInfo, CommittedOffset,
+    ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym, CreatedTopic,
+    CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata,
+    ListedOffset, LogDirInfo, NewTopic, OffsetSpec, PartitionSize, QuorumInfo, QuorumMember,
+    QuotaOwner, Reassignment, ScramCredential, ShareOffset, TransactionFilter, TransactionInfo,
+    TransactionListing,
 };
 pub use compat::*;
 pub use concurrent::{concurrently, try_concurrently};
-pub use config::{Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset, Partitioner, ProducerConfig};
+pub use config::{
+    Acks, Assignor, ClientConfig, Codec, ConsumerConfig, GroupProtocol, Isolation, OffsetReset,
+    Partitioner, ProducerConfig,
+};
 pub use connection::ApiRanges;
-pub use consumer::share::{AcknowledgeType, ShareConsumer, ShareDelivery, ShareEvent, ShareRecords};
+pub use consumer::share::{
+    AcknowledgeType, ShareConsumer, ShareDelivery, ShareEvent, ShareRecords,
+};
 pub use consumer::{
-    BatchInfo, CONSUMER_PROTOCOL, CommitResults, Consumer, ConsumerRecord, Event, Fetched, FetchedBatch, PartitionOffsets, Position,
-    StoredBatch,
+    BatchInfo, CONSUMER_PROTOCOL, CommitResults, Consumer, ConsumerRecord, Event, Fetched,
+    FetchedBatch, PartitionOffsets, Position, StoredBatch,
 };
 pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, Diagnostics};
 pub use error::{ClientError, ConfigError, FailedAttempt};
-pub use internal_topics::{GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC};
+pub use internal_topics::{
+    GROUPS_TOPIC, GroupState, GroupStateMember, InternalRecord, TRANSACTIONS_TOPIC,
+};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};
-pub use options::{CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, ignored_login_options, login_module_properties};
-pub use producer::{DeliveryReport, NO_TIMESTAMP, NewRecord, Producer, PushError, RecordMetadata, RetryStatus, TopicWriter};
+pub use options::{
+    CONNECT_PROPERTIES, ConnectOptions, ConnectProperty, ignored_login_options,
+    login_module_properties,
+};
+pub use producer::{
+    DeliveryReport, NO_TIMESTAMP, NewRecord, Producer, PushError, RecordMetadata, RetryStatus,
+    TopicWriter,
+};
 pub use properties::{PROPERTIES, Property};
-pub use security::{KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreSource, TrustStore, oauth_module_properties};
+pub use security::{
+    KeyStore, LoginMechanism, OAuthConfig, SecurityConfig, StoreSource, TrustStore,
+    oauth_module_properties,
+};
 
 use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
 use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
@@ -191,9 +214,11 @@ use coordinator::CoordinatorKey;
 use pool::{ConnectionClass, ConnectionSlot, Endpoint};
 use request::{Effect, Outcome, Target};
 
-/// A client for one Kafka-compatible cluster. It manages connections, authentication, cached metadata and retries.
+/// A client for one Kafka-compatible cluster. It manages connections, authentication, cached
+/// metadata and retries.
 ///
-/// Create a [`Producer`], a [`Consumer`] or an [`Admin`] from it. Clones are cheap, and share connections and metadata.
+/// Create a [`Producer`], a [`Consumer`] or an [`Admin`] from it. Clones are cheap, and share
+/// connections and metadata.
 ///
 /// # Examples
 ///
@@ -241,10 +266,12 @@ struct Shared {
     reached: Mutex<Vec<String>>,
 }
 
-/// The future of a large async function. An unboxed one would be compiled again for each caller, and add to the size of its future.
+/// The future of a large async function. An unboxed one would be compiled again for each caller,
+/// and add to the size of its future.
 type Boxed<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
-/// The default of [`Client::unreachable_timeout`]. It is short, so that a user learns of a wrong address quickly.
+/// The default of [`Client::unreachable_timeout`]. It is short, so that a user learns of a wrong
+/// address quickly.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -252,15 +279,20 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Client {
-    /// Connects to one of `bootstrap.servers` and discovers the brokers. Fails within seconds if none is reachable.
+    /// Connects to one of `bootstrap.servers` and discovers the brokers. Fails within seconds if
+    /// none is reachable.
     ///
-    /// Durations in `config` are capped at about 49 days, and [`ProducerConfig::in_flight_max`] is clamped to 1 to 5.
+    /// Durations in `config` are capped at about 49 days, and [`ProducerConfig::in_flight_max`] is
+    /// clamped to 1 to 5.
     pub async fn connect(config: ClientConfig) -> Result<Client, ClientError> {
         Client::connect_with(config, &ConnectOptions::default()).await
     }
 
     /// Like [`Client::connect`], with `options` for this and all later connections.
-    pub async fn connect_with(config: ClientConfig, options: &ConnectOptions) -> Result<Client, ClientError> {
+    pub async fn connect_with(
+        config: ClientConfig,
+        options: &ConnectOptions,
+    ) -> Result<Client, ClientError> {
         let client = Client::with_options(config, options.clone());
         client.metadata(Topics::None).await?;
         Ok(client)
@@ -287,14 +319,17 @@ impl Client {
         Client { shared: Arc::new(shared), unreachable_timeout: UNREACHABLE_TIMEOUT }
     }
 
-    /// Returns a clone that retries for all of `default.api.timeout.ms` even if no broker is reachable. Use it if giving up loses work.
+    /// Returns a clone that retries for all of `default.api.timeout.ms` even if no broker is
+    /// reachable. Use it if giving up loses work.
     fn with_full_timeout(&self) -> Client {
         Client { unreachable_timeout: self.shared.config.api_timeout, ..self.clone() }
     }
 
-    /// Checks that at least one broker is reachable at its advertised address (`advertised.listeners`).
+    /// Checks that at least one broker is reachable at its advertised address
+    /// (`advertised.listeners`).
     ///
-    /// Bootstrapping can succeed through a different address, but records are sent only to advertised ones.
+    /// Bootstrapping can succeed through a different address, but records are sent only to
+    /// advertised ones.
     pub async fn reach(&self) -> Result<(), ClientError> {
         self.retry("ApiVersions", || self.connect_to_any_broker()).await
     }
@@ -309,10 +344,13 @@ impl Client {
         Admin::new(self.clone(), self.shared.config.leader_timeout + self.latency_allowance())
     }
 
-    /// Returns the time to add to short timeouts on a high-latency network: the fastest connection setup, and as much again for a request.
-    /// It is rounded down to whole seconds, so it is usually zero.
+    /// Returns the time to add to short timeouts on a high-latency network: the fastest connection
+    /// setup, and as much again for a request. It is rounded down to whole seconds, so it is
+    /// usually zero.
     fn latency_allowance(&self) -> Duration {
-        Duration::from_secs(lock(&self.shared.fastest_connect).map_or(0, |connect| (2 * connect).as_secs()))
+        Duration::from_secs(
+            lock(&self.shared.fastest_connect).map_or(0, |connect| (2 * connect).as_secs()),
+        )
     }
 
     /// Returns the cached cluster metadata, without sending a request.
@@ -320,15 +358,16 @@ impl Client {
         Arc::clone(&self.shared.cluster.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Fetches metadata for `topics` and updates the cache. Returns only what this response contained. Never creates a topic.
+    /// Fetches metadata for `topics` and updates the cache. Returns only what this response
+    /// contained. Never creates a topic.
     pub async fn metadata(&self, topics: Topics<'_>) -> Result<Arc<Cluster>, ClientError> {
         self.retry("Metadata", || self.fetch_metadata(topics, false)).await
     }
 
     /// Returns a topic's metadata from the cache, or fetches it if it is not cached.
     ///
-    /// A missing topic fails immediately with [`ClientError::UnknownTopic`], unless `create` is true: then the client requests
-    /// auto-creation and waits for the topic.
+    /// A missing topic fails immediately with [`ClientError::UnknownTopic`], unless `create` is
+    /// true: then the client requests auto-creation and waits for the topic.
     pub async fn topic(&self, name: &TopicName, create: bool) -> Result<TopicInfo, ClientError> {
         if let Some(topic) = self.cluster().topics.get(name) {
             return Ok(topic.clone());
@@ -336,8 +375,13 @@ impl Client {
         self.refresh_topic(name, create).await
     }
 
-    /// Like [`Client::topic`], but always sends a request. Cached partition metadata is kept if it is newer than the response.
-    pub async fn refresh_topic(&self, name: &TopicName, create: bool) -> Result<TopicInfo, ClientError> {
+    /// Like [`Client::topic`], but always sends a request. Cached partition metadata is kept if it
+    /// is newer than the response.
+    pub async fn refresh_topic(
+        &self,
+        name: &TopicName,
+        create: bool,
+    ) -> Result<TopicInfo, ClientError> {
         let names = [name.clone()];
         let names = &names;
         self.retry("Metadata", async || {
@@ -345,12 +389,23 @@ impl Client {
             if let Some(topic) = response.topics.get(name) {
                 return Ok(self.cluster().topics.get(name).unwrap_or(topic).clone());
             }
-            match response.failed.get(name.as_str()).copied().unwrap_or(ErrorCode::UnknownTopicOrPartition) {
+            match response
+                .failed
+                .get(name.as_str())
+                .copied()
+                .unwrap_or(ErrorCode::UnknownTopicOrPartition)
+            {
                 // A topic that is being auto-created appears shortly.
                 ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId if create => {
-                    Err(ClientError::broker(format!("topic '{name}'"), ErrorCode::LeaderNotAvailable, None))
+                    Err(ClientError::broker(
+                        format!("topic '{name}'"),
+                        ErrorCode::LeaderNotAvailable,
+                        None,
+                    ))
                 }
-                ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => Err(ClientError::UnknownTopic { topic: name.clone() }),
+                ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+                    Err(ClientError::UnknownTopic { topic: name.clone() })
+                }
                 code => Err(ClientError::broker(format!("topic '{name}'"), code, None)),
             }
         })
@@ -359,34 +414,62 @@ impl Client {
 
     /// Waits for a newly created or expanded topic to appear in a broker's metadata.
     ///
-    /// Returns once the topic has at least `partitions_min` partitions, and those from index `partitions_min - 1` on have leaders. Earlier
-    /// partitions may be offline.
-    pub async fn wait_for_topic(&self, name: &TopicName, partitions_min: usize) -> Result<TopicInfo, ClientError> {
+    /// Returns once the topic has at least `partitions_min` partitions, and those from index
+    /// `partitions_min - 1` on have leaders. Earlier partitions may be offline.
+    pub async fn wait_for_topic(
+        &self,
+        name: &TopicName,
+        partitions_min: usize,
+    ) -> Result<TopicInfo, ClientError> {
         let names = [name.clone()];
         let names = &names;
         self.retry("Metadata", async || {
             let response = self.fetch_metadata(Topics::Named(names), false).await?;
             let is_ready = |topic: &&TopicInfo| {
                 let mut new = topic.partitions.iter().skip(partitions_min.saturating_sub(1));
-                topic.partitions.len() >= partitions_min && new.all(|partition| !partition.is_leaderless())
+                topic.partitions.len() >= partitions_min
+                    && new.all(|partition| !partition.is_leaderless())
             };
             let ready = response.topics.get(name).filter(is_ready).cloned();
-            // Permission to create a topic does not imply permission to describe it, and retrying cannot help.
-            let denied = response.failed.get(name.as_str()).copied().filter(|code| *code == ErrorCode::TopicAuthorizationFailed);
-            ready.ok_or_else(|| ClientError::broker(format!("topic '{name}'"), denied.unwrap_or(ErrorCode::LeaderNotAvailable), None))
+            // Permission to create a topic does not imply permission to describe it, and retrying
+            // cannot help.
+            let denied = response
+                .failed
+                .get(name.as_str())
+                .copied()
+                .filter(|code| *code == ErrorCode::TopicAuthorizationFailed);
+            ready.ok_or_else(|| {
+                ClientError::broker(
+                    format!("topic '{name}'"),
+                    denied.unwrap_or(ErrorCode::LeaderNotAvailable),
+                    None,
+                )
+            })
         })
         .await
     }
 
-    /// Sends one Metadata request, to a different broker each time. An isolated broker keeps returning stale metadata.
-    pub(crate) async fn refresh_metadata(&self, topics: Topics<'_>, create: bool) -> Result<Arc<Cluster>, ClientError> {
+    /// Sends one Metadata request, to a different broker each time. An isolated broker keeps
+    /// returning stale metadata.
+    pub(crate) async fn refresh_metadata(
+        &self,
+        topics: Topics<'_>,
+        create: bool,
+    ) -> Result<Arc<Cluster>, ClientError> {
         self.rotate_brokers();
         self.fetch_metadata(topics, create).await
     }
 
     /// Sends one Metadata request and merges the response into the cache.
-    pub(crate) fn fetch_metadata<'a>(&'a self, topics: Topics<'a>, create: bool) -> Boxed<'a, Arc<Cluster>> {
-        let named = |name: &TopicName| RequestTopic { name: Some(name.as_str().to_owned()), ..RequestTopic::default() };
+    pub(crate) fn fetch_metadata<'a>(
+        &'a self,
+        topics: Topics<'a>,
+        create: bool,
+    ) -> Boxed<'a, Arc<Cluster>> {
+        let named = |name: &TopicName| RequestTopic {
+            name: Some(name.as_str().to_owned()),
+            ..RequestTopic::default()
+        };
         let request = MetadataRequest {
             topics: match topics {
                 Topics::None => Some(Vec::new()),
@@ -411,27 +494,43 @@ impl Client {
         change(Arc::make_mut(&mut cluster));
     }
 
-    /// Applies the leader hint of a Produce or Fetch response (KIP-951), and returns whether it changed the cache.
-    pub(crate) fn update_leader(&self, tp: &TopicPartition, leader: i32, epoch: i32, endpoints: &[(i32, String)]) -> bool {
-        let (Some(leader), Some(epoch)) = (BrokerId::new(leader), LeaderEpoch::new(epoch)) else { return false };
+    /// Applies the leader hint of a Produce or Fetch response (KIP-951), and returns whether it
+    /// changed the cache.
+    pub(crate) fn update_leader(
+        &self,
+        tp: &TopicPartition,
+        leader: i32,
+        epoch: i32,
+        endpoints: &[(i32, String)],
+    ) -> bool {
+        let (Some(leader), Some(epoch)) = (BrokerId::new(leader), LeaderEpoch::new(epoch)) else {
+            return false;
+        };
         let mut is_changed = false;
         self.update_cluster(|cluster| {
             for (id, address) in endpoints {
                 let Some(id) = BrokerId::new(*id) else { continue };
-                cluster.brokers.entry(id).or_insert_with(|| BrokerInfo { id, address: address.clone(), rack: None });
+                cluster.brokers.entry(id).or_insert_with(|| BrokerInfo {
+                    id,
+                    address: address.clone(),
+                    rack: None,
+                });
             }
-            is_changed = cluster.brokers.contains_key(&leader) && cluster.update_leader(tp, leader, epoch);
+            is_changed =
+                cluster.brokers.contains_key(&leader) && cluster.update_leader(tp, leader, epoch);
         });
         is_changed
     }
 }
 
-/// Normalizes a `bootstrap.servers` entry to `host:port`: removes any `PROTOCOL://` prefix, and adds port 9092 if there is none.
+/// Normalizes a `bootstrap.servers` entry to `host:port`: removes any `PROTOCOL://` prefix, and
+/// adds port 9092 if there is none.
 pub fn with_port(server: &str) -> String {
     let server = server.rsplit_once("://").map_or(server, |(_, server)| server);
-    let has_port = server
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| port.parse::<u16>().is_ok() && (!host.contains(':') || (host.starts_with('[') && host.ends_with(']'))));
+    let has_port = server.rsplit_once(':').is_some_and(|(host, port)| {
+        port.parse::<u16>().is_ok()
+            && (!host.contains(':') || (host.starts_with('[') && host.ends_with(']')))
+    });
     match (has_port, server.contains(':') && !server.starts_with('[')) {
         (true, _) => server.to_owned(),
         (false, true) if server.matches(':').count() > 1 => format!("[{server}]:9092"),
@@ -464,7 +563,9 @@ mod tests {
     async fn refreshes_rotate_through_the_brokers() {
         let script: Script = |_, _| Some(ErrorCode::None);
         let brokers = [FakeBroker::start(script).await, FakeBroker::start(script).await];
-        let addresses = brokers.each_ref().map(|broker| broker.client(|_| ()).config().bootstrap_servers.concat());
+        let addresses = brokers
+            .each_ref()
+            .map(|broker| broker.client(|_| ()).config().bootstrap_servers.concat());
         let client = brokers[0].client(|_| ());
         for _ in 0..2 {
             // Each broker's response lists only that broker.

@@ -1,4 +1,5 @@
-//! The options of a client that say how to reach the brokers, and which programs supply its credentials.
+//! The options of a client that say how to reach the brokers, and which programs supply its
+//! credentials.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,14 +9,18 @@ use super::properties::{boolean, ms, put};
 use super::sasl::{AwsConfig, MSK_IAM, SecretCommand};
 use super::security::{is_oauth_option, unsupported_identity_option};
 use super::socks::SocksProxy;
-use super::{BrokerInfo, ClientConfig, ConfigError, Diagnostics, LoginMechanism, SecurityConfig, oauth_module_properties};
+use super::{
+    BrokerInfo, ClientConfig, ConfigError, Diagnostics, LoginMechanism, SecurityConfig,
+    oauth_module_properties,
+};
 use crate::access::jaas_options;
 use crate::types::BrokerId;
 
 /// Long enough to unlock a password manager, and shorter than `default.api.timeout.ms`.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Proxies, address maps, password commands and MSK IAM, for [`Client::connect_with`](super::Client::connect_with).
+/// Proxies, address maps, password commands and MSK IAM, for
+/// [`Client::connect_with`](super::Client::connect_with).
 ///
 /// [`CONNECT_PROPERTIES`] lists the properties. Clones share the cached output of commands.
 ///
@@ -43,12 +48,14 @@ pub struct ConnectOptions {
     pub(super) command: Option<SecretCommand>,
     command_timeout: Option<Duration>,
     pub(super) aws: AwsConfig,
-    /// [`LoginMechanism`] cannot gain a variant, so `AWS_MSK_IAM` is this flag together with no mechanism.
+    /// [`LoginMechanism`] cannot gain a variant, so `AWS_MSK_IAM` is this flag together with no
+    /// mechanism.
     has_iam_mechanism: bool,
     has_iam_handler: bool,
 }
 
-/// A property that [`ConnectOptions::set`] accepts in addition to [`PROPERTIES`](super::PROPERTIES).
+/// A property that [`ConnectOptions::set`] accepts in addition to
+/// [`PROPERTIES`](super::PROPERTIES).
 pub struct ConnectProperty {
     /// The property name.
     pub key: &'static str,
@@ -70,14 +77,17 @@ impl ConnectProperty {
         CONNECT_PROPERTIES.iter().find(|property| property.key == key)
     }
 
-    /// Returns whether the value must be hidden in output. The arguments of a command may include a secret.
+    /// Returns whether the value must be hidden in output. The arguments of a command may include a
+    /// secret.
     pub fn is_secret(&self) -> bool {
         self.key == ConnectProperty::PASSWORD_COMMAND
     }
 
-    /// Returns whether the property runs a program or redirects connections. Do not take it from a file that others may have written.
+    /// Returns whether the property runs a program or redirects connections. Do not take it from a
+    /// file that others may have written.
     pub fn is_privileged(&self) -> bool {
-        [ConnectProperty::ADDRESS_MAP, ConnectProperty::PROXY, ConnectProperty::PASSWORD_COMMAND].contains(&self.key)
+        [ConnectProperty::ADDRESS_MAP, ConnectProperty::PROXY, ConnectProperty::PASSWORD_COMMAND]
+            .contains(&self.key)
     }
 }
 
@@ -88,7 +98,8 @@ const REGION: &str = "an AWS region, such as eu-west-1";
 pub const CONNECT_PROPERTIES: &[ConnectProperty] = &[
     ConnectProperty {
         key: ConnectProperty::ADDRESS_MAP,
-        expects: "ADVERTISED=REACHABLE,… where each is HOST[:PORT], and an advertised host may start with *",
+        expects: "ADVERTISED=REACHABLE,… where each is HOST[:PORT], and an advertised host may \
+             start with *",
         apply: |o, v| o.address_map.add(v),
     },
     ConnectProperty {
@@ -99,10 +110,23 @@ pub const CONNECT_PROPERTIES: &[ConnectProperty] = &[
     ConnectProperty {
         key: ConnectProperty::PROXY,
         expects: "socks5://HOST:PORT, without credentials",
-        apply: |o, v| put(&mut o.proxy, if v.is_empty() { Some(None) } else { SocksProxy::parse(v).map(Some) }),
+        apply: |o, v| {
+            put(
+                &mut o.proxy,
+                if v.is_empty() { Some(None) } else { SocksProxy::parse(v).map(Some) },
+            )
+        },
     },
-    ConnectProperty { key: "sasl.aws.profile", expects: "an AWS profile name", apply: |o, v| o.aws.set(|aws| &mut aws.profile, v) },
-    ConnectProperty { key: "sasl.aws.region", expects: REGION, apply: |o, v| o.aws.set(|aws| &mut aws.region, v) },
+    ConnectProperty {
+        key: "sasl.aws.profile",
+        expects: "an AWS profile name",
+        apply: |o, v| o.aws.set(|aws| &mut aws.profile, v),
+    },
+    ConnectProperty {
+        key: "sasl.aws.region",
+        expects: REGION,
+        apply: |o, v| o.aws.set(|aws| &mut aws.region, v),
+    },
     ConnectProperty {
         key: "sasl.aws.role.arn",
         expects: "the ARN of an IAM role to assume",
@@ -118,18 +142,35 @@ pub const CONNECT_PROPERTIES: &[ConnectProperty] = &[
         expects: "a name for the role's session",
         apply: |o, v| o.aws.set(|aws| &mut aws.session_name, v),
     },
-    ConnectProperty { key: "sasl.aws.sts.region", expects: REGION, apply: |o, v| o.aws.set(|aws| &mut aws.sts_region, v) },
-    ConnectProperty { key: "sasl.client.callback.handler.class", expects: HANDLER, apply: ConnectOptions::set_handler },
+    ConnectProperty {
+        key: "sasl.aws.sts.region",
+        expects: REGION,
+        apply: |o, v| o.aws.set(|aws| &mut aws.sts_region, v),
+    },
+    ConnectProperty {
+        key: "sasl.client.callback.handler.class",
+        expects: HANDLER,
+        apply: ConnectOptions::set_handler,
+    },
     ConnectProperty {
         key: "sasl.command.timeout.ms",
         expects: "milliseconds for sasl.password.command or the AWS CLI, 1 to 4294967295",
         apply: |o, v| put(&mut o.command_timeout, ms(v).filter(|ms| !ms.is_zero()).map(Some)),
     },
-    ConnectProperty { key: "sasl.login.callback.handler.class", expects: HANDLER, apply: ConnectOptions::set_handler },
+    ConnectProperty {
+        key: "sasl.login.callback.handler.class",
+        expects: HANDLER,
+        apply: ConnectOptions::set_handler,
+    },
     ConnectProperty {
         key: ConnectProperty::PASSWORD_COMMAND,
         expects: "a program and its arguments, quoted as in a shell; for a pipeline, use sh -c '…'",
-        apply: |o, v| put(&mut o.command, if v.is_empty() { Some(None) } else { SecretCommand::parse(v).map(Some) }),
+        apply: |o, v| {
+            put(
+                &mut o.command,
+                if v.is_empty() { Some(None) } else { SecretCommand::parse(v).map(Some) },
+            )
+        },
     },
 ];
 
@@ -152,8 +193,14 @@ impl ConnectOptions {
 
     /// Sets any client property, in these options or in `config`.
     ///
-    /// `address.map` adds to the earlier entries, unless it is empty. Of a password and a password command, the one set last is used.
-    pub fn set(&mut self, config: &mut ClientConfig, key: &str, value: &str) -> Result<(), ConfigError> {
+    /// `address.map` adds to the earlier entries, unless it is empty. Of a password and a password
+    /// command, the one set last is used.
+    pub fn set(
+        &mut self,
+        config: &mut ClientConfig,
+        key: &str,
+        value: &str,
+    ) -> Result<(), ConfigError> {
         if let Some(property) = ConnectProperty::find(key) {
             return self.set_own(property, value);
         }
@@ -163,15 +210,26 @@ impl ConnectOptions {
                 config.security.mechanism = None;
             }
             "sasl.jaas.config" if value.contains(AWS_KEY_OPTION) => {
-                let expected = format!("no {AWS_KEY_OPTION}: put the keys and the role in an AWS profile, and name it in awsProfileName");
-                return Err(ConfigError::BadValue { key: "sasl.jaas.config", value: "…".to_owned(), expected });
+                let expected = format!(
+                    "no {AWS_KEY_OPTION}: put the keys and the role in an AWS profile, and name \
+                     it in awsProfileName"
+                );
+                return Err(ConfigError::BadValue {
+                    key: "sasl.jaas.config",
+                    value: "…".to_owned(),
+                    expected,
+                });
             }
             "sasl.jaas.config" if let Some(option) = unsupported_identity_option(value) => {
                 let expected = format!(
-                    "no {option}, because klog would authenticate as someone else: use only client credentials, or get the token with \
-                     --password-command"
+                    "no {option}, because klog would authenticate as someone else: use only \
+                     client credentials, or get the token with --password-command"
                 );
-                return Err(ConfigError::BadValue { key: "sasl.jaas.config", value: "…".to_owned(), expected });
+                return Err(ConfigError::BadValue {
+                    key: "sasl.jaas.config",
+                    value: "…".to_owned(),
+                    expected,
+                });
             }
             "sasl.jaas.config" if let Some(properties) = login_module_properties(value) => {
                 properties.iter().try_for_each(|(key, value)| self.set(config, key, value))?;
@@ -229,23 +287,32 @@ impl ConnectOptions {
     /// Ignores the package, which shaded jars change.
     fn set_handler(&mut self, class: &str) -> Option<()> {
         let name = class.rsplit('.').next()?;
-        let is_iam = ["IAMClientCallbackHandler", "IAMOAuthBearerLoginCallbackHandler"].contains(&name);
+        let is_iam =
+            ["IAMClientCallbackHandler", "IAMOAuthBearerLoginCallbackHandler"].contains(&name);
         (is_iam || class.is_empty()).then(|| self.has_iam_handler = is_iam)
     }
 }
 
-/// Like [`oauth_module_properties`], and also expands AWS's `IAMLoginModule` and options. The result is for [`ConnectOptions::set`].
+/// Like [`oauth_module_properties`], and also expands AWS's `IAMLoginModule` and options. The
+/// result is for [`ConnectOptions::set`].
 pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
     let mut options = jaas_options(jaas).filter(|options| !options.contains_key(AWS_KEY_OPTION))?;
-    let is_iam_module = jaas.split_whitespace().next().is_some_and(|module| module.ends_with("IAMLoginModule"));
-    let mut properties = if is_iam_module { vec![("sasl.mechanism", MSK_IAM.to_owned())] } else { oauth_module_properties(jaas)? };
+    let is_iam_module =
+        jaas.split_whitespace().next().is_some_and(|module| module.ends_with("IAMLoginModule"));
+    let mut properties = if is_iam_module {
+        vec![("sasl.mechanism", MSK_IAM.to_owned())]
+    } else {
+        oauth_module_properties(jaas)?
+    };
     // AWS's library prefers the profile, and then does not assume the role.
     if options.contains_key("awsProfileName") {
         options.remove("awsRoleArn");
     }
     // A module that sets any part of the identity replaces all of it.
     if AWS_OPTIONS.iter().any(|(_, option)| options.contains_key(option)) {
-        properties.extend(AWS_OPTIONS.map(|(key, option)| (key, options.remove(option).unwrap_or_default())));
+        properties.extend(
+            AWS_OPTIONS.map(|(key, option)| (key, options.remove(option).unwrap_or_default())),
+        );
     }
     Some(properties)
 }
@@ -259,6 +326,13 @@ pub fn ignored_login_options(jaas: &str) -> Vec<&str> {
         false => ["username", "password", "tokenauth"].contains(&name),
     };
     // After a stray quote, a part of a password looks like a name.
-    let is_name = |name: &str| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte));
-    jaas_options(jaas).unwrap_or_default().into_keys().filter(|name| is_name(name) && !is_applied(name)).collect()
+    let is_name = |name: &str| {
+        !name.is_empty()
+            && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._".contains(&byte))
+    };
+    jaas_options(jaas)
+        .unwrap_or_default()
+        .into_keys()
+        .filter(|name| is_name(name) && !is_applied(name))
+        .collect()
 }

@@ -1,4 +1,5 @@
-//! A client's connections: one for each broker and [`ConnectionClass`], opened on demand and reopened with backoff.
+//! A client's connections: one for each broker and [`ConnectionClass`], opened on demand and
+//! reopened with backoff.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,7 +10,9 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use super::connector::ATTEMPT_DELAY;
-use super::{Boxed, Client, ClientError, ConnectFailure, Connection, Shared, backoff, lock, with_port};
+use super::{
+    Boxed, Client, ClientError, ConnectFailure, Connection, Shared, backoff, lock, with_port,
+};
 use crate::types::{BrokerId, OrderBy as _};
 
 /// Brokers can advertise any number of addresses over time.
@@ -24,7 +27,8 @@ pub(super) enum Endpoint {
     Bootstrap(String),
 }
 
-/// The purpose of a connection. A broker responds in request order, so requests that it may delay get their own connections.
+/// The purpose of a connection. A broker responds in request order, so requests that it may delay
+/// get their own connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ConnectionClass {
     /// Requests that complete quickly: metadata, admin calls, commits and heartbeats.
@@ -50,23 +54,43 @@ struct SlotState {
 
 impl Client {
     /// Returns the pooled connection to a broker, and opens it if necessary.
-    pub(crate) fn connection_to(&self, broker: BrokerId, class: ConnectionClass) -> Boxed<'_, Arc<Connection>> {
-        Box::pin(
-            async move { self.pooled_connection(Endpoint::Broker(broker), class).await.map_err(|error| self.suggest_address_map(error)) },
-        )
+    pub(crate) fn connection_to(
+        &self,
+        broker: BrokerId,
+        class: ConnectionClass,
+    ) -> Boxed<'_, Arc<Connection>> {
+        Box::pin(async move {
+            self.pooled_connection(Endpoint::Broker(broker), class)
+                .await
+                .map_err(|error| self.suggest_address_map(error))
+        })
     }
 
-    /// Like [`Client::connection_to`], for a connection that the caller keeps in `slot` instead of the pool.
-    pub(super) async fn dedicated_connection(&self, slot: &ConnectionSlot, broker: BrokerId) -> Result<Arc<Connection>, ClientError> {
-        slot.connection(self.advertised_address(broker)?, &self.shared).await.map_err(|error| self.suggest_address_map(error))
+    /// Like [`Client::connection_to`], for a connection that the caller keeps in `slot` instead of
+    /// the pool.
+    pub(super) async fn dedicated_connection(
+        &self,
+        slot: &ConnectionSlot,
+        broker: BrokerId,
+    ) -> Result<Arc<Connection>, ClientError> {
+        slot.connection(self.advertised_address(broker)?, &self.shared)
+            .await
+            .map_err(|error| self.suggest_address_map(error))
     }
 
     /// Opens a new connection to a broker, outside the pool and without backoff.
-    pub(super) async fn open_connection(&self, broker: BrokerId) -> Result<Connection, ClientError> {
+    pub(super) async fn open_connection(
+        &self,
+        broker: BrokerId,
+    ) -> Result<Connection, ClientError> {
         self.shared.connector.connect(&self.advertised_address(broker)?, self.config()).await
     }
 
-    pub(super) fn pooled_connection(&self, endpoint: Endpoint, class: ConnectionClass) -> Boxed<'_, Arc<Connection>> {
+    pub(super) fn pooled_connection(
+        &self,
+        endpoint: Endpoint,
+        class: ConnectionClass,
+    ) -> Boxed<'_, Arc<Connection>> {
         Box::pin(async move {
             let address = match &endpoint {
                 Endpoint::Bootstrap(address) => address.clone(),
@@ -76,16 +100,23 @@ impl Client {
         })
     }
 
-    fn slot(&self, endpoint: Endpoint, class: ConnectionClass, address: &str) -> Arc<ConnectionSlot> {
+    fn slot(
+        &self,
+        endpoint: Endpoint,
+        class: ConnectionClass,
+        address: &str,
+    ) -> Arc<ConnectionSlot> {
         let mut slots = lock(&self.shared.slots);
         let key = (endpoint, class);
         if let Some(slot) = slots.get(&key) {
             return Arc::clone(slot);
         }
-        // Reusing the bootstrap connection to the same address saves a handshake and an authentication.
-        let slot = slots.remove(&(Endpoint::Bootstrap(address.to_owned()), class)).unwrap_or_default();
-        // Another bootstrap connection may lead to this broker under a different name. Closing it lets the client raise the limit of a
-        // broker that allows only one connection.
+        // Reusing the bootstrap connection to the same address saves a handshake and an
+        // authentication.
+        let slot =
+            slots.remove(&(Endpoint::Bootstrap(address.to_owned()), class)).unwrap_or_default();
+        // Another bootstrap connection may lead to this broker under a different name. Closing it
+        // lets the client raise the limit of a broker that allows only one connection.
         if matches!(key.0, Endpoint::Broker(_)) {
             slots.retain(|(endpoint, _), _| matches!(endpoint, Endpoint::Broker(_)));
         }
@@ -94,18 +125,32 @@ impl Client {
 
     fn advertised_address(&self, broker: BrokerId) -> Result<String, ClientError> {
         let options = self.shared.connector.options();
-        self.cluster().brokers.get(&broker).map(|info| options.address_of(info).to_owned()).ok_or_else(|| {
-            let source = io::Error::new(io::ErrorKind::NotFound, "the broker is not in the current cluster metadata");
-            ClientError::Connect { address: format!("broker {broker}"), source }
-        })
+        self.cluster()
+            .brokers
+            .get(&broker)
+            .map(|info| options.address_of(info).to_owned())
+            .ok_or_else(|| {
+                let source = io::Error::new(
+                    io::ErrorKind::NotFound,
+                    "the broker is not in the current cluster metadata",
+                );
+                ClientError::Connect { address: format!("broker {broker}"), source }
+            })
     }
 
-    /// Returns the servers to try for a request to any broker: the known brokers, then `bootstrap.servers`, and unresponsive ones last.
+    /// Returns the servers to try for a request to any broker: the known brokers, then
+    /// `bootstrap.servers`, and unresponsive ones last.
     pub(super) fn candidates(&self) -> Vec<Endpoint> {
-        let mut endpoints: Vec<Endpoint> = self.cluster().brokers.keys().copied().map(Endpoint::Broker).collect();
+        let mut endpoints: Vec<Endpoint> =
+            self.cluster().brokers.keys().copied().map(Endpoint::Broker).collect();
         let first = self.shared.rotation.load(Ordering::Relaxed).checked_rem(endpoints.len());
         endpoints.rotate_left(first.unwrap_or_default());
-        endpoints.extend(self.config().bootstrap_servers.iter().map(|server| Endpoint::Bootstrap(with_port(server))));
+        endpoints.extend(
+            self.config()
+                .bootstrap_servers
+                .iter()
+                .map(|server| Endpoint::Bootstrap(with_port(server))),
+        );
         let unresponsive = lock(&self.shared.unresponsive);
         endpoints.order_by_key(|endpoint| unresponsive.contains(endpoint));
         endpoints
@@ -113,7 +158,8 @@ impl Client {
 
     /// Makes requests to any broker start with the next one, after a useless response.
     ///
-    /// The client otherwise stays with one broker, so that it never sees older metadata than before.
+    /// The client otherwise stays with one broker, so that it never sees older metadata than
+    /// before.
     pub(crate) fn rotate_brokers(&self) {
         self.shared.rotation.fetch_add(1, Ordering::Relaxed);
     }
@@ -132,25 +178,33 @@ impl Client {
         result.map_err(|error| self.suggest_address_map(error))
     }
 
-    /// Adds an address map to the error of an advertised address, if one may help. It cannot if TLS failed or the proxy is down.
+    /// Adds an address map to the error of an advertised address, if one may help. It cannot if TLS
+    /// failed or the proxy is down.
     fn suggest_address_map(&self, error: ClientError) -> ClientError {
         let ClientError::Connect { address, source } = &error else { return error };
         let options = self.shared.connector.options();
         let cluster = self.cluster();
-        let is_unreachable =
-            matches!(options.diagnostics.connect_failure(address), None | Some(ConnectFailure::DnsTimeout | ConnectFailure::ProxyTarget));
-        let suggestion = options.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
+        let is_unreachable = matches!(
+            options.diagnostics.connect_failure(address),
+            None | Some(ConnectFailure::DnsTimeout | ConnectFailure::ProxyTarget)
+        );
+        let suggestion =
+            options.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
         match suggestion.filter(|_| is_unreachable) {
-            Some(text) => {
-                ClientError::Connect { address: address.clone(), source: io::Error::new(source.kind(), format!("{source}; {text}")) }
-            }
+            Some(text) => ClientError::Connect {
+                address: address.clone(),
+                source: io::Error::new(source.kind(), format!("{source}; {text}")),
+            },
             None => error,
         }
     }
 
-    /// Returns the total quota throttle time (KIP-219) of the most throttled connection, including time that has not elapsed yet.
+    /// Returns the total quota throttle time (KIP-219) of the most throttled connection, including
+    /// time that has not elapsed yet.
     pub fn throttled(&self) -> Duration {
-        let throttled = |slot: &Arc<ConnectionSlot>| Some(slot.0.try_lock().ok()?.connection.as_ref()?.throttled());
+        let throttled = |slot: &Arc<ConnectionSlot>| {
+            Some(slot.0.try_lock().ok()?.connection.as_ref()?.throttled())
+        };
         lock(&self.shared.slots).values().filter_map(throttled).max().unwrap_or_default()
     }
 }
@@ -165,20 +219,31 @@ impl Shared {
 }
 
 impl ConnectionSlot {
-    async fn connection(&self, address: String, client: &Shared) -> Result<Arc<Connection>, ClientError> {
+    async fn connection(
+        &self,
+        address: String,
+        client: &Shared,
+    ) -> Result<Arc<Connection>, ClientError> {
         let requested_at = Instant::now();
         let mut state = self.0.lock().await;
         if state.address != address {
             *state = SlotState { address: address.clone(), ..SlotState::default() };
         }
-        if let Some(connection) = state.connection.as_ref().filter(|connection| connection.close_reason().is_none()) {
+        if let Some(connection) =
+            state.connection.as_ref().filter(|connection| connection.close_reason().is_none())
+        {
             return Ok(Arc::clone(connection));
         }
-        // A failed attempt counts for all callers that waited for it. With an attempt and a backoff each, the last would wait for minutes.
-        if let Some((_, error)) = state.last_failure.as_ref().filter(|(failed_at, _)| *failed_at > requested_at) {
+        // A failed attempt counts for all callers that waited for it. With an attempt and a backoff
+        // each, the last would wait for minutes.
+        if let Some((_, error)) =
+            state.last_failure.as_ref().filter(|(failed_at, _)| *failed_at > requested_at)
+        {
             return Err(error.duplicate());
         }
-        if let Some(wait) = state.backoff_until.and_then(|until| until.checked_duration_since(Instant::now())) {
+        if let Some(wait) =
+            state.backoff_until.and_then(|until| until.checked_duration_since(Instant::now()))
+        {
             tokio::time::sleep(wait).await;
         }
         let config = &client.config;
@@ -189,11 +254,19 @@ impl ConnectionSlot {
                 let mut fastest = lock(&client.fastest_connect);
                 *fastest = fastest.iter().copied().chain([started.elapsed()]).min();
                 let connection = Arc::new(connection);
-                *state = SlotState { connection: Some(Arc::clone(&connection)), address, ..SlotState::default() };
+                *state = SlotState {
+                    connection: Some(Arc::clone(&connection)),
+                    address,
+                    ..SlotState::default()
+                };
                 Ok(connection)
             }
             Err(error) => {
-                let wait = backoff(config.reconnect_backoff, config.reconnect_backoff_max, state.failures_count);
+                let wait = backoff(
+                    config.reconnect_backoff,
+                    config.reconnect_backoff_max,
+                    state.failures_count,
+                );
                 state.failures_count = state.failures_count.saturating_add(1);
                 state.backoff_until = Some(Instant::now() + wait);
                 state.connection = None;
@@ -204,7 +277,8 @@ impl ConnectionSlot {
     }
 }
 
-/// Connects to servers in order, and starts on the next one whenever [`ATTEMPT_DELAY`] passes without a result.
+/// Connects to servers in order, and starts on the next one whenever [`ATTEMPT_DELAY`] passes
+/// without a result.
 pub(super) struct ConnectRace<'a> {
     client: &'a Client,
     class: ConnectionClass,
@@ -213,7 +287,11 @@ pub(super) struct ConnectRace<'a> {
 }
 
 impl ConnectRace<'_> {
-    pub fn new(client: &Client, class: ConnectionClass, endpoints: Vec<Endpoint>) -> ConnectRace<'_> {
+    pub fn new(
+        client: &Client,
+        class: ConnectionClass,
+        endpoints: Vec<Endpoint>,
+    ) -> ConnectRace<'_> {
         ConnectRace { client, class, remaining: endpoints.into(), attempts: JoinSet::new() }
     }
 
@@ -236,7 +314,9 @@ impl ConnectRace<'_> {
         let client = self.client.clone();
         let class = self.class;
         let endpoint = self.remaining.pop_front()?;
-        self.attempts.spawn(async move { (endpoint.clone(), client.pooled_connection(endpoint, class).await) });
+        self.attempts.spawn(async move {
+            (endpoint.clone(), client.pooled_connection(endpoint, class).await)
+        });
         Some(())
     }
 }
@@ -255,16 +335,28 @@ mod tests {
             cluster.brokers = [one, two].map(broker).into();
         });
         client.mark_unresponsive(one);
-        assert_eq!(client.candidates(), [Endpoint::Broker(two), Endpoint::Bootstrap("h:1".to_owned()), Endpoint::Broker(one)]);
+        assert_eq!(
+            client.candidates(),
+            [Endpoint::Broker(two), Endpoint::Bootstrap("h:1".to_owned()), Endpoint::Broker(one)]
+        );
     }
 
     #[tokio::test]
     async fn concurrent_callers_share_a_failed_attempt() {
         let slot = ConnectionSlot::default();
-        let client = Client::new(ClientConfig { reconnect_backoff_max: Duration::from_millis(50), ..ClientConfig::default() });
+        let client = Client::new(ClientConfig {
+            reconnect_backoff_max: Duration::from_millis(50),
+            ..ClientConfig::default()
+        });
         // Nothing can listen on port 0.
-        let results = concurrently((0..20).map(|_| slot.connection("127.0.0.1:0".to_owned(), &client.shared))).await;
-        assert!(results.iter().all(|result| matches!(result, Err(ClientError::Connect { .. }))), "{results:?}");
+        let results = concurrently(
+            (0..20).map(|_| slot.connection("127.0.0.1:0".to_owned(), &client.shared)),
+        )
+        .await;
+        assert!(
+            results.iter().all(|result| matches!(result, Err(ClientError::Connect { .. }))),
+            "{results:?}"
+        );
         // The first attempt may fail before the other callers have started.
         assert!(slot.0.lock().await.failures_count <= 2);
     }

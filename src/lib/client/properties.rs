@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::config::{Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner};
+use super::config::{
+    Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner,
+};
 use super::error::ConfigError;
 use super::options::login_module_properties;
 use super::sasl::MSK_IAM;
@@ -16,7 +18,8 @@ use crate::types::limits;
 pub struct Property {
     /// The Kafka property name.
     pub key: &'static str,
-    /// A description of the valid values, for errors and help. It also classifies the property as a secret, a file or a name.
+    /// A description of the valid values, for errors and help. It also classifies the property as a
+    /// secret, a file or a name.
     pub expects: &'static str,
     /// Parses a value and stores it. Returns `None` if the value is invalid.
     apply: fn(&mut ClientConfig, &str) -> Option<()>,
@@ -35,9 +38,11 @@ impl Property {
 }
 
 impl ClientConfig {
-    /// Sets a property by its Kafka name; [`PROPERTIES`] lists them. On error, the configuration is unchanged.
+    /// Sets a property by its Kafka name; [`PROPERTIES`] lists them. On error, the configuration is
+    /// unchanged.
     ///
-    /// Proxies, address maps, password commands and MSK IAM need [`ConnectOptions::set`](super::ConnectOptions::set).
+    /// Proxies, address maps, password commands and MSK IAM need
+    /// [`ConnectOptions::set`](super::ConnectOptions::set).
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
         let Some(property) = PROPERTIES.iter().find(|property| property.key == key) else {
             return Err(ConfigError::Unknown { key: key.to_owned(), near: nearest(key) });
@@ -47,14 +52,23 @@ impl ClientConfig {
         let is_verbatim = [NAME, PASSWORD].contains(&property.expects);
         let text = if is_verbatim { value.trim_end_matches(['\r', '\n']) } else { value.trim() };
         let fits = property.expects != NAME || text.len() <= limits::TEXT_BYTES_MAX;
-        // The error must not reveal a private key given instead of a path, or a URL with a password.
-        let is_shown = fits && !property.is_secret() && !value.contains("-BEGIN ") && !value.contains('@');
-        let needs_options = text == MSK_IAM || (text.contains("IAMLoginModule") && login_module_properties(text).is_some());
-        fits.then(|| (property.apply)(&mut changed, text)).flatten().ok_or_else(|| ConfigError::BadValue {
-            key: property.key,
-            value: if is_shown { value } else { "…" }.to_owned(),
-            expected: if needs_options { "a value other than MSK IAM, which needs ConnectOptions::set" } else { property.expects }
+        // The error must not reveal a private key given instead of a path, or a URL with a
+        // password.
+        let is_shown =
+            fits && !property.is_secret() && !value.contains("-BEGIN ") && !value.contains('@');
+        let needs_options = text == MSK_IAM
+            || (text.contains("IAMLoginModule") && login_module_properties(text).is_some());
+        fits.then(|| (property.apply)(&mut changed, text)).flatten().ok_or_else(|| {
+            ConfigError::BadValue {
+                key: property.key,
+                value: if is_shown { value } else { "…" }.to_owned(),
+                expected: if needs_options {
+                    "a value other than MSK IAM, which needs ConnectOptions::set"
+                } else {
+                    property.expects
+                }
                 .to_owned(),
+            }
         })?;
         *self = changed;
         Ok(())
@@ -71,7 +85,8 @@ const FILE: &str = "a PEM, PKCS #12 or JKS file";
 const FILES: &str = "a PEM, PKCS #12 or JKS file, or a directory of PEM files";
 const KEY_FILE: &str = "a PEM file";
 const PEM: &str = "PEM text";
-const STORE_TYPES: &str = "PEM, PKCS12 or JKS; convert other formats with 'keytool -importkeystore'";
+const STORE_TYPES: &str =
+    "PEM, PKCS12 or JKS; convert other formats with 'keytool -importkeystore'";
 
 /// All client properties, sorted by name.
 pub const PROPERTIES: &[Property] = &[
@@ -88,14 +103,26 @@ pub const PROPERTIES: &[Property] = &[
             Some(())
         },
     },
-    Property { key: "allow.auto.create.topics", expects: BOOLEAN, apply: |c, v| put(&mut c.allow_auto_create, boolean(v)) },
-    Property { key: "auto.commit.interval.ms", expects: MS, apply: |c, v| put(&mut c.consumer.auto_commit_interval, ms(v)) },
+    Property {
+        key: "allow.auto.create.topics",
+        expects: BOOLEAN,
+        apply: |c, v| put(&mut c.allow_auto_create, boolean(v)),
+    },
+    Property {
+        key: "auto.commit.interval.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.consumer.auto_commit_interval, ms(v)),
+    },
     Property {
         key: "auto.offset.reset",
         expects: "earliest, latest, none or by_duration:PT…",
         apply: |c, v| put(&mut c.consumer.offset_reset, offset_reset(v)),
     },
-    Property { key: "batch.size", expects: BYTES, apply: |c, v| put(&mut c.producer.batch_bytes, size(v)) },
+    Property {
+        key: "batch.size",
+        expects: BYTES,
+        apply: |c, v| put(&mut c.producer.batch_bytes, size(v)),
+    },
     Property {
         key: "bootstrap.servers",
         expects: "host:port,…",
@@ -104,14 +131,35 @@ pub const PROPERTIES: &[Property] = &[
             put(&mut c.bootstrap_servers, (!servers.is_empty()).then_some(servers))
         },
     },
-    Property { key: "buffer.memory", expects: BYTES, apply: |c, v| put(&mut c.producer.buffer_bytes, size(v)) },
-    Property { key: "check.crcs", expects: BOOLEAN, apply: |c, v| put(&mut c.consumer.check_crcs, boolean(v)) },
-    Property { key: "client.id", expects: NAME, apply: |c, v| put(&mut c.client_id, Some(v.to_owned())) },
-    Property { key: "client.rack", expects: NAME, apply: |c, v| put(&mut c.rack, Some(v.to_owned())) },
+    Property {
+        key: "buffer.memory",
+        expects: BYTES,
+        apply: |c, v| put(&mut c.producer.buffer_bytes, size(v)),
+    },
+    Property {
+        key: "check.crcs",
+        expects: BOOLEAN,
+        apply: |c, v| put(&mut c.consumer.check_crcs, boolean(v)),
+    },
+    Property {
+        key: "client.id",
+        expects: NAME,
+        apply: |c, v| put(&mut c.client_id, Some(v.to_owned())),
+    },
+    Property {
+        key: "client.rack",
+        expects: NAME,
+        apply: |c, v| put(&mut c.rack, Some(v.to_owned())),
+    },
     Property {
         key: "compression.gzip.level",
         expects: "1 to 9, for compression.type gzip",
-        apply: |c, v| put(&mut c.producer.gzip_level, v.parse().ok().filter(|level| (1..=9).contains(level)).map(Some)),
+        apply: |c, v| {
+            put(
+                &mut c.producer.gzip_level,
+                v.parse().ok().filter(|level| (1..=9).contains(level)).map(Some),
+            )
+        },
     },
     Property {
         key: "compression.type",
@@ -121,7 +169,12 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: "compression.zstd.level",
         expects: "-131072 to 22, for compression.type zstd",
-        apply: |c, v| put(&mut c.producer.zstd_level, v.parse().ok().filter(|level| (-131_072..=22).contains(level)).map(Some)),
+        apply: |c, v| {
+            put(
+                &mut c.producer.zstd_level,
+                v.parse().ok().filter(|level| (-131_072..=22).contains(level)).map(Some),
+            )
+        },
     },
     Property {
         key: "default.api.timeout.ms",
@@ -131,14 +184,25 @@ pub const PROPERTIES: &[Property] = &[
             put(&mut c.api_timeout, ms(v))
         },
     },
-    Property { key: "delivery.timeout.ms", expects: MS, apply: |c, v| put(&mut c.producer.delivery_timeout, ms(v)) },
-    Property { key: "enable.auto.commit", expects: BOOLEAN, apply: |c, v| put(&mut c.consumer.auto_commit, boolean(v)) },
+    Property {
+        key: "delivery.timeout.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.producer.delivery_timeout, ms(v)),
+    },
+    Property {
+        key: "enable.auto.commit",
+        expects: BOOLEAN,
+        apply: |c, v| put(&mut c.consumer.auto_commit, boolean(v)),
+    },
     Property {
         key: "enable.idempotence",
         expects: "true or false; true needs acks=all",
         apply: |c, v| {
             let wanted = boolean(v)?;
-            put(&mut c.producer.idempotence, (!wanted || c.producer.acks == Acks::All).then_some(wanted))
+            put(
+                &mut c.producer.idempotence,
+                (!wanted || c.producer.acks == Acks::All).then_some(wanted),
+            )
         },
     },
     Property {
@@ -146,10 +210,26 @@ pub const PROPERTIES: &[Property] = &[
         expects: "true, or false to accept any certificate (insecure)",
         apply: |c, v| put(&mut c.security.any_certificate, boolean(v).map(|verifies| !verifies)),
     },
-    Property { key: "fetch.max.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.fetch_bytes_max, bytes(v)) },
-    Property { key: "fetch.max.wait.ms", expects: MS, apply: |c, v| put(&mut c.consumer.fetch_wait_max, ms(v)) },
-    Property { key: "fetch.min.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.fetch_bytes_min, bytes(v)) },
-    Property { key: "group.id", expects: NAME, apply: |c, v| put(&mut c.consumer.group_id, Some(Some(v.to_owned()))) },
+    Property {
+        key: "fetch.max.bytes",
+        expects: BYTES,
+        apply: |c, v| put(&mut c.consumer.fetch_bytes_max, bytes(v)),
+    },
+    Property {
+        key: "fetch.max.wait.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.consumer.fetch_wait_max, ms(v)),
+    },
+    Property {
+        key: "fetch.min.bytes",
+        expects: BYTES,
+        apply: |c, v| put(&mut c.consumer.fetch_bytes_min, bytes(v)),
+    },
+    Property {
+        key: "group.id",
+        expects: NAME,
+        apply: |c, v| put(&mut c.consumer.group_id, Some(Some(v.to_owned()))),
+    },
     Property {
         key: "group.instance.id",
         expects: NAME,
@@ -170,12 +250,30 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: "group.remote.assignor",
         expects: "uniform, range or another server-side assignor",
-        apply: |c, v| put(&mut c.consumer.remote_assignor, (!v.is_empty()).then(|| Some(v.to_owned()))),
+        apply: |c, v| {
+            put(&mut c.consumer.remote_assignor, (!v.is_empty()).then(|| Some(v.to_owned())))
+        },
     },
-    Property { key: "heartbeat.interval.ms", expects: MS, apply: |c, v| put(&mut c.consumer.heartbeat_interval, ms(v)) },
-    Property { key: "https.ca.location", expects: FILES, apply: |c, v| put(&mut c.security.oauth.trusted.source, files(v)) },
-    Property { key: "https.ca.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.oauth.trusted.password, password(v)) },
-    Property { key: "https.ca.pem", expects: PEM, apply: |c, v| put(&mut c.security.oauth.trusted.source, pem(v)) },
+    Property {
+        key: "heartbeat.interval.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.consumer.heartbeat_interval, ms(v)),
+    },
+    Property {
+        key: "https.ca.location",
+        expects: FILES,
+        apply: |c, v| put(&mut c.security.oauth.trusted.source, files(v)),
+    },
+    Property {
+        key: "https.ca.password",
+        expects: PASSWORD,
+        apply: |c, v| put(&mut c.security.oauth.trusted.password, password(v)),
+    },
+    Property {
+        key: "https.ca.pem",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.oauth.trusted.source, pem(v)),
+    },
     Property {
         key: "isolation.level",
         expects: "read_committed or read_uncommitted",
@@ -188,20 +286,36 @@ pub const PROPERTIES: &[Property] = &[
             Some(())
         },
     },
-    Property { key: "linger.ms", expects: MS, apply: |c, v| put(&mut c.producer.linger, ms(v).map(Some)) },
+    Property {
+        key: "linger.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.producer.linger, ms(v).map(Some)),
+    },
     Property {
         key: "max.in.flight.requests.per.connection",
         expects: "1 to 5",
         apply: |c, v| put(&mut c.producer.in_flight_max, size(v).filter(|n| (1..=5).contains(n))),
     },
-    Property { key: "max.partition.fetch.bytes", expects: BYTES, apply: |c, v| put(&mut c.consumer.partition_bytes_max, bytes(v)) },
+    Property {
+        key: "max.partition.fetch.bytes",
+        expects: BYTES,
+        apply: |c, v| put(&mut c.consumer.partition_bytes_max, bytes(v)),
+    },
     Property {
         key: "max.poll.interval.ms",
         expects: "milliseconds, 1 to 4294967295",
         apply: |c, v| put(&mut c.consumer.poll_interval_max, ms(v).filter(|ms| !ms.is_zero())),
     },
-    Property { key: "max.request.size", expects: BYTES, apply: |c, v| put(&mut c.producer.request_bytes_max, size(v)) },
-    Property { key: "metadata.max.age.ms", expects: MS, apply: |c, v| put(&mut c.metadata_age_max, ms(v)) },
+    Property {
+        key: "max.request.size",
+        expects: BYTES,
+        apply: |c, v| put(&mut c.producer.request_bytes_max, size(v)),
+    },
+    Property {
+        key: "metadata.max.age.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.metadata_age_max, ms(v)),
+    },
     Property {
         key: "partition.assignment.strategy",
         expects: "a list of range, roundrobin, sticky, cooperative-sticky",
@@ -215,11 +329,17 @@ pub const PROPERTIES: &[Property] = &[
         expects: "murmur2, consistent, consistent_random, fnv1a, random or sticky",
         apply: |c, v| put(&mut c.producer.partitioner, Partitioner::parse(v)),
     },
-    Property { key: "partitioner.adaptive.partitioning.enable", expects: BOOLEAN, apply: |c, v| put(&mut c.producer.adaptive, boolean(v)) },
+    Property {
+        key: "partitioner.adaptive.partitioning.enable",
+        expects: BOOLEAN,
+        apply: |c, v| put(&mut c.producer.adaptive, boolean(v)),
+    },
     Property {
         key: "queued.max.messages.kbytes",
         expects: "KiB, 1 to 2147483647",
-        apply: |c, v| put(&mut c.consumer.queued_bytes_max, size(v).and_then(|kib| kib.checked_mul(1024))),
+        apply: |c, v| {
+            put(&mut c.consumer.queued_bytes_max, size(v).and_then(|kib| kib.checked_mul(1024)))
+        },
     },
     Property {
         key: "reconnect.backoff.max.ms",
@@ -229,16 +349,39 @@ pub const PROPERTIES: &[Property] = &[
             put(&mut c.reconnect_backoff_max, ms(v))
         },
     },
-    Property { key: "reconnect.backoff.ms", expects: MS, apply: |c, v| put(&mut c.reconnect_backoff, ms(v)) },
-    Property { key: "request.timeout.ms", expects: MS, apply: |c, v| put(&mut c.request_timeout, ms(v)) },
-    Property { key: "retries", expects: "a count, 0 to 4294967295", apply: |c, v| put(&mut c.producer.retries, v.parse().ok()) },
-    Property { key: "retry.backoff.max.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff_max, ms(v)) },
-    Property { key: "retry.backoff.ms", expects: MS, apply: |c, v| put(&mut c.retry_backoff, ms(v)) },
+    Property {
+        key: "reconnect.backoff.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.reconnect_backoff, ms(v)),
+    },
+    Property {
+        key: "request.timeout.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.request_timeout, ms(v)),
+    },
+    Property {
+        key: "retries",
+        expects: "a count, 0 to 4294967295",
+        apply: |c, v| put(&mut c.producer.retries, v.parse().ok()),
+    },
+    Property {
+        key: "retry.backoff.max.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.retry_backoff_max, ms(v)),
+    },
+    Property {
+        key: "retry.backoff.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.retry_backoff, ms(v)),
+    },
     Property {
         key: "sasl.jaas.config",
-        expects: "a login module with username=\"…\" and password=\"…\", an OAuthBearerLoginModule or an IAMLoginModule",
+        expects: "a login module with username=\"…\" and password=\"…\", an \
+             OAuthBearerLoginModule or an IAMLoginModule",
         apply: |c, v| match oauth_module_properties(v) {
-            Some(properties) => properties.iter().try_for_each(|(key, value)| c.set(key, value).ok()),
+            Some(properties) => {
+                properties.iter().try_for_each(|(key, value)| c.set(key, value).ok())
+            }
             None => c.security.set_jaas(v),
         },
     },
@@ -252,8 +395,16 @@ pub const PROPERTIES: &[Property] = &[
         expects: MECHANISMS,
         apply: |c, v| put(&mut c.security.mechanism, LoginMechanism::of_name(v).map(Some)),
     },
-    Property { key: "sasl.oauthbearer.client.credentials.client.id", expects: NAME, apply: client_id },
-    Property { key: "sasl.oauthbearer.client.credentials.client.secret", expects: PASSWORD, apply: client_secret },
+    Property {
+        key: "sasl.oauthbearer.client.credentials.client.id",
+        expects: NAME,
+        apply: client_id,
+    },
+    Property {
+        key: "sasl.oauthbearer.client.credentials.client.secret",
+        expects: PASSWORD,
+        apply: client_secret,
+    },
     Property { key: "sasl.oauthbearer.client.id", expects: NAME, apply: client_id },
     Property { key: "sasl.oauthbearer.client.secret", expects: PASSWORD, apply: client_secret },
     Property {
@@ -271,22 +422,66 @@ pub const PROPERTIES: &[Property] = &[
         expects: "oidc or default; the token endpoint URL determines the method used",
         apply: |_, v| ["oidc", "default"].contains(&&*v.to_lowercase()).then_some(()),
     },
-    Property { key: "sasl.oauthbearer.scope", expects: NAME, apply: |c, v| put(&mut c.security.oauth.scope, Some(v.to_owned())) },
+    Property {
+        key: "sasl.oauthbearer.scope",
+        expects: NAME,
+        apply: |c, v| put(&mut c.security.oauth.scope, Some(v.to_owned())),
+    },
     Property {
         key: "sasl.oauthbearer.token.endpoint.url",
         expects: "an https:// or http:// URL without credentials, or file:/… for a token file",
         apply: |c, v| c.security.oauth.set_endpoint(v),
     },
-    Property { key: "sasl.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.password, Some(Password::new(v))) },
-    Property { key: "sasl.username", expects: NAME, apply: |c, v| put(&mut c.security.username, Some(v.to_owned())) },
-    Property { key: "security.protocol", expects: "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", apply: |c, v| c.security.set_protocol(v) },
-    Property { key: "session.timeout.ms", expects: MS, apply: |c, v| put(&mut c.consumer.session_timeout, ms(v)) },
-    Property { key: "socket.connection.setup.timeout.ms", expects: MS, apply: |c, v| put(&mut c.connect_timeout, ms(v)) },
-    Property { key: "socket.keepalive.enable", expects: BOOLEAN, apply: |c, v| put(&mut c.keeps_alive, boolean(v)) },
-    Property { key: "ssl.ca.location", expects: FILES, apply: |c, v| put(&mut c.security.trusted.source, files(v)) },
-    Property { key: "ssl.ca.pem", expects: PEM, apply: |c, v| put(&mut c.security.trusted.source, pem(v)) },
-    Property { key: "ssl.certificate.location", expects: FILE, apply: |c, v| put(&mut c.security.own.source, file(v)) },
-    Property { key: "ssl.certificate.pem", expects: PEM, apply: |c, v| put(&mut c.security.own.source, pem(v)) },
+    Property {
+        key: "sasl.password",
+        expects: PASSWORD,
+        apply: |c, v| put(&mut c.security.password, Some(Password::new(v))),
+    },
+    Property {
+        key: "sasl.username",
+        expects: NAME,
+        apply: |c, v| put(&mut c.security.username, Some(v.to_owned())),
+    },
+    Property {
+        key: "security.protocol",
+        expects: "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
+        apply: |c, v| c.security.set_protocol(v),
+    },
+    Property {
+        key: "session.timeout.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.consumer.session_timeout, ms(v)),
+    },
+    Property {
+        key: "socket.connection.setup.timeout.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.connect_timeout, ms(v)),
+    },
+    Property {
+        key: "socket.keepalive.enable",
+        expects: BOOLEAN,
+        apply: |c, v| put(&mut c.keeps_alive, boolean(v)),
+    },
+    Property {
+        key: "ssl.ca.location",
+        expects: FILES,
+        apply: |c, v| put(&mut c.security.trusted.source, files(v)),
+    },
+    Property {
+        key: "ssl.ca.pem",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.trusted.source, pem(v)),
+    },
+    Property {
+        key: "ssl.certificate.location",
+        expects: FILE,
+        apply: |c, v| put(&mut c.security.own.source, file(v)),
+    },
+    Property {
+        key: "ssl.certificate.pem",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.own.source, pem(v)),
+    },
     Property {
         key: "ssl.endpoint.identification.algorithm",
         expects: "https, or none to skip host name verification",
@@ -299,23 +494,75 @@ pub const PROPERTIES: &[Property] = &[
             Some(())
         },
     },
-    Property { key: "ssl.key.location", expects: KEY_FILE, apply: |c, v| put(&mut c.security.own.key, file(v)) },
-    Property { key: "ssl.key.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.own.key_password, password(v)) },
-    Property { key: "ssl.key.pem", expects: PEM, apply: |c, v| put(&mut c.security.own.key, pem(v)) },
-    Property { key: "ssl.keystore.certificate.chain", expects: PEM, apply: |c, v| put(&mut c.security.own.source, pem(v)) },
-    Property { key: "ssl.keystore.key", expects: PEM, apply: |c, v| put(&mut c.security.own.key, pem(v)) },
-    Property { key: "ssl.keystore.location", expects: FILE, apply: |c, v| put(&mut c.security.own.source, file(v)) },
-    Property { key: "ssl.keystore.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.own.password, password(v)) },
-    Property { key: "ssl.keystore.type", expects: STORE_TYPES, apply: |_, v| StoreSource::is_supported_type(v).then_some(()) },
-    Property { key: "ssl.truststore.certificates", expects: PEM, apply: |c, v| put(&mut c.security.trusted.source, pem(v)) },
-    Property { key: "ssl.truststore.location", expects: FILES, apply: |c, v| put(&mut c.security.trusted.source, files(v)) },
-    Property { key: "ssl.truststore.password", expects: PASSWORD, apply: |c, v| put(&mut c.security.trusted.password, password(v)) },
-    Property { key: "ssl.truststore.type", expects: STORE_TYPES, apply: |_, v| StoreSource::is_supported_type(v).then_some(()) },
-    Property { key: "transaction.timeout.ms", expects: MS, apply: |c, v| put(&mut c.producer.transaction_timeout, ms(v)) },
+    Property {
+        key: "ssl.key.location",
+        expects: KEY_FILE,
+        apply: |c, v| put(&mut c.security.own.key, file(v)),
+    },
+    Property {
+        key: "ssl.key.password",
+        expects: PASSWORD,
+        apply: |c, v| put(&mut c.security.own.key_password, password(v)),
+    },
+    Property {
+        key: "ssl.key.pem",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.own.key, pem(v)),
+    },
+    Property {
+        key: "ssl.keystore.certificate.chain",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.own.source, pem(v)),
+    },
+    Property {
+        key: "ssl.keystore.key",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.own.key, pem(v)),
+    },
+    Property {
+        key: "ssl.keystore.location",
+        expects: FILE,
+        apply: |c, v| put(&mut c.security.own.source, file(v)),
+    },
+    Property {
+        key: "ssl.keystore.password",
+        expects: PASSWORD,
+        apply: |c, v| put(&mut c.security.own.password, password(v)),
+    },
+    Property {
+        key: "ssl.keystore.type",
+        expects: STORE_TYPES,
+        apply: |_, v| StoreSource::is_supported_type(v).then_some(()),
+    },
+    Property {
+        key: "ssl.truststore.certificates",
+        expects: PEM,
+        apply: |c, v| put(&mut c.security.trusted.source, pem(v)),
+    },
+    Property {
+        key: "ssl.truststore.location",
+        expects: FILES,
+        apply: |c, v| put(&mut c.security.trusted.source, files(v)),
+    },
+    Property {
+        key: "ssl.truststore.password",
+        expects: PASSWORD,
+        apply: |c, v| put(&mut c.security.trusted.password, password(v)),
+    },
+    Property {
+        key: "ssl.truststore.type",
+        expects: STORE_TYPES,
+        apply: |_, v| StoreSource::is_supported_type(v).then_some(()),
+    },
+    Property {
+        key: "transaction.timeout.ms",
+        expects: MS,
+        apply: |c, v| put(&mut c.producer.transaction_timeout, ms(v)),
+    },
 ];
 
-/// Stores a parsed value, or returns `None` if parsing failed. For an optional field `T` is itself an `Option`, so parsers such as
-/// [`password`] return `Some(None)` to unset it.
+/// Stores a parsed value, or returns `None` if parsing failed. For an optional field `T` is itself
+/// an `Option`, so parsers such as [`password`] return `Some(None)` to unset it.
 pub(super) fn put<T>(field: &mut T, value: Option<T>) -> Option<()> {
     *field = value?;
     Some(())
@@ -338,7 +585,8 @@ fn file(text: &str) -> Option<Option<StoreSource>> {
 }
 
 fn files(text: &str) -> Option<Option<StoreSource>> {
-    file(text).or_else(|| Path::new(text).is_dir().then(|| Some(StoreSource::File(text.to_owned()))))
+    file(text)
+        .or_else(|| Path::new(text).is_dir().then(|| Some(StoreSource::File(text.to_owned()))))
 }
 
 fn pem(text: &str) -> Option<Option<StoreSource>> {
@@ -367,7 +615,11 @@ fn offset_reset(text: &str) -> Option<OffsetReset> {
         "latest" | "largest" | "end" => OffsetReset::Latest,
         "none" | "error" => OffsetReset::None,
         _ => {
-            let span: jiff::Span = text.strip_prefix("by_duration:").filter(|span| !span.contains(','))?.parse().ok()?;
+            let span: jiff::Span = text
+                .strip_prefix("by_duration:")
+                .filter(|span| !span.contains(','))?
+                .parse()
+                .ok()?;
             let days = jiff::SpanRelativeTo::days_are_24_hours();
             OffsetReset::ByDuration(span.to_duration(days).ok()?.try_into().ok()?)
         }
@@ -377,7 +629,9 @@ fn offset_reset(text: &str) -> Option<OffsetReset> {
 /// Returns the known property that shares the most words with `key`, if it shares more than half.
 fn nearest(key: &str) -> Option<&'static str> {
     let words: Vec<String> = key.to_lowercase().split(['.', '_', '-']).map(str::to_owned).collect();
-    let shared = |property: &&Property| property.key.split('.').filter(|word| words.iter().any(|other| other == word)).count();
+    let shared = |property: &&Property| {
+        property.key.split('.').filter(|word| words.iter().any(|other| other == word)).count()
+    };
     let best = PROPERTIES.iter().max_by_key(shared)?;
     let most = best.key.split('.').count().max(words.len());
     (2 * shared(&best) > most).then_some(best.key)
@@ -394,26 +648,61 @@ mod tests {
 
     #[test]
     fn properties_are_set_by_their_kafka_names() {
-        assert_eq!(check("linger.ms", "20").expect("known").producer.linger, Some(Duration::from_millis(20)));
-        assert_eq!(check("compression.type", "zstd:19").expect("known").producer.compression, Codec::Zstd(Some(19)));
-        assert_eq!(check("reconnect.backoff.ms", "3000").expect("known").clamped().reconnect_backoff_max, Duration::from_secs(3));
-        assert_eq!(check("reconnect.backoff.max.ms", "10").expect("known").clamped().reconnect_backoff_max, Duration::from_millis(10));
-        assert_eq!(check("linger.ms", "120000").expect("known").clamped().producer.linger, Some(Duration::from_secs(60)));
+        assert_eq!(
+            check("linger.ms", "20").expect("known").producer.linger,
+            Some(Duration::from_millis(20))
+        );
+        assert_eq!(
+            check("compression.type", "zstd:19").expect("known").producer.compression,
+            Codec::Zstd(Some(19))
+        );
+        assert_eq!(
+            check("reconnect.backoff.ms", "3000").expect("known").clamped().reconnect_backoff_max,
+            Duration::from_secs(3)
+        );
+        assert_eq!(
+            check("reconnect.backoff.max.ms", "10").expect("known").clamped().reconnect_backoff_max,
+            Duration::from_millis(10)
+        );
+        assert_eq!(
+            check("linger.ms", "120000").expect("known").clamped().producer.linger,
+            Some(Duration::from_secs(60))
+        );
         assert!(!check("acks", "1").expect("known").producer.is_idempotent());
         let day = OffsetReset::ByDuration(Duration::from_secs(86_400));
-        assert_eq!(check("auto.offset.reset", "by_duration:P1D").expect("known").consumer.offset_reset, day);
-        let java = check("partition.assignment.strategy", "org.apache.kafka.clients.consumer.StickyAssignor, range");
+        assert_eq!(
+            check("auto.offset.reset", "by_duration:P1D").expect("known").consumer.offset_reset,
+            day
+        );
+        let java = check(
+            "partition.assignment.strategy",
+            "org.apache.kafka.clients.consumer.StickyAssignor, range",
+        );
         assert_eq!(java.expect("known").consumer.assignors, [Assignor::Sticky, Assignor::Range]);
     }
 
     #[test]
     fn errors_name_the_property() {
         let near = Some("session.timeout.ms");
-        assert_eq!(check("session.timeout", "1"), Err(ConfigError::Unknown { key: "session.timeout".into(), near }));
-        assert_eq!(check("nonsense", "1"), Err(ConfigError::Unknown { key: "nonsense".into(), near: None }));
-        for (key, value) in [("acks", "2"), ("linger.ms", "-1"), ("linger.ms", "soon"), ("compression.type", "lz4:3"), ("batch.size", "0")]
-        {
-            assert!(matches!(check(key, value), Err(ConfigError::BadValue { key: named, .. }) if named == key), "{key}={value}");
+        assert_eq!(
+            check("session.timeout", "1"),
+            Err(ConfigError::Unknown { key: "session.timeout".into(), near })
+        );
+        assert_eq!(
+            check("nonsense", "1"),
+            Err(ConfigError::Unknown { key: "nonsense".into(), near: None })
+        );
+        for (key, value) in [
+            ("acks", "2"),
+            ("linger.ms", "-1"),
+            ("linger.ms", "soon"),
+            ("compression.type", "lz4:3"),
+            ("batch.size", "0"),
+        ] {
+            assert!(
+                matches!(check(key, value), Err(ConfigError::BadValue { key: named, .. }) if named == key),
+                "{key}={value}"
+            );
         }
     }
 
@@ -440,14 +729,27 @@ mod tests {
         for (options, password) in [
             (r#"username="u" password="p";"#, "p"),
             ("password=p username=u;", "p"),
-            (r#"password="a" username="u" password="b\t/*" /* password="c" */; // password="d""#, "b\t/*"),
+            (
+                r#"password="a" username="u" password="b\t/*" /* password="c" */; // password="d""#,
+                "b\t/*",
+            ),
             (r#"username = "u"password='p' ;"#, "p"),
             (r#"password="a username=\"x\";" username="u";"#, r#"a username="x";"#),
         ] {
-            let security = check("sasl.jaas.config", &format!("a.PlainLoginModule required {options}")).expect(options).security;
-            assert_eq!((security.username.as_str(), security.password), ("u", Password::new(password)), "{options}");
+            let security =
+                check("sasl.jaas.config", &format!("a.PlainLoginModule required {options}"))
+                    .expect(options)
+                    .security;
+            assert_eq!(
+                (security.username.as_str(), security.password),
+                ("u", Password::new(password)),
+                "{options}"
+            );
         }
-        assert!(check("sasl.jaas.config", r#"a.PlainLoginModule required username="u" password="p;"#).is_err());
+        assert!(
+            check("sasl.jaas.config", r#"a.PlainLoginModule required username="u" password="p;"#)
+                .is_err()
+        );
     }
 
     #[test]
@@ -457,8 +759,17 @@ mod tests {
 
     #[test]
     fn names_and_passwords_keep_their_spaces() {
-        assert_eq!(check("group.id", " g ").expect("known").consumer.group_id.as_deref(), Some(" g "));
-        assert_eq!(check("sasl.password", "pw \r\n").expect("known").security.password, Password::new("pw "));
-        assert_eq!(check("linger.ms", " 20 ").expect("known").producer.linger, Some(Duration::from_millis(20)));
+        assert_eq!(
+            check("group.id", " g ").expect("known").consumer.group_id.as_deref(),
+            Some(" g ")
+        );
+        assert_eq!(
+            check("sasl.password", "pw \r\n").expect("known").security.password,
+            Password::new("pw ")
+        );
+        assert_eq!(
+            check("linger.ms", " 20 ").expect("known").producer.linger,
+            Some(Duration::from_millis(20))
+        );
     }
 }

@@ -1,6 +1,8 @@
-//! The request path: routes a request to its [`Target`], retries it, and refreshes the metadata that routing depends on.
+//! The request path: routes a request to its [`Target`], retries it, and refreshes the metadata
+//! that routing depends on.
 //!
-//! [`leaders`] splits a request among partition leaders. Produce and Fetch are pipelined, so their tasks use a [`Connection`] directly.
+//! [`leaders`] splits a request among partition leaders. Produce and Fetch are pipelined, so their
+//! tasks use a [`Connection`] directly.
 
 mod leaders;
 
@@ -19,7 +21,10 @@ use super::coordinator::is_coordinator_error;
 use super::error::is_retriable;
 use super::pool::{ConnectRace, Endpoint};
 use super::unresponsive::ResponseWatch;
-use super::{Client, ClientError, Connection, ConnectionClass, CoordinatorKey, ErrorCode, FailedAttempt, Topics, lock};
+use super::{
+    Client, ClientError, Connection, ConnectionClass, CoordinatorKey, ErrorCode, FailedAttempt,
+    Topics, lock,
+};
 use crate::types::BrokerId;
 use crate::wire::api::ApiRequest;
 
@@ -45,11 +50,13 @@ pub(crate) enum Effect {
 /// The result of [`RequestBuilder::send_tracked`].
 pub(crate) struct Outcome<T> {
     pub result: Result<T, ClientError>,
-    /// Whether an attempt was sent but got no final response. The broker may have applied it, and rejected a later attempt for that reason.
+    /// Whether an attempt was sent but got no final response. The broker may have applied it, and
+    /// rejected a later attempt for that reason.
     pub in_doubt: bool,
 }
 
-/// A request with its target and options. By default it is sent once, on a [`ConnectionClass::General`] connection.
+/// A request with its target and options. By default it is sent once, on a
+/// [`ConnectionClass::General`] connection.
 #[must_use]
 pub(crate) struct RequestBuilder<'a, R: ApiRequest> {
     client: &'a Client,
@@ -71,12 +78,18 @@ struct Options {
     is_retried: fn(ErrorCode) -> bool,
 }
 
-/// A request and the place for its response, with their types erased so that [`Call`] is compiled once.
+/// A request and the place for its response, with their types erased so that [`Call`] is compiled
+/// once.
 trait Exchange: Sync {
     fn request(&self) -> &dyn AnyRequest;
 
     /// Decodes and stores a response, and returns its error code.
-    fn store_response(&self, connection: &Connection, version: i16, frame: Bytes) -> Result<ErrorCode, ClientError>;
+    fn store_response(
+        &self,
+        connection: &Connection,
+        version: i16,
+        frame: Bytes,
+    ) -> Result<ErrorCode, ClientError>;
 }
 
 struct TypedExchange<'a, R: ApiRequest> {
@@ -95,7 +108,11 @@ struct Call<'a> {
 }
 
 impl Client {
-    pub(crate) fn request<'a, R: ApiRequest>(&'a self, target: Target<'a>, request: &'a R) -> RequestBuilder<'a, R> {
+    pub(crate) fn request<'a, R: ApiRequest>(
+        &'a self,
+        target: Target<'a>,
+        request: &'a R,
+    ) -> RequestBuilder<'a, R> {
         let exchange = TypedExchange { request, error_code: |_| 0, response: Mutex::new(None) };
         RequestBuilder { client: self, target, options: Options::new(target), exchange }
     }
@@ -136,9 +153,11 @@ impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
         self
     }
 
-    /// Waits for the response for `timeout`, if that is shorter than `request.timeout.ms`. The error names `property`.
+    /// Waits for the response for `timeout`, if that is shorter than `request.timeout.ms`. The
+    /// error names `property`.
     pub fn timeout(mut self, timeout: Duration, property: &'static str) -> Self {
-        self.options.timeout = (timeout < self.client.config().request_timeout).then_some((timeout, property));
+        self.options.timeout =
+            (timeout < self.client.config().request_timeout).then_some((timeout, property));
         self
     }
 
@@ -148,16 +167,19 @@ impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
         self
     }
 
-    /// For [`Target::Any`]: also sends the request to the next broker after each [`ATTEMPT_DELAY`], and takes the first response.
+    /// For [`Target::Any`]: also sends the request to the next broker after each [`ATTEMPT_DELAY`],
+    /// and takes the first response.
     pub fn hedged(mut self) -> Self {
         self.options.is_hedged = true;
         self
     }
 
-    /// Retries until `default.api.timeout.ms` after network errors, and after responses whose `error_code` calls for it.
+    /// Retries until `default.api.timeout.ms` after network errors, and after responses whose
+    /// `error_code` calls for it.
     ///
-    /// For a coordinator or the controller, those are the codes which mean that it has moved or is not ready. For other targets, they are
-    /// all retriable codes. A response with any other code is returned, and the caller must check it.
+    /// For a coordinator or the controller, those are the codes which mean that it has moved or is
+    /// not ready. For other targets, they are all retriable codes. A response with any other code
+    /// is returned, and the caller must check it.
     pub fn retry(mut self, error_code: fn(&R::Response) -> i16) -> Self {
         self.options.retries = true;
         self.exchange.error_code = error_code;
@@ -176,9 +198,13 @@ impl<R: ApiRequest<Response: Send> + Sync> RequestBuilder<'_, R> {
 
     /// Like [`Self::send`], and also returns whether an attempt is in doubt.
     pub async fn send_tracked(self) -> Outcome<R::Response> {
-        let Outcome { result, in_doubt } = Call::run(self.client, self.target, self.options, &self.exchange).await;
+        let Outcome { result, in_doubt } =
+            Call::run(self.client, self.target, self.options, &self.exchange).await;
         let response = lock(&self.exchange.response).take();
-        Outcome { result: result.map(|()| response.expect("a successful attempt stores its response")), in_doubt }
+        Outcome {
+            result: result.map(|()| response.expect("a successful attempt stores its response")),
+            in_doubt,
+        }
     }
 }
 
@@ -187,7 +213,12 @@ impl<R: ApiRequest<Response: Send> + Sync> Exchange for TypedExchange<'_, R> {
         self.request
     }
 
-    fn store_response(&self, connection: &Connection, version: i16, frame: Bytes) -> Result<ErrorCode, ClientError> {
+    fn store_response(
+        &self,
+        connection: &Connection,
+        version: i16,
+        frame: Bytes,
+    ) -> Result<ErrorCode, ClientError> {
         let response = connection.decode::<R>(version, frame)?;
         let code = (self.error_code)(&response);
         *lock(&self.response) = Some(response);
@@ -196,12 +227,26 @@ impl<R: ApiRequest<Response: Send> + Sync> Exchange for TypedExchange<'_, R> {
 }
 
 impl<'a> Call<'a> {
-    fn run(client: &'a Client, target: Target<'a>, options: Options, exchange: &'a dyn Exchange) -> BoxFuture<'a, Outcome<()>> {
+    fn run(
+        client: &'a Client,
+        target: Target<'a>,
+        options: Options,
+        exchange: &'a dyn Exchange,
+    ) -> BoxFuture<'a, Outcome<()>> {
         Box::pin(async move {
             let call = Call { client, target, options, exchange, in_doubt: AtomicBool::new(false) };
-            let result = if options.retries { client.retry(call.api_name(), || call.attempt()).await } else { call.attempt().await };
+            let result = if options.retries {
+                client.retry(call.api_name(), || call.attempt()).await
+            } else {
+                call.attempt().await
+            };
             let in_doubt = call.in_doubt.into_inner();
-            Outcome { result: result.map_err(|error| error.in_doubt_if(in_doubt && options.effect == Effect::Write)), in_doubt }
+            Outcome {
+                result: result.map_err(|error| {
+                    error.in_doubt_if(in_doubt && options.effect == Effect::Write)
+                }),
+                in_doubt,
+            }
         })
     }
 
@@ -225,7 +270,11 @@ impl<'a> Call<'a> {
 
     /// Fails if the response's error code calls for a retry.
     fn check(&self, code: ErrorCode) -> Result<(), ClientError> {
-        if (self.options.is_retried)(code) { Err(ClientError::broker(self.api_name(), code, None)) } else { Ok(()) }
+        if (self.options.is_retried)(code) {
+            Err(ClientError::broker(self.api_name(), code, None))
+        } else {
+            Ok(())
+        }
     }
 
     async fn send_to_any(&self) -> Result<ErrorCode, ClientError> {
@@ -237,8 +286,12 @@ impl<'a> Call<'a> {
             let result = async { self.send_on(&*connected?).await }.await;
             watch.finish(result.as_ref().err());
             match result {
-                Err(ClientError::Connect { address, source }) => tried.push(FailedAttempt { address, reason: source.to_string() }),
-                Err(ClientError::Disconnected { address, reason, .. }) => tried.push(FailedAttempt { address, reason }),
+                Err(ClientError::Connect { address, source }) => {
+                    tried.push(FailedAttempt { address, reason: source.to_string() })
+                }
+                Err(ClientError::Disconnected { address, reason, .. }) => {
+                    tried.push(FailedAttempt { address, reason })
+                }
                 Err(error @ ClientError::Timeout { .. }) => timeout = Some(error),
                 result => return result,
             }
@@ -254,13 +307,17 @@ impl<'a> Call<'a> {
         let candidates = self.client.candidates();
         let mut attempts = FuturesUnordered::new();
         for (position, endpoint) in (0..).zip(&candidates) {
-            attempts.push(async move { (endpoint, self.send_after(ATTEMPT_DELAY * position, endpoint).await) });
+            attempts.push(async move {
+                (endpoint, self.send_after(ATTEMPT_DELAY * position, endpoint).await)
+            });
         }
         let mut failure = ClientError::NoBroker { tried: Vec::new() };
         while let Some((endpoint, result)) = attempts.next().await {
             match result {
                 // The first error from a reachable broker is kept.
-                Err(error) if error.is_retriable() => failure = if failure.is_connect_error() { error } else { failure },
+                Err(error) if error.is_retriable() => {
+                    failure = if failure.is_connect_error() { error } else { failure }
+                }
                 result => {
                     self.client.mark_overtaken(endpoint, &candidates);
                     return result;
@@ -271,10 +328,18 @@ impl<'a> Call<'a> {
     }
 
     /// Runs one of the hedged attempts.
-    async fn send_after(&self, delay: Duration, endpoint: &Endpoint) -> Result<ErrorCode, ClientError> {
+    async fn send_after(
+        &self,
+        delay: Duration,
+        endpoint: &Endpoint,
+    ) -> Result<ErrorCode, ClientError> {
         tokio::time::sleep(delay).await;
-        let connection = self.client.pooled_connection(endpoint.clone(), self.options.class).await?;
-        let mut guard = EvictOnCancel { client: self.client, key: Some((endpoint.clone(), self.options.class)) };
+        let connection =
+            self.client.pooled_connection(endpoint.clone(), self.options.class).await?;
+        let mut guard = EvictOnCancel {
+            client: self.client,
+            key: Some((endpoint.clone(), self.options.class)),
+        };
         let result = self.send_on(&connection).await;
         guard.key = None;
         result
@@ -289,17 +354,28 @@ impl<'a> Call<'a> {
         };
         let Some(after) = self.options.total_timeout else { return watched.await };
         tokio::time::timeout(after, watched).await.unwrap_or_else(|_| {
-            Err(ClientError::Timeout { what: format!("{} to broker {broker}", self.api_name()), after, setting: "default.api.timeout.ms" })
+            Err(ClientError::Timeout {
+                what: format!("{} to broker {broker}", self.api_name()),
+                after,
+                setting: "default.api.timeout.ms",
+            })
         })
     }
 
-    async fn send_to_coordinator(&self, key: &CoordinatorKey, was_in_doubt: bool) -> Result<(), ClientError> {
+    async fn send_to_coordinator(
+        &self,
+        key: &CoordinatorKey,
+        was_in_doubt: bool,
+    ) -> Result<(), ClientError> {
         let coordinator = self.client.coordinator_of(key).await?;
         let error = match self.send_to_broker(coordinator).await {
             Ok(code) if !(self.options.is_retried)(code) => return Ok(()),
             Ok(code) => {
-                // A loading group coordinator has not processed the request. A transaction coordinator can return this after its write.
-                if code == ErrorCode::CoordinatorLoadInProgress && matches!(key, CoordinatorKey::Group(_)) {
+                // A loading group coordinator has not processed the request. A transaction
+                // coordinator can return this after its write.
+                if code == ErrorCode::CoordinatorLoadInProgress
+                    && matches!(key, CoordinatorKey::Group(_))
+                {
                     self.in_doubt.store(was_in_doubt, Ordering::Relaxed);
                 }
                 ClientError::broker(key.to_string(), code, None)
@@ -313,7 +389,8 @@ impl<'a> Call<'a> {
         if error.code().is_none() {
             let _ = self.client.fetch_metadata(Topics::None, false).await;
         }
-        // The cluster keeps naming a dead coordinator for some seconds, until it fences that broker.
+        // The cluster keeps naming a dead coordinator for some seconds, until it fences that
+        // broker.
         Err(self.as_failover(error, &key.to_string(), ErrorCode::CoordinatorNotAvailable).await)
     }
 
@@ -328,25 +405,43 @@ impl<'a> Call<'a> {
             }
         };
         // Another controller may have been elected.
-        if result.as_ref().map_or_else(ClientError::is_retriable, |code| (self.options.is_retried)(*code)) {
+        if result
+            .as_ref()
+            .map_or_else(ClientError::is_retriable, |code| (self.options.is_retried)(*code))
+        {
             self.client.fetch_metadata(Topics::None, false).await?;
         }
         match result {
-            // Waiting for the old controller may have used up the shorter timeout for unreachable brokers.
-            Err(error) if self.client.cluster().controller.is_some_and(|current| Some(current) != controller) => {
+            // Waiting for the old controller may have used up the shorter timeout for unreachable
+            // brokers.
+            Err(error)
+                if self
+                    .client
+                    .cluster()
+                    .controller
+                    .is_some_and(|current| Some(current) != controller) =>
+            {
                 Err(self.as_failover(error, self.api_name(), ErrorCode::NotController).await)
             }
-            // After NOT_CONTROLLER the attempt stays in doubt: a controller that resigned during the change may have committed it.
+            // After NOT_CONTROLLER the attempt stays in doubt: a controller that resigned during
+            // the change may have committed it.
             result => self.check(result?),
         }
     }
 
-    /// Turns a failure to connect into `code` if another broker is reachable, and so can take over the role.
+    /// Turns a failure to connect into `code` if another broker is reachable, and so can take over
+    /// the role.
     ///
-    /// An error code is retried until `default.api.timeout.ms`, whereas connection errors are retried only briefly.
+    /// An error code is retried until `default.api.timeout.ms`, whereas connection errors are
+    /// retried only briefly.
     async fn as_failover(&self, error: ClientError, subject: &str, code: ErrorCode) -> ClientError {
-        let can_fail_over = matches!(error, ClientError::Connect { .. }) && self.client.connect_to_any_broker().await.is_ok();
-        if can_fail_over { ClientError::broker(subject, code, Some(error.to_string())) } else { error }
+        let can_fail_over = matches!(error, ClientError::Connect { .. })
+            && self.client.connect_to_any_broker().await.is_ok();
+        if can_fail_over {
+            ClientError::broker(subject, code, Some(error.to_string()))
+        } else {
+            error
+        }
     }
 
     async fn connect_and_send(&self, broker: BrokerId) -> Result<ErrorCode, ClientError> {
@@ -354,19 +449,23 @@ impl<'a> Call<'a> {
     }
 
     async fn send_on(&self, connection: &Connection) -> Result<ErrorCode, ClientError> {
-        let encoded = connection.encode(self.options.max_version, self.exchange.request(), Vec::new())?;
+        let encoded =
+            connection.encode(self.options.max_version, self.exchange.request(), Vec::new())?;
         let version = encoded.version;
         let mut in_flight = connection.enqueue(encoded).await?;
         self.in_doubt.store(true, Ordering::Relaxed);
         in_flight.timeout = self.options.timeout.map_or(in_flight.timeout, |(timeout, _)| timeout);
         match (connection.receive_frame(in_flight).await, self.options.timeout) {
-            (Err(ClientError::Timeout { what, after, .. }), Some((_, setting))) => Err(ClientError::Timeout { what, after, setting }),
+            (Err(ClientError::Timeout { what, after, .. }), Some((_, setting))) => {
+                Err(ClientError::Timeout { what, after, setting })
+            }
             (frame, _) => self.exchange.store_response(connection, version, frame?),
         }
     }
 }
 
-/// Removes a connection from the pool if its request is cancelled. Later requests would wait for as long as the broker delays that one.
+/// Removes a connection from the pool if its request is cancelled. Later requests would wait for as
+/// long as the broker delays that one.
 struct EvictOnCancel<'a> {
     client: &'a Client,
     key: Option<(Endpoint, ConnectionClass)>,

@@ -17,14 +17,25 @@ struct Attempts<'a> {
 
 impl Client {
     /// Calls `attempt` until it succeeds, fails with an error that is not retriable, or times out.
-    pub(crate) async fn retry<T, F, Fut>(&self, what: &str, mut attempt: F) -> Result<T, ClientError>
+    pub(crate) async fn retry<T, F, Fut>(
+        &self,
+        what: &str,
+        mut attempt: F,
+    ) -> Result<T, ClientError>
     where
         F: FnMut() -> Fut,
         Fut: Future<Output = Result<T, ClientError>>,
     {
-        let mut attempts = Attempts { client: self, started: Instant::now(), count: 0, last_error: None };
+        let mut attempts =
+            Attempts { client: self, started: Instant::now(), count: 0, last_error: None };
         loop {
-            let error = match concurrent::extended_timeout(attempts.time_left(), self.config().api_timeout, attempt()).await {
+            let error = match concurrent::extended_timeout(
+                attempts.time_left(),
+                self.config().api_timeout,
+                attempt(),
+            )
+            .await
+            {
                 Some(Ok(value)) => return Ok(value),
                 Some(Err(error)) => error,
                 None => return Err(attempts.timed_out(what)),
@@ -42,14 +53,26 @@ impl Attempts<'_> {
     /// Prefers the previous attempt's error, which explains more than the timeout.
     fn timed_out(&mut self, what: &str) -> ClientError {
         let after = self.client.config().api_timeout;
-        self.last_error.take().unwrap_or_else(|| ClientError::Timeout { what: what.to_owned(), after, setting: "default.api.timeout.ms" })
+        self.last_error.take().unwrap_or_else(|| ClientError::Timeout {
+            what: what.to_owned(),
+            after,
+            setting: "default.api.timeout.ms",
+        })
     }
 
     /// Waits for the next attempt, or returns `error` if there is none.
     async fn back_off(&mut self, error: ClientError) -> Result<(), ClientError> {
         let config = self.client.config();
-        let limit = if error.is_connect_error() { self.client.unreachable_timeout.min(config.api_timeout) } else { config.api_timeout };
-        let first = if error.code() == Some(ErrorCode::ConcurrentTransactions) { TRANSACTION_BACKOFF } else { config.retry_backoff };
+        let limit = if error.is_connect_error() {
+            self.client.unreachable_timeout.min(config.api_timeout)
+        } else {
+            config.api_timeout
+        };
+        let first = if error.code() == Some(ErrorCode::ConcurrentTransactions) {
+            TRANSACTION_BACKOFF
+        } else {
+            config.retry_backoff
+        };
         let wait = backoff(first, config.retry_backoff_max, self.count);
         if !error.is_retriable() || self.started.elapsed() + wait >= limit {
             return Err(error);

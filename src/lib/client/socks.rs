@@ -1,4 +1,5 @@
-//! Opens tunnels through a SOCKS5 proxy without authentication (RFC 1928), such as `ssh -D`. The proxy resolves host names.
+//! Opens tunnels through a SOCKS5 proxy without authentication (RFC 1928), such as `ssh -D`. The
+//! proxy resolves host names.
 
 use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
@@ -39,11 +40,17 @@ impl SocksProxy {
     pub fn parse(url: &str) -> Option<SocksProxy> {
         let rest = url.strip_prefix("socks5://").or_else(|| url.strip_prefix("socks5h://"))?;
         let HostPort { host, port } = HostPort::parse(rest.trim_end_matches('/'))?;
-        (!host.is_empty()).then(|| SocksProxy { address: format!("{host}:{}", port.unwrap_or(DEFAULT_PORT)) })
+        (!host.is_empty())
+            .then(|| SocksProxy { address: format!("{host}:{}", port.unwrap_or(DEFAULT_PORT)) })
     }
 
     /// Runs [`SocksProxy::handshake`] on an async socket. `timeout` limits each read and write.
-    pub async fn tunnel(&self, stream: TcpStream, target: &str, timeout: Duration) -> io::Result<TcpStream> {
+    pub async fn tunnel(
+        &self,
+        stream: TcpStream,
+        target: &str,
+        timeout: Duration,
+    ) -> io::Result<TcpStream> {
         let proxy = self.clone();
         let mut stream = stream.into_std()?;
         let target = target.to_owned();
@@ -62,9 +69,13 @@ impl SocksProxy {
 
     /// Asks the proxy at the other end of `stream` to connect to `target` (`host:port`). Blocks.
     pub fn handshake(&self, stream: &mut (impl Read + Write), target: &str) -> io::Result<()> {
-        let request = connect_request(target).ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "invalid host name or port"))?;
+        let request = connect_request(target)
+            .ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "invalid host name or port"))?;
         greet(stream).map_err(|error| self.unusable(&error))?;
-        stream.write_all(&request).and_then(|()| read_reply(stream)).map_err(|error| self.cannot_reach_target(&error))
+        stream
+            .write_all(&request)
+            .and_then(|()| read_reply(stream))
+            .map_err(|error| self.cannot_reach_target(&error))
     }
 
     /// Returns the error for a proxy that cannot be reached, or does not speak SOCKS5.
@@ -89,7 +100,9 @@ fn greet(stream: &mut (impl Read + Write)) -> io::Result<()> {
     stream.read_exact(&mut choice)?;
     match choice {
         [VERSION, NO_AUTHENTICATION] => Ok(()),
-        [VERSION, _] => Err(io::Error::other("it requires authentication, which klog does not support")),
+        [VERSION, _] => {
+            Err(io::Error::other("it requires authentication, which klog does not support"))
+        }
         _ => Err(io::Error::other("the response is not SOCKS5")),
     }
 }
@@ -115,7 +128,12 @@ fn read_reply(stream: &mut dyn Read) -> io::Result<()> {
             stream.read_exact(&mut len)?;
             usize::from(len[0])
         }
-        [VERSION, 2, ..] => return Err(io::Error::new(ErrorKind::PermissionDenied, "the proxy's rules forbid the connection")),
+        [VERSION, 2, ..] => {
+            return Err(io::Error::new(
+                ErrorKind::PermissionDenied,
+                "the proxy's rules forbid the connection",
+            ));
+        }
         [VERSION, 3, ..] => return Err(ErrorKind::NetworkUnreachable.into()),
         [VERSION, 4, ..] => return Err(ErrorKind::HostUnreachable.into()),
         [VERSION, 5, ..] => return Err(ErrorKind::ConnectionRefused.into()),
@@ -129,7 +147,9 @@ fn read_reply(stream: &mut dyn Read) -> io::Result<()> {
 fn proxy_error(cause: ConnectFailure, what: &str, error: &io::Error) -> io::Error {
     let (kind, reason) = match error.kind() {
         ErrorKind::WouldBlock => (ErrorKind::TimedOut, "timed out".to_owned()),
-        ErrorKind::UnexpectedEof => (ErrorKind::UnexpectedEof, "the connection was closed".to_owned()),
+        ErrorKind::UnexpectedEof => {
+            (ErrorKind::UnexpectedEof, "the connection was closed".to_owned())
+        }
         kind => (kind, error.to_string()),
     };
     io::Error::new(kind, ProxyError { cause, message: format!("{what}: {reason}") })

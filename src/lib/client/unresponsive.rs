@@ -1,7 +1,7 @@
 //! Tracks the brokers that left a request without a response, so that later requests avoid them.
 //!
-//! A caller whose deadline is shorter than `request.timeout.ms` cancels its request before it fails. That also counts, or every retry
-//! would go to the same stalled broker.
+//! A caller whose deadline is shorter than `request.timeout.ms` cancels its request before it
+//! fails. That also counts, or every retry would go to the same stalled broker.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -31,7 +31,11 @@ impl ResponseWatch<'_> {
         match error {
             None => _ = lock(&self.client.shared.unresponsive).remove(&endpoint),
             Some(ClientError::Timeout { .. }) => self.client.mark_endpoint(endpoint),
-            Some(ClientError::Connect { source, .. }) if source.kind() == io::ErrorKind::TimedOut => self.client.mark_endpoint(endpoint),
+            Some(ClientError::Connect { source, .. })
+                if source.kind() == io::ErrorKind::TimedOut =>
+            {
+                self.client.mark_endpoint(endpoint)
+            }
             Some(_) => (),
         }
     }
@@ -39,20 +43,24 @@ impl ResponseWatch<'_> {
 
 impl Drop for ResponseWatch<'_> {
     fn drop(&mut self) {
-        if let Some(endpoint) = self.endpoint.take().filter(|_| self.started.elapsed() >= CANCELLED_AFTER_MIN) {
+        if let Some(endpoint) =
+            self.endpoint.take().filter(|_| self.started.elapsed() >= CANCELLED_AFTER_MIN)
+        {
             self.client.mark_endpoint(endpoint);
         }
     }
 }
 
 impl Client {
-    /// Marks a broker as unresponsive. Requests to any broker then try it last, and its groups and transactional ids are looked up again.
+    /// Marks a broker as unresponsive. Requests to any broker then try it last, and its groups and
+    /// transactional ids are looked up again.
     pub(crate) fn mark_unresponsive(&self, broker: BrokerId) {
         self.mark_endpoint(Endpoint::Broker(broker));
     }
 
     fn mark_endpoint(&self, endpoint: Endpoint) {
-        lock(&self.shared.coordinators).retain(|_, coordinator| Endpoint::Broker(*coordinator) != endpoint);
+        lock(&self.shared.coordinators)
+            .retain(|_, coordinator| Endpoint::Broker(*coordinator) != endpoint);
         lock(&self.shared.unresponsive).insert(endpoint);
     }
 
@@ -60,10 +68,12 @@ impl Client {
         lock(&self.shared.unresponsive).contains(&Endpoint::Broker(broker))
     }
 
-    /// Marks the `candidates` that were tried before `winner`, which responded first. They may only be slow, so they stay coordinators.
+    /// Marks the `candidates` that were tried before `winner`, which responded first. They may only
+    /// be slow, so they stay coordinators.
     pub(super) fn mark_overtaken(&self, winner: &Endpoint, candidates: &[Endpoint]) {
         let mut unresponsive = lock(&self.shared.unresponsive);
-        unresponsive.extend(candidates.iter().take_while(|candidate| *candidate != winner).cloned());
+        unresponsive
+            .extend(candidates.iter().take_while(|candidate| *candidate != winner).cloned());
         unresponsive.remove(winner);
     }
 }
@@ -79,12 +89,16 @@ mod tests {
 
     #[tokio::test]
     async fn a_cancelled_request_invalidates_its_coordinator() {
-        let broker = FakeBroker::start(|api, _| (api != ApiKey::EndTxn).then_some(ErrorCode::None)).await;
+        let broker =
+            FakeBroker::start(|api, _| (api != ApiKey::EndTxn).then_some(ErrorCode::None)).await;
         let client = broker.client(|_| ());
         let key = CoordinatorKey::Transaction("t".to_owned());
         let request = EndTxnRequest::default();
         let id = client.coordinator_of(&key).await.expect("is found");
-        let response = client.request(Target::Coordinator(&key), &request).retry(|response| response.error_code).send();
+        let response = client
+            .request(Target::Coordinator(&key), &request)
+            .retry(|response| response.error_code)
+            .send();
         assert!(tokio::time::timeout(2 * CANCELLED_AFTER_MIN, response).await.is_err());
         assert!(client.is_unresponsive(id) && lock(&client.shared.coordinators).is_empty());
     }

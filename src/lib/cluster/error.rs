@@ -12,13 +12,18 @@ use crate::types::{BrokerId, TopicPartition};
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// The cluster name is not a valid directory name.
-    #[error("invalid cluster name '{name}': expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '.'")]
+    #[error(
+        "invalid cluster name '{name}': expected 1 to 64 letters, digits, '-', '_' or '.', not \
+         starting with '.'"
+    )]
     Name {
         /// The invalid name.
         name: String,
     },
     /// Neither `XDG_DATA_HOME` nor `HOME` is set to an absolute path.
-    #[error("cannot locate the directory for local clusters: neither XDG_DATA_HOME nor HOME is set")]
+    #[error(
+        "cannot locate the directory for local clusters: neither XDG_DATA_HOME nor HOME is set"
+    )]
     NoHome,
     /// No cluster has this name.
     #[error("local cluster '{name}' does not exist")]
@@ -61,7 +66,10 @@ pub enum ClusterError {
         nodes: Vec<BrokerId>,
     },
     /// Another command held the cluster's lock for too long.
-    #[error("timed out after {within:?} waiting for another command to finish changing cluster '{name}'")]
+    #[error(
+        "timed out after {within:?} waiting for another command to finish changing cluster \
+         '{name}'"
+    )]
     Busy {
         /// The cluster's name.
         name: String,
@@ -79,7 +87,10 @@ pub enum ClusterError {
         asked: String,
     },
     /// A port cannot change while any node is running.
-    #[error("cannot change the port of node {id} from {has} to {asked} while cluster '{name}' is running")]
+    #[error(
+        "cannot change the port of node {id} from {has} to {asked} while cluster '{name}' is \
+         running"
+    )]
     PortKept {
         /// The cluster's name.
         name: String,
@@ -199,7 +210,8 @@ pub enum ClusterError {
     },
     /// The only voter has lost its data, while another node still has data.
     #[error(
-        "node {id} is the only voter and its data in {} is missing: it would form a new cluster that node {other} cannot join",
+        "node {id} is the only voter and its data in {} is missing: it would form a new cluster \
+         that node {other} cannot join",
         data.display()
     )]
     OnlyVoterEmpty {
@@ -247,7 +259,10 @@ pub enum ClusterError {
         is: State,
     },
     /// A node cannot be added because too few voters are running to elect a controller.
-    #[error("cannot add a node unless a majority of the voters is running; not running: {}", format_nodes(down))]
+    #[error(
+        "cannot add a node unless a majority of the voters is running; not running: {}",
+        format_nodes(down)
+    )]
     TooFewVoters {
         /// The voters that are not running.
         down: Vec<BrokerId>,
@@ -265,7 +280,10 @@ pub enum ClusterError {
         id: BrokerId,
     },
     /// A drain stopped making progress.
-    #[error("reassignment made no progress for {within:?}: node {id} still has {left_count} partition(s), including {tp}")]
+    #[error(
+        "reassignment made no progress for {within:?}: node {id} still has {left_count} \
+         partition(s), including {tp}"
+    )]
     NotMoved {
         /// The node being drained.
         id: BrokerId,

@@ -1,7 +1,8 @@
 //! Starts, inspects and breaks local clusters of `klog serve` processes.
 //!
-//! Each node is a separate process on the loopback interface, so a test can kill or pause it. To run a broker inside your own process
-//! instead, use [`broker::Server`](crate::broker::Server). The nodes need a `klog` binary, and the async functions need a Tokio runtime.
+//! Each node is a separate process on the loopback interface, so a test can kill or pause it. To
+//! run a broker inside your own process instead, use [`broker::Server`](crate::broker::Server). The
+//! nodes need a `klog` binary, and the async functions need a Tokio runtime.
 //!
 //! # Example
 //!
@@ -45,8 +46,9 @@
 //! | Add or remove nodes | [`Cluster::add`], [`Cluster::drain`], [`Cluster::decommission`] |
 //! | Observe a cluster | [`Status::of`], [`Watch`] |
 //!
-//! There is no daemon. A cluster's state is a file in its [`Home`] directory, which this module shares with the `klog cluster` subcommands.
-//! A [`Cluster`] value locks that directory, so drop it before you run a subcommand that changes the same cluster.
+//! There is no daemon. A cluster's state is a file in its [`Home`] directory, which this module
+//! shares with the `klog cluster` subcommands. A [`Cluster`] value locks that directory, so drop it
+//! before you run a subcommand that changes the same cluster.
 
 mod compat;
 mod definition;
@@ -66,7 +68,9 @@ use rustix::process::Signal;
 
 pub use compat::*;
 pub use definition::compose::{ComposeProject, PublishedListener, sensitive_node_configs};
-pub use definition::description::{DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered};
+pub use definition::description::{
+    DescribedNode, Description, NODES_MAX, PortChoice, Topic, declared_topics, numbered,
+};
 pub use definition::environment::Environment;
 pub use definition::options::{OptionChange, Options};
 pub use error::ClusterError;
@@ -82,7 +86,9 @@ pub use lifecycle::command::{CommandOutcome, run};
 pub use lifecycle::log_maintenance::{LogAction, MaintainedReplica, maintain_logs};
 pub use lifecycle::membership::{DrainProgress, PlannedReassignment};
 pub use lifecycle::services::{Service, ServiceStatus};
-pub use lifecycle::temporary::{TemporaryCluster, follow_owner, follow_owner_as_service, temporary_clusters};
+pub use lifecycle::temporary::{
+    TemporaryCluster, follow_owner, follow_owner_as_service, temporary_clusters,
+};
 pub use lifecycle::up::{NODES_DEFAULT, Plan, StartOutcome, Up};
 pub use monitor::catch_up::{spread_leaders, until_fully_replicated};
 pub use monitor::status::{NodeStatus, Partitions, Role, Status, stranded};
@@ -114,8 +120,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A locked local cluster, with methods that change it.
 ///
-/// Other commands that change the cluster wait until this value is dropped. Dropping it does not stop the nodes. Get one from [`Plan::up`]
-/// or [`Cluster::open`].
+/// Other commands that change the cluster wait until this value is dropped. Dropping it does not
+/// stop the nodes. Get one from [`Plan::up`] or [`Cluster::open`].
 #[derive(Debug)]
 pub struct Cluster {
     home: Home,
@@ -148,10 +154,11 @@ pub struct Died {
 pub enum Readiness {
     /// Each node acknowledged a record.
     TakesRecords,
-    /// The nodes are running, and at least one reaches a majority of the voters and is reachable by clients. Network faults ruled out the
-    /// test record, which needs all of the nodes.
+    /// The nodes are running, and at least one reaches a majority of the voters and is reachable by
+    /// clients. Network faults ruled out the test record, which needs all of the nodes.
     Hindered,
-    /// The nodes are running, but none both reaches a majority of the voters and is reachable by clients. No test record was sent.
+    /// The nodes are running, but none both reaches a majority of the voters and is reachable by
+    /// clients. No test record was sent.
     NotAwaited,
 }
 
@@ -160,8 +167,8 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns [`ClusterError::Unknown`] if the cluster does not exist, and [`ClusterError::Busy`] if another command holds the lock for
-    /// more than 45 seconds.
+    /// Returns [`ClusterError::Unknown`] if the cluster does not exist, and [`ClusterError::Busy`]
+    /// if another command holds the lock for more than 45 seconds.
     pub async fn open(home: &Home) -> Result<Cluster, ClusterError> {
         let lock = home.turn().await?;
         Ok(Cluster { home: home.clone(), state: Cluster::peek(home)?, lock })
@@ -169,9 +176,13 @@ impl Cluster {
 
     /// Reads the current state of a cluster without locking it.
     ///
-    /// If the state file is missing, the state is reconstructed from the running nodes or their data directories.
+    /// If the state file is missing, the state is reconstructed from the running nodes or their
+    /// data directories.
     pub fn peek(home: &Home) -> Result<ClusterState, ClusterError> {
-        load_state(home)?.ok_or_else(|| ClusterError::Unknown { name: home.name(), known: names().unwrap_or_default() })
+        load_state(home)?.ok_or_else(|| ClusterError::Unknown {
+            name: home.name(),
+            known: names().unwrap_or_default(),
+        })
     }
 
     /// Returns the cluster's state.
@@ -183,30 +194,37 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Returns [`ClusterError::WrongState`] if the node has no live process, and [`ClusterError::NotNoted`] if it was killed but the state
-    /// could not be saved.
+    /// Returns [`ClusterError::WrongState`] if the node has no live process, and
+    /// [`ClusterError::NotNoted`] if it was killed but the state could not be saved.
     pub fn kill(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         let process = self.live_process(id)?;
         self.state.node_mut(id)?.wanted = DesiredState::Killed;
-        // Save first, so that a `Watch` does not report an unexpected death. A full disk must not prevent the kill.
+        // Save first, so that a `Watch` does not report an unexpected death. A full disk must not
+        // prevent the kill.
         let saved = self.home.write(&self.state);
         start::kill(&[process]);
         saved.map_err(ClusterError::not_saved)
     }
 
-    /// Freezes a node with SIGSTOP. Its connections stay open, but it no longer responds. See also [`Cluster::let_clients_go`].
+    /// Freezes a node with SIGSTOP. Its connections stay open, but it no longer responds. See also
+    /// [`Cluster::let_clients_go`].
     pub fn pause(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         self.with_process(id, Process::pause)
     }
 
-    /// Resumes a paused node, and sends it the network faults, which may have changed while it was paused.
+    /// Resumes a paused node, and sends it the network faults, which may have changed while it was
+    /// paused.
     pub async fn resume(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         self.with_process(id, |process| process.signal(Signal::CONT))?;
         self.send_faults(&[id]).await?;
         self.sync_voters_if_promoting().await
     }
 
-    fn with_process(&self, id: BrokerId, act: impl FnOnce(&Process) -> io::Result<bool>) -> Result<(), ClusterError> {
+    fn with_process(
+        &self,
+        id: BrokerId,
+        act: impl FnOnce(&Process) -> io::Result<bool>,
+    ) -> Result<(), ClusterError> {
         let process = self.live_process(id)?;
         let path = || PathBuf::from(format!("process {}", process.pid));
         act(&process).map(drop).map_err(|source| ClusterError::Io { path: path(), source })
@@ -218,18 +236,28 @@ impl Cluster {
         node.alive().cloned().ok_or_else(|| ClusterError::WrongState { id, is: node.state() })
     }
 
-    /// Stops nodes gracefully and in parallel, and kills those that have not exited after 15 seconds. Skips nodes that are not running.
+    /// Stops nodes gracefully and in parallel, and kills those that have not exited after 15
+    /// seconds. Skips nodes that are not running.
     ///
     /// # Errors
     ///
-    /// Returns [`ClusterError::DataTaken`], after stopping the other nodes, if a process that is not visible from here has locked a node's
-    /// data directory. That happens if the node runs in another container.
+    /// Returns [`ClusterError::DataTaken`], after stopping the other nodes, if a process that is
+    /// not visible from here has locked a node's data directory. That happens if the node runs in
+    /// another container.
     pub async fn stop(&mut self, ids: &[BrokerId]) -> Result<Vec<Stopped>, ClusterError> {
         let mut visible = Vec::new();
         let mut invisible = None;
         for id in ids {
-            match self.state.node(*id).ok().filter(|node| node.alive().is_none()).map(start::check_data_unlocked) {
-                Some(Err(error @ ClusterError::DataTaken { holder: None, .. })) => invisible = invisible.or(Some(error)),
+            match self
+                .state
+                .node(*id)
+                .ok()
+                .filter(|node| node.alive().is_none())
+                .map(start::check_data_unlocked)
+            {
+                Some(Err(error @ ClusterError::DataTaken { holder: None, .. })) => {
+                    invisible = invisible.or(Some(error))
+                }
                 Some(_) | None => visible.push(*id),
             }
         }
@@ -237,12 +265,14 @@ impl Cluster {
         invisible.map_or(Ok(stopped), Err)
     }
 
-    /// Finishes stopping the nodes that an interrupted command left shutting down. Call this before you check which nodes are running.
+    /// Finishes stopping the nodes that an interrupted command left shutting down. Call this before
+    /// you check which nodes are running.
     pub async fn settle(&mut self) -> Result<(), ClusterError> {
         settle(&self.home, &mut self.state).await
     }
 
-    /// Starts nodes on their previous ports and waits until they are ready. `program` is the `klog` binary.
+    /// Starts nodes on their previous ports and waits until they are ready. `program` is the `klog`
+    /// binary.
     ///
     /// # Errors
     ///
@@ -251,7 +281,11 @@ impl Cluster {
     /// # Cancel safety
     ///
     /// If this fails or is dropped, the new processes are killed and the state file is restored.
-    pub async fn start(&mut self, ids: &[BrokerId], program: &Path) -> Result<Readiness, ClusterError> {
+    pub async fn start(
+        &mut self,
+        ids: &[BrokerId],
+        program: &Path,
+    ) -> Result<Readiness, ClusterError> {
         for id in ids {
             let node = self.state.node(*id)?;
             if node.alive().is_some() {
@@ -268,8 +302,13 @@ impl Cluster {
         started
     }
 
-    async fn start_all(&mut self, ids: &[BrokerId], program: &Path) -> Result<Readiness, ClusterError> {
-        let mut undo = StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
+    async fn start_all(
+        &mut self,
+        ids: &[BrokerId],
+        program: &Path,
+    ) -> Result<Readiness, ClusterError> {
+        let mut undo =
+            StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
         let readiness = self.start_and_verify(ids, program, &[], &mut undo).await?;
         undo.disarm();
         // The nodes are running, so failing to save the voters is not an error.
@@ -277,7 +316,8 @@ impl Cluster {
         Ok(readiness)
     }
 
-    /// Starts nodes, creates missing topics, and verifies as much as the running voters and the network faults allow.
+    /// Starts nodes, creates missing topics, and verifies as much as the running voters and the
+    /// network faults allow.
     async fn start_and_verify(
         &mut self,
         ids: &[BrokerId],
@@ -287,9 +327,12 @@ impl Cluster {
     ) -> Result<Readiness, ClusterError> {
         let started = start::start(&self.home, &mut self.state, ids, program, undo).await?;
         let hidden = |id: &BrokerId| self.state.hidden.contains(&id.get());
-        let takes_records = self.state.has_majority() && !ids.iter().any(|id| self.state.has_cut(*id) || hidden(id));
-        // A restarted node has lost its network faults. If no test record can be sent, its response to this request shows that it is up.
-        let to_notify: Vec<BrokerId> = ids.iter().copied().filter(|id| !takes_records || self.has_faults(*id)).collect();
+        let takes_records = self.state.has_majority()
+            && !ids.iter().any(|id| self.state.has_cut(*id) || hidden(id));
+        // A restarted node has lost its network faults. If no test record can be sent, its response
+        // to this request shows that it is up.
+        let to_notify: Vec<BrokerId> =
+            ids.iter().copied().filter(|id| !takes_records || self.has_faults(*id)).collect();
         start::unless_dead(&started, self.send_faults_after_start(&to_notify)).await?;
         let is_hindered = ids.iter().any(|id| self.state.reaches_majority(*id) && !hidden(id));
         let otherwise = if is_hindered { Readiness::Hindered } else { Readiness::NotAwaited };
@@ -308,18 +351,26 @@ impl Cluster {
 
     /// Stops nodes and starts them again.
     ///
-    /// Nodes that are already down are started first, so that a startup failure shows before any running node is stopped.
+    /// Nodes that are already down are started first, so that a startup failure shows before any
+    /// running node is stopped.
     ///
     /// # Cancel safety
     ///
-    /// If this fails or is dropped, nodes may be left stopped. Call [`Cluster::bring_back`] to start them.
-    pub async fn restart(&mut self, ids: &[BrokerId], program: &Path) -> Result<(Vec<Stopped>, Readiness), ClusterError> {
-        let (living, down): (Vec<BrokerId>, Vec<BrokerId>) = ids.iter().copied().partition(|id| self.is_alive(*id));
+    /// If this fails or is dropped, nodes may be left stopped. Call [`Cluster::bring_back`] to
+    /// start them.
+    pub async fn restart(
+        &mut self,
+        ids: &[BrokerId],
+        program: &Path,
+    ) -> Result<(Vec<Stopped>, Readiness), ClusterError> {
+        let (living, down): (Vec<BrokerId>, Vec<BrokerId>) =
+            ids.iter().copied().partition(|id| self.is_alive(*id));
         let mut readiness = Readiness::TakesRecords;
         if !down.is_empty() {
             readiness = self.start(&down, program).await?;
         }
-        // Starting needs to write the state file, so check that this works before stopping anything.
+        // Starting needs to write the state file, so check that this works before stopping
+        // anything.
         self.home.write(&self.state)?;
         let stopped = self.stop(&living).await?;
         if !living.is_empty() {
@@ -328,11 +379,21 @@ impl Cluster {
         Ok((stopped, readiness))
     }
 
-    /// Starts those of `ids` that are down or shutting down, one at a time. Continues after a failure, and returns the first one.
-    pub async fn bring_back(&mut self, ids: &[BrokerId], program: &Path) -> Result<(), ClusterError> {
+    /// Starts those of `ids` that are down or shutting down, one at a time. Continues after a
+    /// failure, and returns the first one.
+    pub async fn bring_back(
+        &mut self,
+        ids: &[BrokerId],
+        program: &Path,
+    ) -> Result<(), ClusterError> {
         let wanted = |id: BrokerId| self.state.node(id).map(|node| node.wanted);
-        let down: Vec<BrokerId> =
-            ids.iter().copied().filter(|id| !self.is_alive(*id) || wanted(*id).is_ok_and(|it| it != DesiredState::Running)).collect();
+        let down: Vec<BrokerId> = ids
+            .iter()
+            .copied()
+            .filter(|id| {
+                !self.is_alive(*id) || wanted(*id).is_ok_and(|it| it != DesiredState::Running)
+            })
+            .collect();
         // Some of them may still be shutting down.
         self.stop(&down).await?;
         let mut outcome = Ok(());
@@ -346,7 +407,8 @@ impl Cluster {
         self.state.node(id).is_ok_and(|node| node.alive().is_some())
     }
 
-    /// Deletes the cluster, including its data. Unrelated files are kept, and so are the directories that contain them.
+    /// Deletes the cluster, including its data. Unrelated files are kept, and so are the
+    /// directories that contain them.
     ///
     /// # Errors
     ///
@@ -357,21 +419,34 @@ impl Cluster {
         self.state.nodes.iter().try_for_each(start::check_data_unlocked)?;
         self.home.kill_services();
         // The cluster's directory may hold data of nodes that only an earlier state listed.
-        let here = recovery::node_ids_in(self.home.folder()).into_iter().map(|id| self.home.folder().join(format!("node-{id}")));
-        // An interrupted decommission leaves the data of a node that is no longer in the state. The cluster id tells it from other data.
+        let here = recovery::node_ids_in(self.home.folder())
+            .into_iter()
+            .map(|id| self.home.folder().join(format!("node-{id}")));
+        // An interrupted decommission leaves the data of a node that is no longer in the state. The
+        // cluster id tells it from other data.
         let dir = self.state.data_folder().unwrap_or(self.home.folder());
         let cluster_id = self.state.nodes.iter().find_map(|node| data_dir::cluster_id(&node.data));
-        let siblings = recovery::node_ids_in(dir).into_iter().map(|id| dir.join(format!("node-{id}")));
+        let siblings =
+            recovery::node_ids_in(dir).into_iter().map(|id| dir.join(format!("node-{id}")));
         let decommissioned: Vec<PathBuf> = siblings
-            .filter(|data| cluster_id.is_some() && data_dir::cluster_id(data) == cluster_id && !data_dir::is_locked(data))
+            .filter(|data| {
+                cluster_id.is_some()
+                    && data_dir::cluster_id(data) == cluster_id
+                    && !data_dir::is_locked(data)
+            })
             .collect();
         // Older versions allowed two clusters to share a data directory.
-        let is_shared = |data: &PathBuf| data.parent().is_some_and(|dir| recovery::owner_of(dir, &self.home).is_some());
+        let is_shared = |data: &PathBuf| {
+            data.parent().is_some_and(|dir| recovery::owner_of(dir, &self.home).is_some())
+        };
         let saved = self.state.nodes.iter().map(|node| node.data.clone());
-        for data in decommissioned.into_iter().chain(saved).chain(here).filter(|data| !is_shared(data)) {
+        for data in
+            decommissioned.into_iter().chain(saved).chain(here).filter(|data| !is_shared(data))
+        {
             data_dir::remove(&data)?;
             if let Some(parent) = data.parent().filter(|parent| *parent != self.home.folder()) {
-                // This succeeds only if the parent is empty, which means that it existed only for the nodes.
+                // This succeeds only if the parent is empty, which means that it existed only for
+                // the nodes.
                 std::fs::remove_dir(parent).unwrap_or_default();
             }
         }
@@ -379,7 +454,8 @@ impl Cluster {
     }
 }
 
-/// Reads the state file and adds running processes that it lacks. Without a file, recovers the state from running nodes or their data.
+/// Reads the state file and adds running processes that it lacks. Without a file, recovers the
+/// state from running nodes or their data.
 fn load_state(home: &Home) -> Result<Option<ClusterState>, ClusterError> {
     let from_data = || home.exists().then(|| recovery::from_data(home));
     let mut saved = home.read()?;
@@ -388,7 +464,11 @@ fn load_state(home: &Home) -> Result<Option<ClusterState>, ClusterError> {
 }
 
 /// See [`Cluster::stop`].
-async fn stop(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Stopped>, ClusterError> {
+async fn stop(
+    home: &Home,
+    state: &mut ClusterState,
+    ids: &[BrokerId],
+) -> Result<Vec<Stopped>, ClusterError> {
     let mut stopping = Vec::new();
     for id in ids {
         // A node that has already died counts as stopped from now on.
@@ -398,7 +478,8 @@ async fn stop(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result
             None => node.process = None,
         }
     }
-    // Save first, so that a `Watch` does not report a death. If the disk is full, stop anyway and save again below.
+    // Save first, so that a `Watch` does not report a death. If the disk is full, stop anyway and
+    // save again below.
     home.write(state).unwrap_or_default();
     let stopped = terminate_all(stopping).await;
     for stopped in &stopped {
@@ -419,7 +500,8 @@ async fn settle(home: &Home, state: &mut ClusterState) -> Result<(), ClusterErro
 async fn terminate_all(processes: Vec<(BrokerId, Process)>) -> Vec<Stopped> {
     let mut stopping = tokio::task::JoinSet::new();
     for (id, process) in processes {
-        // A paused process handles SIGTERM only after SIGCONT. The process may also have exited already.
+        // A paused process handles SIGTERM only after SIGCONT. The process may also have exited
+        // already.
         for signal in [Signal::TERM, Signal::CONT] {
             process.signal(signal).unwrap_or_default();
         }
@@ -438,11 +520,13 @@ async fn terminate_all(processes: Vec<(BrokerId, Process)>) -> Vec<Stopped> {
     stopped
 }
 
-/// Kills all nodes and services of a cluster without taking its lock. Use it when a graceful stop takes too long.
+/// Kills all nodes and services of a cluster without taking its lock. Use it when a graceful stop
+/// takes too long.
 pub fn kill_all(home: &Home) -> Result<(), ClusterError> {
     let mut state = Cluster::peek(home)?;
     home.kill_services();
-    let processes: Vec<Process> = state.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
+    let processes: Vec<Process> =
+        state.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
     start::kill(&processes);
     state.nodes.iter_mut().for_each(|node| node.wanted = DesiredState::Stopped);
     home.write(&state)
@@ -457,9 +541,11 @@ pub struct Running {
     pub brokers: String,
 }
 
-/// Returns the local cluster for a client that was given no bootstrap servers, or `None` if there is none.
+/// Returns the local cluster for a client that was given no bootstrap servers, or `None` if there
+/// is none.
 ///
-/// The first of these applies: the cluster in [`VARIABLE`], the only running cluster, [`DEFAULT_NAME`].
+/// The first of these applies: the cluster in [`VARIABLE`], the only running cluster,
+/// [`DEFAULT_NAME`].
 ///
 /// # Errors
 ///
@@ -467,18 +553,22 @@ pub struct Running {
 pub fn running() -> Result<Option<Running>, ClusterError> {
     let running_in = |home: &Home| {
         let state = home.read().ok().flatten()?;
-        (!state.living().is_empty()).then(|| Running { name: state.name.clone(), brokers: state.brokers() })
+        (!state.living().is_empty())
+            .then(|| Running { name: state.name.clone(), brokers: state.brokers() })
     };
     if named_by_environment().is_some() {
         return Ok(running_in(&Home::pick(None)?));
     }
     // Skip clusters with an unreadable state. `klog cluster list` reports them.
-    let mut found: Vec<Running> = names()?.iter().filter_map(|name| running_in(&Home::named(name).ok()?)).collect();
+    let mut found: Vec<Running> =
+        names()?.iter().filter_map(|name| running_in(&Home::named(name).ok()?)).collect();
     match found.len() {
         0 | 1 => Ok(found.pop()),
         _ => match found.iter().position(|running| running.name == DEFAULT_NAME) {
             Some(index) => Ok(Some(found.swap_remove(index))),
-            None => Err(ClusterError::Several { known: found.into_iter().map(|running| running.name).collect() }),
+            None => Err(ClusterError::Several {
+                known: found.into_iter().map(|running| running.name).collect(),
+            }),
         },
     }
 }
@@ -497,7 +587,11 @@ mod tests {
         let mut children = Vec::new();
         for id in numbered(count).into_iter().map(|node| node.id) {
             let child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
-            let mut node = NodeState::new(id, dir.join(format!("node-{id}")), dir.join(format!("node-{id}.log")));
+            let mut node = NodeState::new(
+                id,
+                dir.join(format!("node-{id}")),
+                dir.join(format!("node-{id}.log")),
+            );
             node.process = Process::of(child.id().cast_signed());
             node.wanted = DesiredState::Running;
             nodes.push(node);
@@ -516,10 +610,16 @@ mod tests {
         let file = dir.path().join("cluster.json");
         std::fs::remove_file(&file).unwrap();
         std::fs::create_dir(&file).unwrap();
-        assert!(matches!(cluster.restart(&ids, Path::new("/no/klog")).await, Err(ClusterError::Io { .. })));
+        assert!(matches!(
+            cluster.restart(&ids, Path::new("/no/klog")).await,
+            Err(ClusterError::Io { .. })
+        ));
         assert_eq!(cluster.state().living(), ids, "a restart that cannot succeed stops no node");
         let killed = cluster.kill(ids[0]).unwrap_err().to_string();
-        assert!(killed.contains("operation succeeded") && killed.contains("cluster.json"), "{killed}");
+        assert!(
+            killed.contains("operation succeeded") && killed.contains("cluster.json"),
+            "{killed}"
+        );
         assert_eq!(cluster.state().living(), ids[1..]);
         assert!(matches!(cluster.stop(&ids).await, Err(ClusterError::NotNoted { .. })));
         assert_eq!(cluster.state().living(), []);
@@ -534,7 +634,10 @@ mod tests {
         let ids = cluster.state().ids();
         cluster.state.node_mut(ids[0]).unwrap().wanted = DesiredState::Stopped;
         cluster.settle().await.unwrap();
-        assert_eq!((cluster.state().living().as_slice(), cluster.state().nodes[0].state()), (&ids[1..], State::Stopped));
+        assert_eq!(
+            (cluster.state().living().as_slice(), cluster.state().nodes[0].state()),
+            (&ids[1..], State::Stopped)
+        );
         cluster.kill(ids[1]).unwrap();
         children.iter_mut().for_each(|child| drop(child.wait()));
     }

@@ -11,20 +11,26 @@ use crate::types::{CollectMap as _, host_addresses, limits};
 
 /// The defaults that differ from Kafka's. They are applied as static configs.
 ///
-/// - The election timeout is shorter. The quorum leader sends heartbeats ten times as often as Kafka's voters fetch, so a failed leader can
-///   be detected sooner.
-/// - There is no initial rebalance delay, so that a new consumer group does not make a developer wait.
-const KLOG_DEFAULTS: [(&str, &str); 2] = [("controller.quorum.election.timeout.ms", "500"), ("group.initial.rebalance.delay.ms", "0")];
+/// - The election timeout is shorter. The quorum leader sends heartbeats ten times as often as
+///   Kafka's voters fetch, so a failed leader can be detected sooner.
+/// - There is no initial rebalance delay, so that a new consumer group does not make a developer
+///   wait.
+const KLOG_DEFAULTS: [(&str, &str); 2] =
+    [("controller.quorum.election.timeout.ms", "500"), ("group.initial.rebalance.delay.ms", "0")];
 
-/// The memory limits that default to an eighth of the memory each on a small machine. Several nodes may share one container.
+/// The memory limits that default to an eighth of the memory each on a small machine. Several nodes
+/// may share one container.
 const MEMORY_SHARES: [&str; 2] = ["log.cleaner.dedupe.buffer.size", "queued.max.request.bytes"];
-/// A machine with less memory than this is small. An eighth of it is the default size of the compaction buffer.
+/// A machine with less memory than this is small. An eighth of it is the default size of the
+/// compaction buffer.
 const MEMORY_AMPLE_BYTES: u64 = 1 << 30;
 
-/// The minimum interval of periodic work, whatever the config says, so that an idle broker does not spin.
+/// The minimum interval of periodic work, whatever the config says, so that an idle broker does not
+/// spin.
 const INTERVAL_MS_MIN: u8 = 10;
 
-/// The effective config of a broker. Times are in milliseconds and sizes in bytes. `None` means no limit.
+/// The effective config of a broker. Times are in milliseconds and sizes in bytes. `None` means no
+/// limit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerConfig {
     /// Whether a topic is created when a client requests its metadata.
@@ -45,7 +51,8 @@ pub struct BrokerConfig {
     pub connections_reauth_ms_max: Option<u64>,
     /// The maximum number of client connections.
     pub connections_max: usize,
-    /// The maximum number of connections from one address, unless `connections_per_address` overrides it.
+    /// The maximum number of connections from one address, unless `connections_per_address`
+    /// overrides it.
     pub connections_per_address_max: usize,
     /// Connection limits for specific addresses.
     pub connections_per_address: BTreeMap<IpAddr, usize>,
@@ -63,7 +70,8 @@ pub struct BrokerConfig {
     pub request_partitions_max: usize,
     /// The interval between retention checks.
     pub retention_check_ms: u64,
-    /// The maximum delay before the first retention check, because a broker may never run for a full interval.
+    /// The maximum delay before the first retention check, because a broker may never run for a
+    /// full interval.
     pub first_retention_ms: u64,
     /// The interval between checkpoints of the recovery points.
     pub flush_checkpoint_ms: u64,
@@ -89,7 +97,8 @@ pub struct BrokerConfig {
     pub replica_fetch_wait_ms: i32,
     /// The maximum backoff after a failed replica fetch.
     pub replica_fetch_backoff_ms: u64,
-    /// The rate at which this broker fetches throttled replicas that are out of sync, in bytes per second.
+    /// The rate at which this broker fetches throttled replicas that are out of sync, in bytes per
+    /// second.
     pub follower_throttle_rate: Option<u64>,
     /// The rate at which this broker serves such replicas as a leader, in bytes per second.
     pub leader_throttle_rate: Option<u64>,
@@ -125,7 +134,8 @@ pub struct BrokerConfig {
     pub transactions_topic_segment_bytes: i64,
     /// `min.insync.replicas` of `__transaction_state`, if there are enough brokers.
     pub transactions_topic_min_isr: i32,
-    /// Whether the leader verifies with the coordinator that a producer has added the partition to its transaction (KIP-890).
+    /// Whether the leader verifies with the coordinator that a producer has added the partition to
+    /// its transaction (KIP-890).
     pub transaction_verification: bool,
     /// The maximum transaction timeout.
     pub transaction_timeout_ms_max: i32,
@@ -175,31 +185,49 @@ pub struct GroupConsumerConfig {
 }
 
 impl GroupConsumerConfig {
-    /// Checks a group config against the broker's limits. `text` must already be a valid value for the key.
+    /// Checks a group config against the broker's limits. `text` must already be a valid value for
+    /// the key.
     pub fn check(&self, name: &str, text: &str) -> Result<(), ConfigError> {
         let (min, max, of) = match name {
-            "consumer.session.timeout.ms" => (self.session_ms_min, self.session_ms_max, "session.timeout.ms"),
-            "consumer.heartbeat.interval.ms" => (self.heartbeat_ms_min, self.heartbeat_ms_max, "heartbeat.interval.ms"),
+            "consumer.session.timeout.ms" => {
+                (self.session_ms_min, self.session_ms_max, "session.timeout.ms")
+            }
+            "consumer.heartbeat.interval.ms" => {
+                (self.heartbeat_ms_min, self.heartbeat_ms_max, "heartbeat.interval.ms")
+            }
             _ => return Ok(()),
         };
         let key = key(Scope::Group, name).expect("both keys are in the table");
-        let invalid = |allowed| Err(ConfigError::NotAllowed { name: key.name, value: text.to_owned(), allowed });
+        let invalid = |allowed| {
+            Err(ConfigError::NotAllowed { name: key.name, value: text.to_owned(), allowed })
+        };
         match text.trim().parse::<u64>() {
-            Ok(ms) if ms < min => invalid(format!("Value must be at least {min} (group.consumer.min.{of})")),
-            Ok(ms) if ms > max => invalid(format!("Value must be no more than {max} (group.consumer.max.{of})")),
+            Ok(ms) if ms < min => {
+                invalid(format!("Value must be at least {min} (group.consumer.min.{of})"))
+            }
+            Ok(ms) if ms > max => {
+                invalid(format!("Value must be no more than {max} (group.consumer.max.{of})"))
+            }
             Ok(_) | Err(_) => Ok(()),
         }
     }
 
-    /// Checks that a group with the overrides `own` has a heartbeat interval below its session timeout.
+    /// Checks that a group with the overrides `own` has a heartbeat interval below its session
+    /// timeout.
     pub fn check_together(layers: &Layers<'_>, own: &Settings) -> Result<(), ConfigError> {
         let value = |name| key(Scope::Group, name).and_then(|key| layers.own(key, own));
         match (value("consumer.session.timeout.ms"), value("consumer.heartbeat.interval.ms")) {
-            (Some(Value::Number(session)), Some(Value::Number(heartbeat))) if session <= heartbeat => Err(ConfigError::NotAllowed {
-                name: "consumer.session.timeout.ms",
-                value: session.to_string(),
-                allowed: format!("Value must be more than consumer.heartbeat.interval.ms ({heartbeat})"),
-            }),
+            (Some(Value::Number(session)), Some(Value::Number(heartbeat)))
+                if session <= heartbeat =>
+            {
+                Err(ConfigError::NotAllowed {
+                    name: "consumer.session.timeout.ms",
+                    value: session.to_string(),
+                    allowed: format!(
+                        "Value must be more than consumer.heartbeat.interval.ms ({heartbeat})"
+                    ),
+                })
+            }
             _ => Ok(()),
         }
     }
@@ -208,12 +236,14 @@ impl GroupConsumerConfig {
 impl BrokerConfig {
     /// Returns the static configs of a broker: klog's defaults, overridden by `set`.
     pub fn fixed(set: &Settings) -> Settings {
-        let mut fixed: Settings = KLOG_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let mut fixed: Settings =
+            KLOG_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         fixed.extend(set.iter().map(|(name, value)| (name.clone(), value.clone())));
         fixed
     }
 
-    /// Adds lower memory limits to the static configs if `memory_bytes` is under 1 GiB. Keys that are already set are kept.
+    /// Adds lower memory limits to the static configs if `memory_bytes` is under 1 GiB. Keys that
+    /// are already set are kept.
     pub fn fit_to_memory(set: &mut Settings, memory_bytes: u64) {
         for name in MEMORY_SHARES.into_iter().filter(|_| memory_bytes < MEMORY_AMPLE_BYTES) {
             set.entry(name.to_owned()).or_insert_with(|| (memory_bytes / 8).to_string());
@@ -238,37 +268,59 @@ impl BrokerConfig {
             });
         }
         let groups = config.group_consumer;
-        let defaults = keys(Scope::Group).flat_map(|key| key.synonyms.iter().map(move |default| (key.name, default.name)));
-        defaults.filter_map(|(of, name)| Some((of, name, set.get(name)?))).try_for_each(|(of, name, text)| {
-            groups.check(of, text).map_err(|error| match error {
-                ConfigError::NotAllowed { value, allowed, .. } => ConfigError::NotAllowed { name, value, allowed },
-                other => other,
-            })
-        })?;
+        let defaults = keys(Scope::Group)
+            .flat_map(|key| key.synonyms.iter().map(move |default| (key.name, default.name)));
+        defaults.filter_map(|(of, name)| Some((of, name, set.get(name)?))).try_for_each(
+            |(of, name, text)| {
+                groups.check(of, text).map_err(|error| match error {
+                    ConfigError::NotAllowed { value, allowed, .. } => {
+                        ConfigError::NotAllowed { name, value, allowed }
+                    }
+                    other => other,
+                })
+            },
+        )?;
         super::share::ShareConfig::check(&layers, &none)?;
         GroupConsumerConfig::check_together(&layers, &none)
     }
 
-    /// Checks that the effective config leaves the broker usable. Some client must be able to connect, if only to revert a change, and the
-    /// topic defaults must be consistent.
+    /// Checks that the effective config leaves the broker usable. Some client must be able to
+    /// connect, if only to revert a change, and the topic defaults must be consistent.
     pub fn check_together(layers: &Layers<'_>) -> Result<(), ConfigError> {
         let config = BrokerConfig::read(layers);
-        if config.connections_per_address_max == 0 && config.connections_per_address.values().all(|count| *count == 0) {
-            let allowed = "Value must be at least 1 unless max.connections.per.ip.overrides allows at least one address".to_owned();
-            return Err(ConfigError::NotAllowed { name: "max.connections.per.ip", value: "0".to_owned(), allowed });
+        if config.connections_per_address_max == 0
+            && config.connections_per_address.values().all(|count| *count == 0)
+        {
+            let allowed =
+                "Value must be at least 1 unless max.connections.per.ip.overrides allows at least \
+                 one address"
+                    .to_owned();
+            return Err(ConfigError::NotAllowed {
+                name: "max.connections.per.ip",
+                value: "0".to_owned(),
+                allowed,
+            });
         }
-        let default_of = |name| key(Scope::Topic, name).and_then(|key| key.synonyms.first()).map_or(name, |default| default.name);
+        let default_of = |name| {
+            key(Scope::Topic, name)
+                .and_then(|key| key.synonyms.first())
+                .map_or(name, |default| default.name)
+        };
         TopicConfig::read(layers, &Settings::new()).check().map_err(|error| match error {
-            ConfigError::Conflict { low_name, low, high_name, high } => {
-                ConfigError::Conflict { low_name: default_of(low_name), low, high_name: default_of(high_name), high }
-            }
+            ConfigError::Conflict { low_name, low, high_name, high } => ConfigError::Conflict {
+                low_name: default_of(low_name),
+                low,
+                high_name: default_of(high_name),
+                high,
+            },
             other => other,
         })
     }
 
     /// Computes the effective config.
     pub fn read(layers: &Layers<'_>) -> BrokerConfig {
-        let value = |name| layers.broker(key(Scope::Broker, name).expect("the key is in the table"));
+        let value =
+            |name| layers.broker(key(Scope::Broker, name).expect("the key is in the table"));
         let number = |name| match value(name) {
             Some(Value::Number(n)) => n,
             other => unreachable!("{name} is a number, not {other:?}"),
@@ -279,7 +331,8 @@ impl BrokerConfig {
         let count = |name| usize::try_from(number(name)).unwrap_or(0);
         let ms = |name| u64::try_from(number(name)).unwrap_or(0);
         let interval_ms = |name| ms(name).max(INTERVAL_MS_MIN.into());
-        let rate = |name| u64::try_from(number(name)).ok().filter(|rate| *rate < i64::MAX.unsigned_abs());
+        let rate =
+            |name| u64::try_from(number(name)).ok().filter(|rate| *rate < i64::MAX.unsigned_abs());
         let text = |name| match value(name) {
             Some(Value::Text(text)) => Some(text),
             Some(other) => unreachable!("{name} is a text, not {other:?}"),
@@ -295,13 +348,18 @@ impl BrokerConfig {
             num_partitions: int("num.partitions"),
             default_replication_factor: short("default.replication.factor"),
             socket_request_bytes_max: count("socket.request.max.bytes"),
-            queued_request_bytes_max: Some(count("queued.max.request.bytes")).filter(|bytes_max| *bytes_max > 0),
+            queued_request_bytes_max: Some(count("queued.max.request.bytes"))
+                .filter(|bytes_max| *bytes_max > 0),
             connections_idle_ms_max: u64::try_from(number("connections.max.idle.ms")).ok(),
-            connections_reauth_ms_max: u64::try_from(number("connections.max.reauth.ms")).ok().filter(|ms| *ms != 0),
+            connections_reauth_ms_max: u64::try_from(number("connections.max.reauth.ms"))
+                .ok()
+                .filter(|ms| *ms != 0),
             connections_max: count("max.connections"),
             connections_per_address_max: count("max.connections.per.ip"),
             connections_per_address: match value("max.connections.per.ip.overrides") {
-                Some(Value::Text(pairs)) => address_counts(&pairs).unwrap_or_default().into_iter().collect_map(),
+                Some(Value::Text(pairs)) => {
+                    address_counts(&pairs).unwrap_or_default().into_iter().collect_map()
+                }
                 other => unreachable!("max.connections.per.ip.overrides is a text, not {other:?}"),
             },
             connections_per_s_max: u32::try_from(number("max.connection.creation.rate"))
@@ -317,7 +375,8 @@ impl BrokerConfig {
             flush_checkpoint_ms: interval_ms("log.flush.offset.checkpoint.interval.ms"),
             mark_checkpoint_ms: interval_ms("replica.high.watermark.checkpoint.interval.ms"),
             cleaner: is_on("log.cleaner.enable"),
-            cleaner_keys_bytes_max: count("log.cleaner.dedupe.buffer.size").max(limits::COMPACTION_KEYS_BYTES_MIN),
+            cleaner_keys_bytes_max: count("log.cleaner.dedupe.buffer.size")
+                .max(limits::COMPACTION_KEYS_BYTES_MIN),
             cleaner_rest_ms: interval_ms("log.cleaner.backoff.ms"),
             producer_expiry_ms: number("producer.id.expiration.ms"),
             replica_lag_ms_max: ms("replica.lag.time.max.ms"),
@@ -333,9 +392,14 @@ impl BrokerConfig {
             group_session_ms_max: int("group.max.session.timeout.ms"),
             group_members_max: count("group.max.size"),
             group_consumer: GroupConsumerConfig {
-                served: list("group.coordinator.rebalance.protocols").iter().any(|protocol| protocol == "consumer"),
+                served: list("group.coordinator.rebalance.protocols")
+                    .iter()
+                    .any(|protocol| protocol == "consumer"),
                 members_max: count("group.consumer.max.size"),
-                assignors: list("group.consumer.assignors").iter().map(|name| assignor(name)).collect(),
+                assignors: list("group.consumer.assignors")
+                    .iter()
+                    .map(|name| assignor(name))
+                    .collect(),
                 migration_policy: text("group.consumer.migration.policy").unwrap_or_default(),
                 session_ms_min: ms("group.consumer.min.session.timeout.ms"),
                 session_ms_max: ms("group.consumer.max.session.timeout.ms"),
@@ -355,9 +419,13 @@ impl BrokerConfig {
             transactions_topic_min_isr: int("transaction.state.log.min.isr"),
             transaction_verification: is_on("transaction.partition.verification.enable"),
             transaction_timeout_ms_max: int("transaction.max.timeout.ms"),
-            transaction_abort_check_ms: ms("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+            transaction_abort_check_ms: ms(
+                "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+            ),
             transactional_id_expiration_ms: number("transactional.id.expiration.ms"),
-            transactional_id_check_ms: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),
+            transactional_id_check_ms: ms(
+                "transaction.remove.expired.transaction.cleanup.interval.ms",
+            ),
             broker_heartbeat_ms: ms("broker.heartbeat.interval.ms")
                 .min(ms("broker.session.timeout.ms") / limits::HEARTBEATS_PER_SESSION_MIN)
                 .max(INTERVAL_MS_MIN.into()),
@@ -371,9 +439,11 @@ impl BrokerConfig {
         }
     }
 
-    /// Returns the connection limit of an address. An override for 127.0.0.1 or `::1` also applies to the other, unless both have one.
+    /// Returns the connection limit of an address. An override for 127.0.0.1 or `::1` also applies
+    /// to the other, unless both have one.
     pub fn connections_max_of(&self, address: IpAddr) -> usize {
-        let overridden = host_addresses(address).find_map(|address| self.connections_per_address.get(&address));
+        let overridden =
+            host_addresses(address).find_map(|address| self.connections_per_address.get(&address));
         overridden.copied().unwrap_or(self.connections_per_address_max)
     }
 }
@@ -399,39 +469,69 @@ mod tests {
     #[test]
     fn defaults() {
         let plain = BrokerConfig::default();
-        assert_eq!((plain.num_partitions, plain.offsets_topic_partitions, plain.auto_create_topics), (1, 50, true));
+        assert_eq!(
+            (plain.num_partitions, plain.offsets_topic_partitions, plain.auto_create_topics),
+            (1, 50, true)
+        );
         assert_eq!(plain.group_initial_rebalance_delay_ms, 0);
-        assert_eq!((plain.follower_throttle_rate, plain.connections_idle_ms_max), (None, Some(600_000)));
+        assert_eq!(
+            (plain.follower_throttle_rate, plain.connections_idle_ms_max),
+            (None, Some(600_000))
+        );
     }
 
     #[test]
     fn per_address_override_takes_precedence() {
-        let set = [("max.connections.per.ip", "5"), ("max.connections.per.ip.overrides", "::ffff:127.0.0.1:7, ::1:0")];
-        let fixed = BrokerConfig::fixed(&set.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        let set = [
+            ("max.connections.per.ip", "5"),
+            ("max.connections.per.ip.overrides", "::ffff:127.0.0.1:7, ::1:0"),
+        ];
+        let fixed = BrokerConfig::fixed(
+            &set.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        );
         let none = Settings::new();
         let config = BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed });
-        let max_of = |address: &str| config.connections_max_of(address.parse().expect("an address"));
+        let max_of =
+            |address: &str| config.connections_max_of(address.parse().expect("an address"));
         assert_eq!((max_of("127.0.0.1"), max_of("::1"), max_of("10.0.0.1")), (7, 0, 5));
     }
 
     #[test]
     fn invalid_value_from_an_older_version_is_ignored() {
-        let cluster = [("max.connections", "0"), ("group.consumer.assignment.interval.ms", "45000")];
+        let cluster =
+            [("max.connections", "0"), ("group.consumer.assignment.interval.ms", "45000")];
         let cluster = cluster.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let none = Settings::new();
         assert_eq!(
-            BrokerConfig::read(&Layers { node: &none, cluster: &cluster, fixed: &BrokerConfig::fixed(&none) }),
+            BrokerConfig::read(&Layers {
+                node: &none,
+                cluster: &cluster,
+                fixed: &BrokerConfig::fixed(&none)
+            }),
             BrokerConfig::default()
         );
     }
 
     #[test]
     fn static_configs_override_defaults() {
-        let set = [("num.partitions", "7"), ("group.initial.rebalance.delay.ms", "30"), ("connections.max.idle.ms", "-1")];
-        let fixed = BrokerConfig::fixed(&set.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
+        let set = [
+            ("num.partitions", "7"),
+            ("group.initial.rebalance.delay.ms", "30"),
+            ("connections.max.idle.ms", "-1"),
+        ];
+        let fixed = BrokerConfig::fixed(
+            &set.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        );
         let none = Settings::new();
         let config = BrokerConfig::read(&Layers { node: &none, cluster: &none, fixed: &fixed });
-        assert_eq!((config.num_partitions, config.group_initial_rebalance_delay_ms, config.connections_idle_ms_max), (7, 30, None));
+        assert_eq!(
+            (
+                config.num_partitions,
+                config.group_initial_rebalance_delay_ms,
+                config.connections_idle_ms_max
+            ),
+            (7, 30, None)
+        );
     }
 
     fn read(set: &[&str]) -> BrokerConfig {
@@ -456,8 +556,15 @@ mod tests {
     #[test]
     fn an_idle_node_neither_spins_nor_is_fenced() {
         assert!(crate::config::set(&mut Settings::new(), "broker.session.timeout.ms=10").is_err());
-        let eager = read(&["replica.fetch.min.bytes=0", "replica.fetch.wait.max.ms=0", "broker.heartbeat.interval.ms=0"]);
-        assert_eq!((eager.replica_fetch_bytes_min, eager.replica_fetch_wait_ms, eager.broker_heartbeat_ms), (1, 10, 10));
+        let eager = read(&[
+            "replica.fetch.min.bytes=0",
+            "replica.fetch.wait.max.ms=0",
+            "broker.heartbeat.interval.ms=0",
+        ]);
+        assert_eq!(
+            (eager.replica_fetch_bytes_min, eager.replica_fetch_wait_ms, eager.broker_heartbeat_ms),
+            (1, 10, 10)
+        );
         assert_eq!(read(&["broker.heartbeat.interval.ms=12000"]).broker_heartbeat_ms, 3000);
     }
 }

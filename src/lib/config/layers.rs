@@ -1,4 +1,5 @@
-//! Resolves the effective value of a config from its sources, in Kafka's order of precedence (KIP-226).
+//! Resolves the effective value of a config from its sources, in Kafka's order of precedence
+//! (KIP-226).
 
 use super::Settings;
 use super::keys::{Key, Scope, key};
@@ -21,15 +22,18 @@ pub enum Source {
     Default,
 }
 
-/// The keys that must be the same on all nodes, so that a dynamic config of a single broker is ignored.
+/// The keys that must be the same on all nodes, so that a dynamic config of a single broker is
+/// ignored.
 ///
-/// The controller uses them in elections, and does not read per-broker values. A leader also uses `min.insync.replicas` to advance the high
-/// watermark (KIP-966). If its value were lower than the controller's, an elected replica could lack committed records.
+/// The controller uses them in elections, and does not read per-broker values. A leader also uses
+/// `min.insync.replicas` to advance the high watermark (KIP-966). If its value were lower than the
+/// controller's, an elected replica could lack committed records.
 pub const OF_ALL_NODES: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 
 /// One candidate for the value of a config. DescribeConfigs calls it a synonym.
 ///
-/// It is a value from one source, either for the key itself or for one of the broker keys in [`Key::synonyms`].
+/// It is a value from one source, either for the key itself or for one of the broker keys in
+/// [`Key::synonyms`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
     /// The key that was set.
@@ -53,7 +57,8 @@ pub struct Entry {
     pub synonyms: Vec<Setting>,
 }
 
-/// A broker's config sources, in order of precedence. They also supply the defaults of topics and groups.
+/// A broker's config sources, in order of precedence. They also supply the defaults of topics and
+/// groups.
 #[derive(Clone, Copy, Debug)]
 pub struct Layers<'a> {
     /// The dynamic configs of this broker.
@@ -65,15 +70,23 @@ pub struct Layers<'a> {
 }
 
 impl<'a> Layers<'a> {
-    /// Returns the values set for a broker key, in order of precedence. Skips invalid values, which an older klog may have stored.
+    /// Returns the values set for a broker key, in order of precedence. Skips invalid values, which
+    /// an older klog may have stored.
     fn settings(&self, key: &'static Key) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
-        let layers = [(Source::DynamicBroker, self.node), (Source::DynamicDefault, self.cluster), (Source::Static, self.fixed)];
+        let layers = [
+            (Source::DynamicBroker, self.node),
+            (Source::DynamicDefault, self.cluster),
+            (Source::Static, self.fixed),
+        ];
         let applies = move |source: &Source| match source {
             Source::DynamicBroker => !OF_ALL_NODES.contains(&key.name),
             Source::DynamicDefault => key.name != super::cordon::KEY,
             Source::Topic | Source::Group | Source::Static | Source::Default => true,
         };
-        layers.into_iter().filter(move |(source, _)| applies(source)).filter_map(|(source, settings)| Some((source, set(key, settings)?)))
+        layers
+            .into_iter()
+            .filter(move |(source, _)| applies(source))
+            .filter_map(|(source, settings)| Some((source, set(key, settings)?)))
     }
 
     /// Returns the effective value of a broker key. `None` is null.
@@ -82,7 +95,8 @@ impl<'a> Layers<'a> {
         key.check(text).ok()
     }
 
-    /// Returns the effective value of a topic or group key, given that resource's overrides `own`. `None` is null.
+    /// Returns the effective value of a topic or group key, given that resource's overrides `own`.
+    /// `None` is null.
     pub fn own(&self, key: &'static Key, own: &Settings) -> Option<Value> {
         if let Some(text) = set(key, own) {
             return key.check(text).ok();
@@ -91,8 +105,9 @@ impl<'a> Layers<'a> {
             let value = self.broker(broker_key(synonym.name))?;
             Some(convert_unit(value, synonym.factor))
         });
-        // A broker key may use any negative number for "no limit". Tools write back the values that they read, so the result must be valid
-        // for this key. If the number is not, use -1, and if that is not valid either, the key's default.
+        // A broker key may use any negative number for "no limit". Tools write back the values that
+        // they read, so the result must be valid for this key. If the number is not, use -1, and if
+        // that is not valid either, the key's default.
         let inherited = inherited.and_then(|value| match value {
             Value::Number(..0) if key.rule.check(&value).is_err() => key.check("-1").ok(),
             value => Some(value),
@@ -110,14 +125,22 @@ impl<'a> Layers<'a> {
     pub fn own_entry(&self, key: &'static Key, own: &Settings) -> Entry {
         let source = if key.scope == Scope::Topic { Source::Topic } else { Source::Group };
         let set = set(key, own).map(|text| Setting::new(key, text, source));
-        // Only the first synonym lists its default. The others, such as the variant in hours, appear only if they are set.
-        let inherited = key.synonyms.iter().enumerate().flat_map(|(i, synonym)| self.synonyms(broker_key(synonym.name), i == 0));
+        // Only the first synonym lists its default. The others, such as the variant in hours,
+        // appear only if they are set.
+        let inherited = key
+            .synonyms
+            .iter()
+            .enumerate()
+            .flat_map(|(i, synonym)| self.synonyms(broker_key(synonym.name), i == 0));
         Entry::new(key, self.own(key, own), set.into_iter().chain(inherited).collect())
     }
 
     fn synonyms(&self, key: &'static Key, with_default: bool) -> Vec<Setting> {
         let set = self.settings(key).map(|(source, text)| Setting::new(key, text, source));
-        let default = key.default.filter(|_| with_default).map(|text| Setting::new(key, text, Source::Default));
+        let default = key
+            .default
+            .filter(|_| with_default)
+            .map(|text| Setting::new(key, text, Source::Default));
         set.chain(default).collect()
     }
 }
@@ -150,7 +173,11 @@ fn convert_unit(value: Value, factor: i64) -> Value {
     match value {
         // A negative value means "forever" in every unit.
         Value::Number(n) if n >= 0 => Value::Number(n.saturating_mul(factor)),
-        Value::Number(_) | Value::Boolean(_) | Value::Fraction(..) | Value::Text(_) | Value::List(_) => value,
+        Value::Number(_)
+        | Value::Boolean(_)
+        | Value::Fraction(..)
+        | Value::Text(_)
+        | Value::List(_) => value,
     }
 }
 
@@ -168,16 +195,35 @@ mod tests {
     }
 
     /// Checks the effective value, source and synonyms of a topic key.
-    fn check(name: &str, node: &[&str], cluster: &[&str], fixed: &[&str], own: &[(&str, &str)], expected: &str) {
+    fn check(
+        name: &str,
+        node: &[&str],
+        cluster: &[&str],
+        fixed: &[&str],
+        own: &[(&str, &str)],
+        expected: &str,
+    ) {
         let node = settings(node);
         let cluster = settings(cluster);
         let fixed = settings(fixed);
-        let own = own.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let own =
+            own.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let layers = Layers { node: &node, cluster: &cluster, fixed: &fixed };
         let entry = layers.own_entry(key(Scope::Topic, name).expect("a topic's key"), &own);
-        let synonyms: Vec<_> =
-            entry.synonyms.iter().map(|s| format!("{:?} {}={}", s.source, s.name, s.value.as_deref().unwrap_or("null"))).collect();
-        assert_eq!(format!("{} {:?} [{}]", entry.value.as_deref().unwrap_or("null"), entry.source, synonyms.join(", ")), expected);
+        let synonyms: Vec<_> = entry
+            .synonyms
+            .iter()
+            .map(|s| format!("{:?} {}={}", s.source, s.name, s.value.as_deref().unwrap_or("null")))
+            .collect();
+        assert_eq!(
+            format!(
+                "{} {:?} [{}]",
+                entry.value.as_deref().unwrap_or("null"),
+                entry.source,
+                synonyms.join(", ")
+            ),
+            expected
+        );
     }
 
     #[test]
@@ -185,13 +231,35 @@ mod tests {
         let default = "Default log.segment.bytes=1073741824";
         check("segment.bytes", &[], &[], &[], &[], &format!("1073741824 Default [{default}]"));
         let fixed = &["log.segment.bytes=2000000"];
-        check("segment.bytes", &[], &[], fixed, &[], &format!("2000000 Static [Static log.segment.bytes=2000000, {default}]"));
-        let all = "DynamicBroker log.segment.bytes=4000000, DynamicDefault log.segment.bytes=3000000, Static log.segment.bytes=2000000";
+        check(
+            "segment.bytes",
+            &[],
+            &[],
+            fixed,
+            &[],
+            &format!("2000000 Static [Static log.segment.bytes=2000000, {default}]"),
+        );
+        let all = "DynamicBroker log.segment.bytes=4000000, DynamicDefault \
+             log.segment.bytes=3000000, Static log.segment.bytes=2000000";
         let node = &["log.segment.bytes=4000000"];
         let cluster = &["log.segment.bytes=3000000"];
-        check("segment.bytes", node, cluster, fixed, &[], &format!("4000000 DynamicBroker [{all}, {default}]"));
+        check(
+            "segment.bytes",
+            node,
+            cluster,
+            fixed,
+            &[],
+            &format!("4000000 DynamicBroker [{all}, {default}]"),
+        );
         let own = &[("segment.bytes", "5000000")];
-        check("segment.bytes", node, cluster, fixed, own, &format!("5000000 Topic [Topic segment.bytes=5000000, {all}, {default}]"));
+        check(
+            "segment.bytes",
+            node,
+            cluster,
+            fixed,
+            own,
+            &format!("5000000 Topic [Topic segment.bytes=5000000, {all}, {default}]"),
+        );
     }
 
     #[test]
@@ -199,19 +267,47 @@ mod tests {
         let node = &["min.insync.replicas=1"];
         let cluster = &["min.insync.replicas=2"];
         let shown = "DynamicDefault min.insync.replicas=2, Default min.insync.replicas=1";
-        check("min.insync.replicas", node, cluster, &[], &[], &format!("2 DynamicDefault [{shown}]"));
+        check(
+            "min.insync.replicas",
+            node,
+            cluster,
+            &[],
+            &[],
+            &format!("2 DynamicDefault [{shown}]"),
+        );
     }
 
     #[test]
     fn milliseconds_override_minutes_and_hours() {
         check("retention.ms", &[], &[], &[], &[], "604800000 Default []");
-        check("retention.ms", &[], &[], &["log.retention.hours=2"], &[], "7200000 Static [Static log.retention.hours=2]");
-        check("retention.ms", &[], &[], &["log.retention.hours=-1"], &[], "-1 Static [Static log.retention.hours=-1]");
+        check(
+            "retention.ms",
+            &[],
+            &[],
+            &["log.retention.hours=2"],
+            &[],
+            "7200000 Static [Static log.retention.hours=2]",
+        );
+        check(
+            "retention.ms",
+            &[],
+            &[],
+            &["log.retention.hours=-1"],
+            &[],
+            "-1 Static [Static log.retention.hours=-1]",
+        );
         let both = &["log.retention.hours=2", "log.retention.minutes=3"];
         let shown = "Static log.retention.minutes=3, Static log.retention.hours=2";
         check("retention.ms", &[], &[], both, &[], &format!("180000 Static [{shown}]"));
         let shown = format!("DynamicDefault log.retention.ms=9, {shown}");
-        check("retention.ms", &[], &["log.retention.ms=9"], both, &[], &format!("9 DynamicDefault [{shown}]"));
+        check(
+            "retention.ms",
+            &[],
+            &["log.retention.ms=9"],
+            both,
+            &[],
+            &format!("9 DynamicDefault [{shown}]"),
+        );
     }
 
     #[test]
@@ -225,17 +321,41 @@ mod tests {
             let none = Settings::new();
             let fixed = settings(&[fixed]);
             let layers = Layers { node: &none, cluster: &none, fixed: &fixed };
-            assert_eq!(layers.own_entry(key(Scope::Topic, name).expect("a topic's key"), &none).value.as_deref(), Some(value));
+            assert_eq!(
+                layers
+                    .own_entry(key(Scope::Topic, name).expect("a topic's key"), &none)
+                    .value
+                    .as_deref(),
+                Some(value)
+            );
         }
     }
 
     #[test]
     fn effective_values_are_normalized() {
-        let own = &[("retention.ms", " 1000 "), ("cleanup.policy", "compact, delete"), ("preallocate", "TRUE")];
+        let own = &[
+            ("retention.ms", " 1000 "),
+            ("cleanup.policy", "compact, delete"),
+            ("preallocate", "TRUE"),
+        ];
         check("retention.ms", &[], &[], &[], own, "1000 Topic [Topic retention.ms= 1000 ]");
         let default = "Default log.cleanup.policy=delete";
-        check("cleanup.policy", &[], &[], &[], own, &format!("compact,delete Topic [Topic cleanup.policy=compact, delete, {default}]"));
-        check("preallocate", &[], &[], &[], own, "true Topic [Topic preallocate=TRUE, Default log.preallocate=false]");
+        check(
+            "cleanup.policy",
+            &[],
+            &[],
+            &[],
+            own,
+            &format!("compact,delete Topic [Topic cleanup.policy=compact, delete, {default}]"),
+        );
+        check(
+            "preallocate",
+            &[],
+            &[],
+            &[],
+            own,
+            "true Topic [Topic preallocate=TRUE, Default log.preallocate=false]",
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! *Internal.* Broker, topic and group configs: the table of keys ([`KEYS`]), validation, and precedence ([`Layers`]).
+//! *Internal.* Broker, topic and group configs: the table of keys ([`KEYS`]), validation, and
+//! precedence ([`Layers`]).
 
 pub(crate) mod cordon;
 pub(crate) mod share;
@@ -87,8 +88,12 @@ fn scope_name(scope: Scope) -> &'static str {
 fn type_advice(kind: Kind) -> String {
     match kind {
         Kind::Boolean => "Expected value to be either true or false".to_owned(),
-        Kind::Int | Kind::Short | Kind::Long | Kind::Double => format!("Not a number of type {}", kind.name()),
-        Kind::Text | Kind::List | Kind::Class | Kind::Password => format!("Not of type {}", kind.name()),
+        Kind::Int | Kind::Short | Kind::Long | Kind::Double => {
+            format!("Not a number of type {}", kind.name())
+        }
+        Kind::Text | Kind::List | Kind::Class | Kind::Password => {
+            format!("Not of type {}", kind.name())
+        }
     }
 }
 
@@ -101,23 +106,31 @@ impl Key {
     /// Parses and validates a value.
     pub fn check(&self, text: &str) -> Result<Value, ConfigError> {
         let Some(value) = self.kind.parse(text) else {
-            return Err(ConfigError::NotOfType { name: self.name, value: text.to_owned(), kind: self.kind });
+            return Err(ConfigError::NotOfType {
+                name: self.name,
+                value: text.to_owned(),
+                kind: self.kind,
+            });
         };
         match self.rule.check(&value) {
             Ok(()) => Ok(value),
-            Err(allowed) => Err(ConfigError::NotAllowed { name: self.name, value: text.to_owned(), allowed }),
+            Err(allowed) => {
+                Err(ConfigError::NotAllowed { name: self.name, value: text.to_owned(), allowed })
+            }
         }
     }
 }
 
 /// Like [`key`], but also finds the configs of Kafka that klog does not implement.
 pub(crate) fn accepted_key(scope: Scope, name: &str) -> Option<&'static Key> {
-    key(scope, name).or_else(|| unimplemented::keys().find(|key| key.scope == scope && key.name == name))
+    key(scope, name)
+        .or_else(|| unimplemented::keys().find(|key| key.scope == scope && key.name == name))
 }
 
 /// Finds a key and checks a value for it.
 pub fn check(scope: Scope, name: &str, text: &str) -> Result<Value, ConfigError> {
-    let key = key(scope, name).ok_or_else(|| ConfigError::Unknown { scope, name: name.to_owned() })?;
+    let key =
+        key(scope, name).ok_or_else(|| ConfigError::Unknown { scope, name: name.to_owned() })?;
     key.check(text)
 }
 
@@ -134,14 +147,20 @@ pub fn items_of<'a>(settings: &'a Settings, key: &str) -> impl Iterator<Item = &
 /// The key of a JAAS login module. On a broker, it is prefixed with a listener and a mechanism.
 pub const JAAS: &str = "sasl.jaas.config";
 
-/// Splits `listener.name.NAME.KEY` into the listener name and the key, if the key can be set per listener (KIP-103).
+/// Splits `listener.name.NAME.KEY` into the listener name and the key, if the key can be set per
+/// listener (KIP-103).
 ///
-/// Those are the TLS and OAUTHBEARER keys, `sasl.enabled.mechanisms` and `MECHANISM.sasl.jaas.config`. They are static only.
+/// Those are the TLS and OAUTHBEARER keys, `sasl.enabled.mechanisms` and
+/// `MECHANISM.sasl.jaas.config`. They are static only.
 pub fn of_listener(name: &str) -> Option<(&str, &str)> {
     let (listener, plain) = name.strip_prefix("listener.name.")?.split_once('.')?;
     let oauth_prefixes = ["sasl.oauthbearer.", "sasl.login.", "sasl.server.callback."];
     let is_oauth = oauth_prefixes.iter().any(|prefix| without_mechanism(plain).starts_with(prefix));
-    (plain.starts_with("ssl.") || is_oauth || plain == "sasl.enabled.mechanisms" || plain.ends_with(JAAS)).then_some((listener, plain))
+    (plain.starts_with("ssl.")
+        || is_oauth
+        || plain == "sasl.enabled.mechanisms"
+        || plain.ends_with(JAAS))
+    .then_some((listener, plain))
 }
 
 fn without_mechanism(name: &str) -> &str {
@@ -150,30 +169,43 @@ fn without_mechanism(name: &str) -> &str {
 
 /// Looks up the key of a static broker config, which may have a listener prefix.
 pub fn start_key(name: &str) -> Option<&'static Key> {
-    accepted_key(Scope::Broker, of_listener(name).map_or(name, |(_, plain)| without_mechanism(plain)))
+    accepted_key(
+        Scope::Broker,
+        of_listener(name).map_or(name, |(_, plain)| without_mechanism(plain)),
+    )
 }
 
-/// Returns whether `name` is a known broker or topic key whose value is a string instead of a number or a boolean.
+/// Returns whether `name` is a known broker or topic key whose value is a string instead of a
+/// number or a boolean.
 pub fn is_text(name: &str) -> bool {
     let known = start_key(name).or_else(|| key(Scope::Topic, name));
-    known.is_some_and(|key| matches!(key.kind, Kind::Text | Kind::List | Kind::Class | Kind::Password))
+    known.is_some_and(|key| {
+        matches!(key.kind, Kind::Text | Kind::List | Kind::Class | Kind::Password)
+    })
 }
 
 /// Validates a static broker config.
 pub fn check_start(name: &str, text: &str) -> Result<(), ConfigError> {
-    let key = start_key(name).ok_or_else(|| ConfigError::Unknown { scope: Scope::Broker, name: name.to_owned() })?;
+    let key = start_key(name)
+        .ok_or_else(|| ConfigError::Unknown { scope: Scope::Broker, name: name.to_owned() })?;
     // Responses carry the cluster ID as a string with a 16-bit length.
     if text.len() > TEXT_BYTES_MAX && key.name == "cluster.id" {
         let allowed = format!("Value must have at most {TEXT_BYTES_MAX} bytes");
-        return Err(ConfigError::NotAllowed { name: key.name, value: format!("{text:.20}…"), allowed });
+        return Err(ConfigError::NotAllowed {
+            name: key.name,
+            value: format!("{text:.20}…"),
+            allowed,
+        });
     }
     unimplemented::check_plugin(key.name, text)?;
     key.check(text).map(drop)
 }
 
-/// Parses and validates a static broker config of the form `key=value`, as in `--set`, and adds it to `settings`.
+/// Parses and validates a static broker config of the form `key=value`, as in `--set`, and adds it
+/// to `settings`.
 pub fn set(settings: &mut Settings, text: &str) -> Result<(), ConfigError> {
-    let (name, value) = text.split_once('=').ok_or_else(|| ConfigError::NoSetting { text: text.to_owned() })?;
+    let (name, value) =
+        text.split_once('=').ok_or_else(|| ConfigError::NoSetting { text: text.to_owned() })?;
     let name = name.trim();
     let value = value.trim();
     check_start(name, value)?;
@@ -192,7 +224,12 @@ mod tests {
                 key.check(default).unwrap_or_else(|error| panic!("{error}"));
             }
             for synonym in key.synonyms {
-                assert!(super::key(Scope::Broker, synonym.name).is_some(), "{} of {}", synonym.name, key.name);
+                assert!(
+                    super::key(Scope::Broker, synonym.name).is_some(),
+                    "{} of {}",
+                    synonym.name,
+                    key.name
+                );
                 let unit = synonym.name.rsplit('.').next();
                 let factor = match unit {
                     Some("minutes") => 60_000,
@@ -202,11 +239,13 @@ mod tests {
                 assert_eq!(synonym.factor, factor, "{} of {}", synonym.name, key.name);
             }
         }
-        let names: std::collections::BTreeSet<_> = KEYS.iter().map(|key| (key.scope, key.name)).collect();
+        let names: std::collections::BTreeSet<_> =
+            KEYS.iter().map(|key| (key.scope, key.name)).collect();
         assert_eq!(names.len(), KEYS.len(), "the table has a duplicate key");
     }
 
-    /// The CLI warns that a dynamic config has no effect if its description has a sentence that starts with "klog".
+    /// The CLI warns that a dynamic config has no effect if its description has a sentence that
+    /// starts with "klog".
     #[test]
     fn only_ignored_dynamic_keys_have_a_remark() {
         for key in KEYS.iter().filter(|key| key.dynamic) {
@@ -214,31 +253,66 @@ mod tests {
         }
     }
 
-    /// Checks the error message for a topic config. An empty `expected` means that the value is valid.
+    /// Checks the error message for a topic config. An empty `expected` means that the value is
+    /// valid.
     fn check_error(name: &str, value: &str, expected: &str) {
-        let message = check(Scope::Topic, name, value).map_or_else(|error| error.to_string(), |_| String::new());
+        let message = check(Scope::Topic, name, value)
+            .map_or_else(|error| error.to_string(), |_| String::new());
         assert_eq!(message, expected, "{name}={value}");
     }
 
     #[test]
     fn errors_name_key_value_and_constraint() {
-        let bad = |value, name, why| format!("Invalid value {value} for configuration {name}: {why}");
+        let bad =
+            |value, name, why| format!("Invalid value {value} for configuration {name}: {why}");
         check_error("no.such.key", "1", "Unknown topic config name: no.such.key");
-        check_error("retention.ms", "abc", &bad("abc", "retention.ms", "Not a number of type LONG"));
+        check_error(
+            "retention.ms",
+            "abc",
+            &bad("abc", "retention.ms", "Not a number of type LONG"),
+        );
         check_error("retention.ms", "", &bad("", "retention.ms", "Not a number of type LONG"));
         check_error("retention.ms", "-2", &bad("-2", "retention.ms", "Value must be at least -1"));
-        check_error("max.message.bytes", "99999999999", &bad("99999999999", "max.message.bytes", "Not a number of type INT"));
-        check_error("segment.bytes", "1", &bad("1", "segment.bytes", "Value must be at least 1048576"));
-        check_error("preallocate", "yes", &bad("yes", "preallocate", "Expected value to be either true or false"));
-        check_error("cleanup.policy", "nonsense", &bad("nonsense", "cleanup.policy", "String must be one of: compact, delete"));
+        check_error(
+            "max.message.bytes",
+            "99999999999",
+            &bad("99999999999", "max.message.bytes", "Not a number of type INT"),
+        );
+        check_error(
+            "segment.bytes",
+            "1",
+            &bad("1", "segment.bytes", "Value must be at least 1048576"),
+        );
+        check_error(
+            "preallocate",
+            "yes",
+            &bad("yes", "preallocate", "Expected value to be either true or false"),
+        );
+        check_error(
+            "cleanup.policy",
+            "nonsense",
+            &bad("nonsense", "cleanup.policy", "String must be one of: compact, delete"),
+        );
         let codecs = "String must be one of: uncompressed, zstd, lz4, snappy, gzip, producer";
         check_error("compression.type", "brotli", &bad("brotli", "compression.type", codecs));
-        check_error("min.cleanable.dirty.ratio", "1.5", &bad("1.5", "min.cleanable.dirty.ratio", "Value must be no more than 1"));
-        check_error("min.cleanable.dirty.ratio", "NaN", &bad("NaN", "min.cleanable.dirty.ratio", "Not a number of type DOUBLE"));
+        check_error(
+            "min.cleanable.dirty.ratio",
+            "1.5",
+            &bad("1.5", "min.cleanable.dirty.ratio", "Value must be no more than 1"),
+        );
+        check_error(
+            "min.cleanable.dirty.ratio",
+            "NaN",
+            &bad("NaN", "min.cleanable.dirty.ratio", "Not a number of type DOUBLE"),
+        );
         let level = "Value must be between 1 and 9 or equal to -1";
         check_error("compression.gzip.level", "0", &bad("0", "compression.gzip.level", level));
         let throttled = "leader.replication.throttled.replicas";
-        check_error(throttled, "abc", &bad("abc", throttled, "Value must be '*' or a list of partition:broker pairs"));
+        check_error(
+            throttled,
+            "abc",
+            &bad("abc", throttled, "Value must be '*' or a list of partition:broker pairs"),
+        );
     }
 
     #[test]
@@ -263,8 +337,14 @@ mod tests {
         set(&mut settings, "num.partitions=6").expect("a good setting");
         assert_eq!(settings["num.partitions"], "6");
         assert!(matches!(set(&mut settings, "num.partitions"), Err(ConfigError::NoSetting { .. })));
-        assert!(set(&mut settings, "ssl.key.password:s3cret").is_err_and(|error| !error.to_string().contains("s3cret")));
-        assert!(matches!(set(&mut settings, "num.partitions=0"), Err(ConfigError::NotAllowed { .. })));
+        assert!(
+            set(&mut settings, "ssl.key.password:s3cret")
+                .is_err_and(|error| !error.to_string().contains("s3cret"))
+        );
+        assert!(matches!(
+            set(&mut settings, "num.partitions=0"),
+            Err(ConfigError::NotAllowed { .. })
+        ));
         assert!(matches!(set(&mut settings, "retention.ms=5"), Err(ConfigError::Unknown { .. })));
     }
 }

@@ -1,4 +1,5 @@
-//! The effective config of a share group (KIP-932) and of its dead-letter topic (KIP-1191), and the broker's limits on it.
+//! The effective config of a share group (KIP-932) and of its dead-letter topic (KIP-1191), and the
+//! broker's limits on it.
 
 use super::{ConfigError, Layers, Scope, Settings, Value, key};
 use crate::types::TopicName;
@@ -9,10 +10,16 @@ pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// The group keys `share.X` that `group.share.min.X` and `group.share.max.X` limit.
-const LIMITED: [&str; 5] =
-    ["delivery.count.limit", "heartbeat.interval.ms", "partition.max.record.locks", "record.lock.duration.ms", "session.timeout.ms"];
+const LIMITED: [&str; 5] = [
+    "delivery.count.limit",
+    "heartbeat.interval.ms",
+    "partition.max.record.locks",
+    "record.lock.duration.ms",
+    "session.timeout.ms",
+];
 
-/// The offset at which a share group starts in a partition for which it has no state (`share.auto.offset.reset`).
+/// The offset at which a share group starts in a partition for which it has no state
+/// (`share.auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
     Earliest,
@@ -51,24 +58,29 @@ pub struct DeadLetterConfig {
 }
 
 impl DeadLetterConfig {
-    /// Reads the config of a group with the overrides `own`. Returns `None` if the group has no dead-letter topic.
+    /// Reads the config of a group with the overrides `own`. Returns `None` if the group has no
+    /// dead-letter topic.
     pub fn read(layers: &Layers<'_>, own: &Settings) -> Option<DeadLetterConfig> {
         Some(DeadLetterConfig {
             topic: dead_letter_topic(layers, own)?,
-            copies_records: group_value(layers, own, "errors.deadletterqueue.copy.record.enable") == Value::Boolean(true),
+            copies_records: group_value(layers, own, "errors.deadletterqueue.copy.record.enable")
+                == Value::Boolean(true),
             prefix: broker_value(layers, "errors.deadletterqueue.topic.name.prefix").to_string(),
-            may_create: broker_value(layers, "errors.deadletterqueue.auto.create.topics.enable") == Value::Boolean(true),
+            may_create: broker_value(layers, "errors.deadletterqueue.auto.create.topics.enable")
+                == Value::Boolean(true),
         })
     }
 
     /// Returns whether a topic with the overrides `own` accepts dead letters.
     pub fn is_enabled_on(layers: &Layers<'_>, own: &Settings) -> bool {
-        key(Scope::Topic, DEAD_LETTERS_ENABLE).and_then(|key| layers.own(key, own)) == Some(Value::Boolean(true))
+        key(Scope::Topic, DEAD_LETTERS_ENABLE).and_then(|key| layers.own(key, own))
+            == Some(Value::Boolean(true))
     }
 }
 
 impl ShareConfig {
-    /// Reads the config of a group with the overrides `own`. Overrides are clamped to the broker's current limits.
+    /// Reads the config of a group with the overrides `own`. Overrides are clamped to the broker's
+    /// current limits.
     pub fn read(layers: &Layers<'_>, own: &Settings) -> ShareConfig {
         let text = |name| group_value(layers, own, name).to_string();
         let limited = |suffix| {
@@ -90,17 +102,31 @@ impl ShareConfig {
         }
     }
 
-    /// Checks a group's overrides, and the broker's defaults for all other keys, against the limits and against each other.
+    /// Checks a group's overrides, and the broker's defaults for all other keys, against the limits
+    /// and against each other.
     pub fn check(layers: &Layers<'_>, own: &Settings) -> Result<(), ConfigError> {
         let invalid = |name: &str, allowed: String| {
             let key = key(Scope::Group, name).expect("the key is in the table");
-            let source = key.synonyms.first().filter(|_| !own.contains_key(name)).map_or(key.name, |default| default.name);
-            Err(ConfigError::NotAllowed { name: source, value: group_value(layers, own, name).to_string(), allowed })
+            let source = key
+                .synonyms
+                .first()
+                .filter(|_| !own.contains_key(name))
+                .map_or(key.name, |default| default.name);
+            Err(ConfigError::NotAllowed {
+                name: source,
+                value: group_value(layers, own, name).to_string(),
+                allowed,
+            })
         };
         if OffsetReset::parse(&group_value(layers, own, OFFSET_RESET).to_string()).is_none() {
-            return invalid(OFFSET_RESET, "Value must be earliest, latest, or an ISO 8601 duration as in by_duration:PT1H".to_owned());
+            return invalid(
+                OFFSET_RESET,
+                "Value must be earliest, latest, or an ISO 8601 duration as in by_duration:PT1H"
+                    .to_owned(),
+            );
         }
-        // As in Kafka, the prefix and the topic's own config are checked when a dead letter is written, because they can change.
+        // As in Kafka, the prefix and the topic's own config are checked when a dead letter is
+        // written, because they can change.
         if let Some(topic) = dead_letter_topic(layers, own) {
             if topic.starts_with("__") {
                 return invalid(DEAD_LETTER_TOPIC, "Value must not start with '__'".to_owned());
@@ -112,10 +138,17 @@ impl ShareConfig {
         for suffix in LIMITED {
             let (name, (min, max)) = (format!("share.{suffix}"), limits(layers, suffix));
             if !(min..=max).contains(&number(group_value(layers, own, &name))) {
-                return invalid(&name, format!("Value must be from {min} (group.share.min.{suffix}) to {max} (group.share.max.{suffix})"));
+                return invalid(
+                    &name,
+                    format!(
+                        "Value must be from {min} (group.share.min.{suffix}) to {max} \
+                         (group.share.max.{suffix})"
+                    ),
+                );
             }
         }
-        let ShareConfig { session_timeout_ms, heartbeat_interval_ms, .. } = ShareConfig::read(layers, own);
+        let ShareConfig { session_timeout_ms, heartbeat_interval_ms, .. } =
+            ShareConfig::read(layers, own);
         if session_timeout_ms <= heartbeat_interval_ms {
             return invalid(
                 "share.session.timeout.ms",
@@ -139,7 +172,8 @@ impl OffsetReset {
         match text {
             "earliest" => Some(OffsetReset::Earliest),
             "latest" => Some(OffsetReset::Latest),
-            _ => duration_ms(&text.strip_prefix("by_duration:")?.to_ascii_uppercase()).map(OffsetReset::ByDuration),
+            _ => duration_ms(&text.strip_prefix("by_duration:")?.to_ascii_uppercase())
+                .map(OffsetReset::ByDuration),
         }
     }
 }
@@ -149,7 +183,9 @@ fn duration_ms(text: &str) -> Option<i64> {
     let text = text.strip_prefix('P').filter(|rest| !rest.is_empty() && !rest.ends_with('T'))?;
     let (date, time) = text.split_once('T').unwrap_or((text, ""));
     let mut total_ms = 0.0;
-    for (mut rest, units) in [(date, &[('D', 86_400e3)][..]), (time, &[('H', 3_600e3), ('M', 60e3), ('S', 1e3)])] {
+    for (mut rest, units) in
+        [(date, &[('D', 86_400e3)][..]), (time, &[('H', 3_600e3), ('M', 60e3), ('S', 1e3)])]
+    {
         for &(unit, ms) in units {
             let Some((digits, after)) = rest.split_once(unit) else { continue };
             let is_plain = digits.chars().all(|c| c.is_ascii_digit() || (c == '.' && unit == 'S'));
@@ -164,7 +200,9 @@ fn duration_ms(text: &str) -> Option<i64> {
 }
 
 fn limits(layers: &Layers<'_>, suffix: &str) -> (u32, u32) {
-    ["min", "max"].map(|bound| broker_number(layers, &format!("group.share.{bound}.{suffix}"))).into()
+    ["min", "max"]
+        .map(|bound| broker_number(layers, &format!("group.share.{bound}.{suffix}")))
+        .into()
 }
 
 fn group_value(layers: &Layers<'_>, own: &Settings, name: &str) -> Value {
@@ -194,7 +232,10 @@ mod tests {
 
     #[test]
     fn durations() {
-        assert_eq!(["P1DT2H3M4.5S", "PT0S", "P2D"].map(duration_ms), [Some(93_784_500), Some(0), Some(172_800_000)]);
+        assert_eq!(
+            ["P1DT2H3M4.5S", "PT0S", "P2D"].map(duration_ms),
+            [Some(93_784_500), Some(0), Some(172_800_000)]
+        );
         for text in ["", "P", "P1DT", "P1M", "PT1", "PT-1S", "PT1.5H", "PT1S1H", "PTINFS"] {
             assert_eq!(duration_ms(text), None, "{text}");
         }

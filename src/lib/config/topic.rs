@@ -59,7 +59,10 @@ impl ThrottledReplicas {
         }
         let replica = |item: &String| {
             let (partition, broker) = item.split_once(':')?;
-            Some((PartitionIndex::new(partition.parse().ok()?)?, BrokerId::new(broker.parse().ok()?)?))
+            Some((
+                PartitionIndex::new(partition.parse().ok()?)?,
+                BrokerId::new(broker.parse().ok()?)?,
+            ))
         };
         ThrottledReplicas::These(items.iter().filter_map(replica).collect())
     }
@@ -73,14 +76,16 @@ impl ThrottledReplicas {
     }
 }
 
-/// The effective config of a topic. Times are in milliseconds and sizes in bytes. `None` means no limit.
+/// The effective config of a topic. Times are in milliseconds and sizes in bytes. `None` means no
+/// limit.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
     /// Whether segments past retention are deleted.
     pub delete: bool,
     /// Whether the log is compacted.
     pub compact: bool,
-    /// `unclean.leader.election.enable`: whether an out-of-sync replica may be elected automatically.
+    /// `unclean.leader.election.enable`: whether an out-of-sync replica may be elected
+    /// automatically.
     pub elects_uncleanly: bool,
     /// How batches are stored.
     pub compression: Compression,
@@ -129,7 +134,8 @@ pub struct TopicConfig {
 impl TopicConfig {
     /// Computes the effective config of a topic with the overrides `own`.
     pub fn read(layers: &Layers<'_>, own: &Settings) -> TopicConfig {
-        let value = |name| layers.own(key(Scope::Topic, name).expect("the key is in the table"), own);
+        let value =
+            |name| layers.own(key(Scope::Topic, name).expect("the key is in the table"), own);
         let number = |name| match value(name) {
             Some(Value::Number(n)) => n,
             other => unreachable!("{name} is a number, not {other:?}"),
@@ -152,18 +158,26 @@ impl TopicConfig {
             elects_uncleanly: value("unclean.leader.election.enable") == Some(Value::Boolean(true)),
             compression: match text("compression.type").as_str() {
                 "uncompressed" => Compression::None,
-                "gzip" => Compression::Gzip { level: u32::try_from(number("compression.gzip.level")).ok() },
+                "gzip" => Compression::Gzip {
+                    level: u32::try_from(number("compression.gzip.level")).ok(),
+                },
                 "snappy" => Compression::Snappy,
                 "lz4" => Compression::Lz4 { level: size("compression.lz4.level") },
-                "zstd" => Compression::Zstd { level: i32::try_from(number("compression.zstd.level")).expect("an int") },
+                "zstd" => Compression::Zstd {
+                    level: i32::try_from(number("compression.zstd.level")).expect("an int"),
+                },
                 _ => Compression::Producer,
             },
             delete_retention_ms: number("delete.retention.ms"),
-            follower_throttled: ThrottledReplicas::read(&list("follower.replication.throttled.replicas")),
+            follower_throttled: ThrottledReplicas::read(&list(
+                "follower.replication.throttled.replicas",
+            )),
             flush_messages: limit("flush.messages"),
             flush_ms: limit("flush.ms"),
             index_interval_bytes: size("index.interval.bytes"),
-            leader_throttled: ThrottledReplicas::read(&list("leader.replication.throttled.replicas")),
+            leader_throttled: ThrottledReplicas::read(&list(
+                "leader.replication.throttled.replicas",
+            )),
             max_compaction_lag_ms: limit("max.compaction.lag.ms"),
             max_message_bytes: size("max.message.bytes"),
             timestamp_after_max_ms: limit("message.timestamp.after.max.ms"),
@@ -187,13 +201,16 @@ impl TopicConfig {
         }
     }
 
-    /// Returns the age at which a segment is rolled (Kafka's `maxSegmentMs`). The maximum compaction lag caps it, because the active
-    /// segment is never compacted.
+    /// Returns the age at which a segment is rolled (Kafka's `maxSegmentMs`). The maximum
+    /// compaction lag caps it, because the active segment is never compacted.
     pub fn age_ms_max(&self) -> i64 {
-        self.max_compaction_lag_ms.filter(|_| self.compact).map_or(self.segment_ms, |lag| lag.min(self.segment_ms))
+        self.max_compaction_lag_ms
+            .filter(|_| self.compact)
+            .map_or(self.segment_ms, |lag| lag.min(self.segment_ms))
     }
 
-    /// Checks that the values are consistent with each other. Each has already been validated on its own.
+    /// Checks that the values are consistent with each other. Each has already been validated on
+    /// its own.
     pub fn check(&self) -> Result<(), ConfigError> {
         match self.max_compaction_lag_ms {
             Some(high) if high < self.min_compaction_lag_ms => Err(ConfigError::Conflict {
@@ -217,21 +234,55 @@ mod tests {
         let fixed = Settings::from([("log.retention.minutes".to_owned(), "1".to_owned())]);
         let layers = Layers { node: &none, cluster: &none, fixed: &fixed };
         let plain = TopicConfig::read(&layers, &none);
-        assert_eq!((plain.retention_ms, plain.retention_bytes, plain.flush_ms), (Some(60_000), None, None));
-        assert_eq!((plain.delete, plain.compact, plain.compression), (true, false, Compression::Producer));
-        let own = [("cleanup.policy", "compact,delete"), ("retention.ms", "-1"), ("compression.type", "zstd"), ("flush.messages", "1")];
+        assert_eq!(
+            (plain.retention_ms, plain.retention_bytes, plain.flush_ms),
+            (Some(60_000), None, None)
+        );
+        assert_eq!(
+            (plain.delete, plain.compact, plain.compression),
+            (true, false, Compression::Producer)
+        );
+        let own = [
+            ("cleanup.policy", "compact,delete"),
+            ("retention.ms", "-1"),
+            ("compression.type", "zstd"),
+            ("flush.messages", "1"),
+        ];
         let own = own.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let set = TopicConfig::read(&layers, &own);
-        assert_eq!((set.retention_ms, set.flush_messages, set.delete, set.compact), (None, Some(1), true, true));
+        assert_eq!(
+            (set.retention_ms, set.flush_messages, set.delete, set.compact),
+            (None, Some(1), true, true)
+        );
         assert_eq!(set.compression, Compression::Zstd { level: 3 });
         assert!(set.check().is_ok());
-        let replicas = [("leader.replication.throttled.replicas", "0:1, 2:3"), ("follower.replication.throttled.replicas", "*")];
-        let throttled = TopicConfig::read(&layers, &replicas.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
-        let [at, other] = [2, 3].map(|n| (PartitionIndex::new(n).expect("a number"), BrokerId::new(3).expect("a number")));
-        assert_eq!((throttled.leader_throttled.contains(at.0, at.1), throttled.leader_throttled.contains(other.0, other.1)), (true, false));
-        assert!(throttled.follower_throttled.contains(other.0, other.1) && !plain.follower_throttled.contains(at.0, at.1));
+        let replicas = [
+            ("leader.replication.throttled.replicas", "0:1, 2:3"),
+            ("follower.replication.throttled.replicas", "*"),
+        ];
+        let throttled = TopicConfig::read(
+            &layers,
+            &replicas.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        );
+        let [at, other] = [2, 3].map(|n| {
+            (PartitionIndex::new(n).expect("a number"), BrokerId::new(3).expect("a number"))
+        });
+        assert_eq!(
+            (
+                throttled.leader_throttled.contains(at.0, at.1),
+                throttled.leader_throttled.contains(other.0, other.1)
+            ),
+            (true, false)
+        );
+        assert!(
+            throttled.follower_throttled.contains(other.0, other.1)
+                && !plain.follower_throttled.contains(at.0, at.1)
+        );
         let own = [("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", "5")];
         let own = own.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        assert!(matches!(TopicConfig::read(&layers, &own).check(), Err(ConfigError::Conflict { .. })));
+        assert!(matches!(
+            TopicConfig::read(&layers, &own).check(),
+            Err(ConfigError::Conflict { .. })
+        ));
     }
 }

@@ -1,4 +1,5 @@
-//! The broker configs of Kafka 4.4 that klog accepts without implementing them. A row in `keys.rs` takes precedence over these lists.
+//! The broker configs of Kafka 4.4 that klog accepts without implementing them. A row in `keys.rs`
+//! takes precedence over these lists.
 
 use std::sync::LazyLock;
 
@@ -85,7 +86,8 @@ const IGNORED: &[(Kind, &str)] = &[
         group.share.dlq.manager.class.name"),
 ];
 
-/// Keys that plug Java code into a security decision. They must be empty or have one of these values, which describe what klog does.
+/// Keys that plug Java code into a security decision. They must be empty or have one of these
+/// values, which describe what klog does.
 const SECURITY_PLUGINS: &[(&str, &[&str])] = &[
     ("alter.config.policy.class.name", &[]),
     ("client.quota.callback.class", &[]),
@@ -111,13 +113,30 @@ const SECURITY_PLUGINS: &[(&str, &[&str])] = &[
 ];
 
 static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
-    let new =
-        |name, kind, dynamic, doc| Key { scope: Scope::Broker, name, kind, default: None, rule: Rule::Any, dynamic, synonyms: &[], doc };
-    let ignored = IGNORED.iter().flat_map(|(kind, names)| names.split_whitespace().map(|name| (name, *kind)));
-    // A dynamic password would be stored in the metadata log although klog never uses it.
+    let new = |name, kind, dynamic, doc| Key {
+        scope: Scope::Broker,
+        name,
+        kind,
+        default: None,
+        rule: Rule::Any,
+        dynamic,
+        synonyms: &[],
+        doc,
+    };
     let ignored =
-        ignored.map(|(name, kind)| new(name, kind, kind != Kind::Password, "A Kafka config. Ignored. klog does not implement it."));
-    let plugins = SECURITY_PLUGINS.iter().map(|(name, _)| new(name, Kind::Text, false, "A Java plugin. klog supports only the default."));
+        IGNORED.iter().flat_map(|(kind, names)| names.split_whitespace().map(|name| (name, *kind)));
+    // A dynamic password would be stored in the metadata log although klog never uses it.
+    let ignored = ignored.map(|(name, kind)| {
+        new(
+            name,
+            kind,
+            kind != Kind::Password,
+            "A Kafka config. Ignored. klog does not implement it.",
+        )
+    });
+    let plugins = SECURITY_PLUGINS.iter().map(|(name, _)| {
+        new(name, Kind::Text, false, "A Java plugin. klog supports only the default.")
+    });
     ignored.chain(plugins).filter(|listed| key(Scope::Broker, listed.name).is_none()).collect()
 });
 
@@ -128,10 +147,17 @@ pub(crate) fn keys() -> impl Iterator<Item = &'static Key> {
 
 /// Fails if the value selects a security plugin.
 pub(super) fn check_plugin(name: &'static str, value: &str) -> Result<(), ConfigError> {
-    let is_custom = SECURITY_PLUGINS.iter().any(|(plugin, defaults)| *plugin == name && !value.is_empty() && !defaults.contains(&value));
+    let is_custom = SECURITY_PLUGINS.iter().any(|(plugin, defaults)| {
+        *plugin == name && !value.is_empty() && !defaults.contains(&value)
+    });
     if is_custom && key(Scope::Broker, name).is_none() {
-        let allowed = "klog cannot load Java plugins, and ignoring this one could weaken security; remove it to start without it";
-        return Err(ConfigError::NotAllowed { name, value: value.to_owned(), allowed: allowed.to_owned() });
+        let allowed = "klog cannot load Java plugins, and ignoring this one could weaken \
+             security; remove it to start without it";
+        return Err(ConfigError::NotAllowed {
+            name,
+            value: value.to_owned(),
+            allowed: allowed.to_owned(),
+        });
     }
     Ok(())
 }

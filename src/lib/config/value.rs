@@ -45,7 +45,9 @@ impl Kind {
     /// Parses a value, ignoring surrounding whitespace.
     pub(super) fn parse(self, text: &str) -> Option<Value> {
         let text = text.trim();
-        let number = |min: i64, max: i64| text.parse().ok().filter(|n| (min..=max).contains(n)).map(Value::Number);
+        let number = |min: i64, max: i64| {
+            text.parse().ok().filter(|n| (min..=max).contains(n)).map(Value::Number)
+        };
         match self {
             Kind::Boolean if text.eq_ignore_ascii_case("true") => Some(Value::Boolean(true)),
             Kind::Boolean if text.eq_ignore_ascii_case("false") => Some(Value::Boolean(false)),
@@ -53,9 +55,15 @@ impl Kind {
             Kind::Int => number(i32::MIN.into(), i32::MAX.into()),
             Kind::Short => number(i16::MIN.into(), i16::MAX.into()),
             Kind::Long => number(i64::MIN, i64::MAX),
-            Kind::Double => text.parse().ok().filter(|n: &f64| n.is_finite()).map(|n| Value::Fraction(n, text.to_owned())),
+            Kind::Double => text
+                .parse()
+                .ok()
+                .filter(|n: &f64| n.is_finite())
+                .map(|n| Value::Fraction(n, text.to_owned())),
             Kind::List if text.is_empty() => Some(Value::List(Vec::new())),
-            Kind::List => Some(Value::List(text.split(',').map(|item| item.trim().to_owned()).collect())),
+            Kind::List => {
+                Some(Value::List(text.split(',').map(|item| item.trim().to_owned()).collect()))
+            }
             Kind::Text | Kind::Class | Kind::Password => Some(Value::Text(text.to_owned())),
         }
     }
@@ -97,7 +105,8 @@ pub enum Rule {
     AtLeast(i64),
     /// A number in this inclusive range.
     Between(i64, i64),
-    /// A positive duration, or a negative number for no limit. Zero would expire everything immediately.
+    /// A positive duration, or a negative number for no limit. Zero would expire everything
+    /// immediately.
     NotZero,
     /// A compression level.
     Level {
@@ -123,41 +132,56 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Checks a value. The error describes the constraint, for the end of a [`ConfigError`](super::ConfigError) message.
+    /// Checks a value. The error describes the constraint, for the end of a
+    /// [`ConfigError`](super::ConfigError) message.
     pub(super) fn check(&self, value: &Value) -> Result<(), String> {
         let allowed = |ok: bool, what: String| if ok { Ok(()) } else { Err(what) };
         match (self, value) {
             (Rule::Any, _) => Ok(()),
-            (Rule::AtLeast(min), Value::Number(n)) => allowed(n >= min, format!("Value must be at least {min}")),
-            (Rule::NotZero, Value::Number(n)) => allowed(*n != 0, "Value must be at least 1, or -1 for no limit".to_owned()),
+            (Rule::AtLeast(min), Value::Number(n)) => {
+                allowed(n >= min, format!("Value must be at least {min}"))
+            }
+            (Rule::NotZero, Value::Number(n)) => {
+                allowed(*n != 0, "Value must be at least 1, or -1 for no limit".to_owned())
+            }
             (Rule::Between(min, max), Value::Number(n)) => {
                 allowed(n >= min, format!("Value must be at least {min}"))?;
                 allowed(n <= max, format!("Value must be no more than {max}"))
             }
             (Rule::Level { from, to, or }, Value::Number(n)) => {
                 let or_text = or.map_or(String::new(), |n| format!(" or equal to {n}"));
-                allowed((from <= n && n <= to) || Some(*n) == *or, format!("Value must be between {from} and {to}{or_text}"))
+                allowed(
+                    (from <= n && n <= to) || Some(*n) == *or,
+                    format!("Value must be between {from} and {to}{or_text}"),
+                )
             }
             (Rule::Fraction, Value::Fraction(n, _)) => {
                 allowed(*n >= 0.0, "Value must be at least 0".to_owned())?;
                 allowed(*n <= 1.0, "Value must be no more than 1".to_owned())
             }
-            (Rule::OneOf(texts), Value::Text(text)) => {
-                allowed(texts.contains(&text.as_str()), format!("String must be one of: {}", texts.join(", ")))
-            }
+            (Rule::OneOf(texts), Value::Text(text)) => allowed(
+                texts.contains(&text.as_str()),
+                format!("String must be one of: {}", texts.join(", ")),
+            ),
             (Rule::Each(texts), Value::List(items)) => {
                 let unknown = items.iter().find(|item| !texts.contains(&item.as_str()));
                 allowed(unknown.is_none(), format!("String must be one of: {}", texts.join(", ")))
             }
             (Rule::Throttled, Value::List(items)) => {
-                let all = items.iter().all(|item| is_replica(item)) || matches!(&items[..], [only] if only == "*");
+                let all = items.iter().all(|item| is_replica(item))
+                    || matches!(&items[..], [only] if only == "*");
                 allowed(all, "Value must be '*' or a list of partition:broker pairs".to_owned())
             }
-            (Rule::AddressCounts, Value::Text(text)) => {
-                allowed(address_counts(text).is_some(), "Value must be a list of address:count pairs with numeric IP addresses".to_owned())
+            (Rule::AddressCounts, Value::Text(text)) => allowed(
+                address_counts(text).is_some(),
+                "Value must be a list of address:count pairs with numeric IP addresses".to_owned(),
+            ),
+            (Rule::OnlyFalse, Value::Boolean(on)) => {
+                allowed(!on, "Value must be false: klog does not support tiered storage".to_owned())
             }
-            (Rule::OnlyFalse, Value::Boolean(on)) => allowed(!on, "Value must be false: klog does not support tiered storage".to_owned()),
-            (rule, value) => unreachable!("the table gives {rule:?} to a key whose values are like {value:?}"),
+            (rule, value) => {
+                unreachable!("the table gives {rule:?} to a key whose values are like {value:?}")
+            }
         }
     }
 }
@@ -172,7 +196,9 @@ pub(super) fn address_counts(text: &str) -> Option<Vec<(IpAddr, usize)>> {
     let pairs = super::items(text);
     pairs
         .map(|pair| {
-            pair.rsplit_once(':').and_then(|(address, count)| Some((address.parse::<IpAddr>().ok()?.to_canonical(), count.parse().ok()?)))
+            pair.rsplit_once(':').and_then(|(address, count)| {
+                Some((address.parse::<IpAddr>().ok()?.to_canonical(), count.parse().ok()?))
+            })
         })
         .collect()
 }

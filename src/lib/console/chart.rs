@@ -4,7 +4,8 @@ use plotters::prelude::*;
 
 use super::error::{PageError, Result};
 
-/// Draws `(seconds ago, value)` points. `label` formats values. No text from the cluster enters the SVG, so pages embed it unescaped.
+/// Draws `(seconds ago, value)` points. `label` formats values. No text from the cluster enters the
+/// SVG, so pages embed it unescaped.
 pub fn area(points: &[(f64, f64)], width: u32, label: fn(f64) -> String) -> Result<String> {
     let oldest = points.iter().map(|(age, _)| *age).fold(60.0, f64::max);
     let highest = points.iter().map(|(_, value)| *value).fold(4.0, f64::max);
@@ -25,11 +26,14 @@ pub fn area(points: &[(f64, f64)], width: u32, label: fn(f64) -> String) -> Resu
             .axis_style(TRANSPARENT)
             .x_labels(7)
             .y_labels(5)
-            .x_label_formatter(&|seconds| if *seconds > -0.5 { "now".to_owned() } else { format!("{seconds:.0} s") })
+            .x_label_formatter(&|seconds| {
+                if *seconds > -0.5 { "now".to_owned() } else { format!("{seconds:.0} s") }
+            })
             .y_label_formatter(&|value| label(*value))
             .draw()
             .map_err(PageError::internal)?;
-        let series = AreaSeries::new(points.iter().map(|(age, value)| (-age, *value)), 0.0, BLUE).border_style(BLUE);
+        let series = AreaSeries::new(points.iter().map(|(age, value)| (-age, *value)), 0.0, BLUE)
+            .border_style(BLUE);
         chart.draw_series(series).map_err(PageError::internal)?;
     }
     Ok(svg)

@@ -27,7 +27,11 @@ impl CommandLine {
     /// Adds a flag, unless its value is empty.
     pub fn flag(mut self, name: &str, value: &str) -> CommandLine {
         if !value.is_empty() {
-            self.flags += &format!(" {name}{}{}", if value.starts_with('-') { '=' } else { ' ' }, quote(value));
+            self.flags += &format!(
+                " {name}{}{}",
+                if value.starts_with('-') { '=' } else { ' ' },
+                quote(value)
+            );
         }
         self
     }
@@ -43,7 +47,8 @@ impl CommandLine {
 impl fmt::Display for CommandLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let CommandLine { subcommand, flags, connection_flags, .. } = self;
-        let arguments: String = self.arguments.iter().map(|argument| format!(" {}", quote(argument))).collect();
+        let arguments: String =
+            self.arguments.iter().map(|argument| format!(" {}", quote(argument))).collect();
         if self.arguments.iter().any(|argument| argument.starts_with('-') && argument != "-") {
             write!(f, "klog {subcommand}{flags}{connection_flags} --{arguments}")
         } else {
@@ -58,7 +63,8 @@ impl Serialize for CommandLine {
     }
 }
 
-/// Quotes one shell word. Control characters need `$'…'`, because a terminal acts on them when they are pasted.
+/// Quotes one shell word. Control characters need `$'…'`, because a terminal acts on them when they
+/// are pasted.
 pub fn quote(word: &str) -> String {
     match shlex::try_quote(word) {
         Ok(quoted) if visible(word) == word => quoted.into_owned(),
@@ -72,7 +78,13 @@ mod tests {
 
     #[test]
     fn names_cannot_act_as_flags_or_control_a_terminal() {
-        let command = |name| CommandLine::new("group reset", " -b host".to_owned()).arg(name).flag("--to", "-1").flag("-t", "").to_string();
+        let command = |name| {
+            CommandLine::new("group reset", " -b host".to_owned())
+                .arg(name)
+                .flag("--to", "-1")
+                .flag("-t", "")
+                .to_string()
+        };
         assert_eq!(command("a $b"), "klog group reset 'a $b' --to=-1 -b host");
         assert_eq!(command("-y"), "klog group reset --to=-1 -b host -- -y");
         assert_eq!(command("\x03ls\n"), r"klog group reset $'\x03ls\n' --to=-1 -b host");

@@ -55,19 +55,41 @@ impl PageError {
     }
 
     fn of_client(error: &ClientError, message: String) -> PageError {
-        use ErrorCode::{ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed};
+        use ErrorCode::{
+            ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
+        };
         match (error, error.code()) {
-            (ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }, _) => PageError::not_found(message),
-            (ClientError::Login { .. } | ClientError::NoToken { .. }, _) => {
-                PageError::new(StatusCode::BAD_GATEWAY, "Cannot authenticate to the brokers", message)
+            (ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }, _) => {
+                PageError::not_found(message)
             }
-            (_, Some(ClusterAuthorizationFailed | GroupAuthorizationFailed | TopicAuthorizationFailed)) => PageError::forbidden(message),
+            (ClientError::Login { .. } | ClientError::NoToken { .. }, _) => PageError::new(
+                StatusCode::BAD_GATEWAY,
+                "Cannot authenticate to the brokers",
+                message,
+            ),
+            (
+                _,
+                Some(
+                    ClusterAuthorizationFailed
+                    | GroupAuthorizationFailed
+                    | TopicAuthorizationFailed,
+                ),
+            ) => PageError::forbidden(message),
             (ClientError::NoBroker { tried }, _) if !tried.is_empty() => {
-                let attempts = BTreeSet::from_iter(tried.iter().map(|attempt| format!("{}: {}", attempt.address, attempt.reason)));
-                PageError::unavailable("Cannot reach the brokers", Vec::from_iter(attempts).join("\n"))
+                let attempts = BTreeSet::from_iter(
+                    tried.iter().map(|attempt| format!("{}: {}", attempt.address, attempt.reason)),
+                );
+                PageError::unavailable(
+                    "Cannot reach the brokers",
+                    Vec::from_iter(attempts).join("\n"),
+                )
             }
-            (ClientError::NoBroker { .. } | ClientError::Timeout { .. }, _) => PageError::unavailable("Cannot reach the brokers", message),
-            _ if error.is_retriable() => PageError::unavailable("The cluster is unavailable", message),
+            (ClientError::NoBroker { .. } | ClientError::Timeout { .. }, _) => {
+                PageError::unavailable("Cannot reach the brokers", message)
+            }
+            _ if error.is_retriable() => {
+                PageError::unavailable("The cluster is unavailable", message)
+            }
             _ => PageError::new(StatusCode::BAD_REQUEST, "The request failed", message),
         }
     }
@@ -84,7 +106,9 @@ impl From<ToolError> for PageError {
         // The toolkit's hints name the flags of the command line.
         let message = match error.kind {
             ToolErrorKind::GroupActive => format!("{error}\nstop the consumers first"),
-            ToolErrorKind::CannotRedrive => format!("{error}\nenter a target topic, or leave such records out with a search or a range"),
+            ToolErrorKind::CannotRedrive => format!(
+                "{error}\nenter a target topic, or leave such records out with a search or a range"
+            ),
             _ => error.to_string(),
         };
         match error.client_error() {
@@ -99,8 +123,12 @@ impl From<RegistryError> for PageError {
         match error {
             _ if error.is_not_found() => PageError::not_found(error),
             RegistryError::Rejected { status: 409 | 422, .. } => PageError::invalid(error),
-            RegistryError::Unreachable { .. } => PageError::unavailable("Cannot reach the schema registry", error),
-            _ => PageError::new(StatusCode::BAD_GATEWAY, "The schema registry request failed", error),
+            RegistryError::Unreachable { .. } => {
+                PageError::unavailable("Cannot reach the schema registry", error)
+            }
+            _ => {
+                PageError::new(StatusCode::BAD_GATEWAY, "The schema registry request failed", error)
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Runs before routing: removes a path prefix, and checks Host, Origin, the token and read-only mode. Adds headers to every response.
+//! Runs before routing: removes a path prefix, and checks Host, Origin, the token and read-only
+//! mode. Adds headers to every response.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,8 +20,8 @@ use super::{Console, ConsoleConfig, PublicUrl, pages, render};
 const RESPONSE_HEADERS: [(&str, &str); 7] = [
     (
         "content-security-policy",
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
-         base-uri 'none'; frame-ancestors 'none'",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src \
+         'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
     ),
     ("x-content-type-options", "nosniff"),
     ("referrer-policy", "strict-origin"),
@@ -58,7 +59,10 @@ impl Guard {
         }
         Ok(Guard {
             is_loopback,
-            is_https: config.public_url.as_ref().map_or(config.tls.is_some(), |url| url.origin.starts_with("https:")),
+            is_https: config
+                .public_url
+                .as_ref()
+                .map_or(config.tls.is_some(), |url| url.origin.starts_with("https:")),
             public_url: config.public_url.clone(),
             read_only: config.read_only,
             token,
@@ -75,9 +79,16 @@ impl Guard {
         self.public_url.as_ref().map_or("", |url| url.prefix.as_str())
     }
 
-    /// Removes the path prefix, unless the proxy has. Returns a redirect for the bare prefix, from which relative links would leave it.
+    /// Removes the path prefix, unless the proxy has. Returns a redirect for the bare prefix, from
+    /// which relative links would leave it.
     fn remove_prefix(&self, request: &mut Request) -> Option<Response> {
-        let rest = request.uri().path_and_query()?.as_str().strip_prefix(self.prefix()).filter(|_| !self.prefix().is_empty())?.to_owned();
+        let rest = request
+            .uri()
+            .path_and_query()?
+            .as_str()
+            .strip_prefix(self.prefix())
+            .filter(|_| !self.prefix().is_empty())?
+            .to_owned();
         if rest.is_empty() || rest.starts_with('?') {
             return Some(Redirect::to(&format!("{}/{rest}", self.prefix())).into_response());
         }
@@ -87,7 +98,8 @@ impl Guard {
         None
     }
 
-    /// Returns `None` to admit the request, or a redirect, such as the one that exchanges a token in the URL for a cookie.
+    /// Returns `None` to admit the request, or a redirect, such as the one that exchanges a token
+    /// in the URL for a cookie.
     fn check(&self, request: &mut Request) -> Result<Option<Response>> {
         if let Some(redirect) = self.remove_prefix(request) {
             return Ok(Some(redirect));
@@ -95,22 +107,43 @@ impl Guard {
         self.check_source(request)?;
         let path = request.uri().path();
         if let Some(token) = self.token().filter(|_| !pages::is_static_file(path)) {
-            let is_valid = |given: Option<&str>| given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into());
+            let is_valid = |given: Option<&str>| {
+                given.is_some_and(|given| given.as_bytes().ct_eq(token.as_bytes()).into())
+            };
             let query = request.uri().query().unwrap_or_default().split('&');
             if query.clone().any(|pair| is_valid(pair.strip_prefix("token="))) {
-                let rest = query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
-                let location = format!("{}{}?{rest}", root_of(path), path.trim_start_matches(['/', '\\']));
+                let rest =
+                    query.filter(|pair| !pair.starts_with("token=")).collect::<Vec<_>>().join("&");
+                let location =
+                    format!("{}{}?{rest}", root_of(path), path.trim_start_matches(['/', '\\']));
                 let secure = if self.is_https { "; Secure" } else { "" };
-                let cookie = format!("{}{token}; Path={}/; HttpOnly; SameSite=Lax{secure}", self.cookie_prefix, self.prefix());
-                return Ok(Some(([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?'))).into_response()));
+                let cookie = format!(
+                    "{}{token}; Path={}/; HttpOnly; SameSite=Lax{secure}",
+                    self.cookie_prefix,
+                    self.prefix()
+                );
+                return Ok(Some(
+                    ([(header::SET_COOKIE, cookie)], Redirect::to(location.trim_end_matches('?')))
+                        .into_response(),
+                ));
             }
-            let [cookies, authorization] = ["cookie", "authorization"].map(|name| header_text(request.headers(), name).unwrap_or_default());
-            let has_cookie = cookies.split(';').any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
+            let [cookies, authorization] = ["cookie", "authorization"]
+                .map(|name| header_text(request.headers(), name).unwrap_or_default());
+            let has_cookie = cookies
+                .split(';')
+                .any(|cookie| is_valid(cookie.trim().strip_prefix(&self.cookie_prefix)));
             // The scheme is case-insensitive (RFC 9110, section 11.1).
-            let bearer = authorization.split_once(' ').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+            let bearer = authorization
+                .split_once(' ')
+                .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
             if !has_cookie && !is_valid(bearer.map(|(_, given)| given.trim())) {
-                let message = "Open the URL that 'klog console' printed when it started, or enter the token from that URL.";
-                return Err(PageError::new(StatusCode::UNAUTHORIZED, "A valid token is required", message));
+                let message = "Open the URL that 'klog console' printed when it started, or enter \
+                     the token from that URL.";
+                return Err(PageError::new(
+                    StatusCode::UNAUTHORIZED,
+                    "A valid token is required",
+                    message,
+                ));
             }
         }
         if self.read_only && !request.method().is_safe() {
@@ -123,27 +156,40 @@ impl Guard {
         let get = |name| header_text(request.headers(), name);
         // On other addresses any name may lead here, and the token defeats DNS rebinding.
         if self.is_loopback && !crate::http::is_local_host(request.headers()) {
-            let message = "unexpected Host header: open the console as localhost or by its IP address, or start it with its public URL";
+            let message = "unexpected Host header: open the console as localhost or by its IP \
+                 address, or start it with its public URL";
             return Err(PageError::forbidden(message));
         }
         let is_own_origin = match get("origin") {
             // A proxy may have replaced the Host header. Pages cannot set Sec-Fetch-Site.
             Some(_) if get("sec-fetch-site").as_deref() == Some("same-origin") => true,
-            Some(origin) if self.public_url.as_ref().is_some_and(|url| url.origin == *origin) => true,
-            Some(origin) => origin.split_once("://").is_some_and(|(_, host)| Some(host) == get("host").as_deref()),
+            Some(origin) if self.public_url.as_ref().is_some_and(|url| url.origin == *origin) => {
+                true
+            }
+            Some(origin) => origin
+                .split_once("://")
+                .is_some_and(|(_, host)| Some(host) == get("host").as_deref()),
             None => request.method().is_safe(),
         };
         // Other sites may link to a page, but may not load anything in the background.
-        let is_embedded = matches!(get("sec-fetch-site").as_deref(), Some("cross-site" | "same-site"))
-            && get("sec-fetch-dest").as_deref() != Some("document");
+        let is_embedded =
+            matches!(get("sec-fetch-site").as_deref(), Some("cross-site" | "same-site"))
+                && get("sec-fetch-dest").as_deref() != Some("document");
         if !is_own_origin || is_embedded {
-            return Err(PageError::forbidden("cross-origin request: the Origin header must match the Host header or the public URL"));
+            return Err(PageError::forbidden(
+                "cross-origin request: the Origin header must match the Host header or the public \
+                 URL",
+            ));
         }
         Ok(())
     }
 }
 
-pub async fn middleware(State(console): State<Arc<Console>>, mut request: Request, next: Next) -> Response {
+pub async fn middleware(
+    State(console): State<Arc<Console>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let mut response = match console.guard.check(&mut request) {
         Ok(None) => next.run(request).await,
         Ok(Some(redirect)) => redirect,

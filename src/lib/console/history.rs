@@ -65,10 +65,13 @@ impl History {
         lock(&self.samples)
     }
 
-    /// Returns the period of sampling and of page refreshes. It grows with the cluster, to bound the load on the brokers.
+    /// Returns the period of sampling and of page refreshes. It grows with the cluster, to bound
+    /// the load on the brokers.
     pub fn period(&self) -> Duration {
         let samples = self.samples();
-        let seconds = 1 + samples.partitions.len() / PARTITIONS_PER_SECOND + samples.lag.len() / GROUPS_PER_SECOND;
+        let seconds = 1
+            + samples.partitions.len() / PARTITIONS_PER_SECOND
+            + samples.lag.len() / GROUPS_PER_SECOND;
         Duration::from_secs(seconds.min(PERIOD_SECONDS_MAX) as u64)
     }
 }
@@ -81,7 +84,8 @@ impl Counter {
     /// A missing reading keeps the previous one. A decrease, as after retention, gives no rate.
     fn update(&mut self, now: Instant, value: Option<i64>) {
         self.rate = self.reading.zip(value).and_then(|((then, before), value)| {
-            (before <= value && then < now && now - then < WINDOW).then(|| value.abs_diff(before) as f64 / (now - then).as_secs_f64())
+            (before <= value && then < now && now - then < WINDOW)
+                .then(|| value.abs_diff(before) as f64 / (now - then).as_secs_f64())
         });
         self.reading = value.map(|value| (now, value)).or(self.reading);
     }
@@ -96,7 +100,11 @@ impl Series {
 
     /// Returns `(seconds ago, value)` pairs, oldest first.
     pub fn points(&self) -> Vec<(f64, f64)> {
-        self.0.iter().filter(|(at, _)| at.elapsed() < WINDOW).map(|(at, value)| (at.elapsed().as_secs_f64(), *value)).collect()
+        self.0
+            .iter()
+            .filter(|(at, _)| at.elapsed() < WINDOW)
+            .map(|(at, value)| (at.elapsed().as_secs_f64(), *value))
+            .collect()
     }
 }
 
@@ -114,22 +122,31 @@ async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
     let cluster = client.metadata(Topics::All).await?;
     let now = Instant::now();
     let admin = topology::best_effort(client);
-    let (watermarks, dirs) =
-        tokio::join!(topology::watermarks(client, &Vec::from_iter(cluster.topics.values())), admin.describe_log_dirs());
+    let (watermarks, dirs) = tokio::join!(
+        topology::watermarks(client, &Vec::from_iter(cluster.topics.values())),
+        admin.describe_log_dirs()
+    );
     let (dirs, _) = dirs.unwrap_or_default();
 
     let mut samples = console.history.samples();
     samples.partitions.retain(|tp, _| cluster.partition(tp).is_some());
-    samples.log_ends.retain(|(name, id), _| cluster.topics.get(name).is_some_and(|topic| topic.id == *id));
+    samples
+        .log_ends
+        .retain(|(name, id), _| cluster.topics.get(name).is_some_and(|topic| topic.id == *id));
     samples.broker_sizes.clear();
     let mut sizes = BTreeMap::new();
     for dir in &dirs {
-        *samples.broker_sizes.entry(dir.broker).or_default() += dir.partitions.iter().map(|replica| replica.bytes).sum::<i64>();
-        sizes.extend(dir.partitions.iter().map(|replica| ((Some(dir.broker), &replica.tp), replica.bytes)));
+        *samples.broker_sizes.entry(dir.broker).or_default() +=
+            dir.partitions.iter().map(|replica| replica.bytes).sum::<i64>();
+        sizes.extend(
+            dir.partitions.iter().map(|replica| ((Some(dir.broker), &replica.tp), replica.bytes)),
+        );
     }
     let mut records = None;
     let mut bytes = None;
-    let add = |total: Option<f64>, rate: Option<f64>| rate.map(|rate| rate + total.unwrap_or(0.0)).or(total);
+    let add = |total: Option<f64>, rate: Option<f64>| {
+        rate.map(|rate| rate + total.unwrap_or(0.0)).or(total)
+    };
     for topic in cluster.topics.values() {
         for partition in &topic.partitions {
             let tp = topic.tp(partition);
@@ -149,7 +166,8 @@ async fn sample_partitions(console: &Console) -> Result<(), ClientError> {
 async fn sample_lag(console: &Console) -> Result<(), ClientError> {
     let client = console.client().await?;
     let admin = topology::best_effort(client);
-    let names: Vec<String> = admin.list_groups().await?.0.into_iter().map(|listing| listing.group).collect();
+    let names: Vec<String> =
+        admin.list_groups().await?.0.into_iter().map(|listing| listing.group).collect();
     let described = groups::describe(&admin, &names).await;
     let states: Vec<_> = described.iter().filter_map(|(_, state)| state.as_ref().ok()).collect();
     let lags = groups::fetch_lags(client, &states, &Warnings::default()).await?;
@@ -158,7 +176,11 @@ async fn sample_lag(console: &Console) -> Result<(), ClientError> {
     // A group that is not listed keeps its samples, because its coordinator may be failing over.
     samples.lag.retain(|_, series| series.0.back().is_some_and(|(at, _)| at.elapsed() < WINDOW));
     for state in states {
-        samples.lag.entry(state.info.group.clone()).or_default().push(state.total_lag(&lags).value().map(|lag| lag as f64));
+        samples
+            .lag
+            .entry(state.info.group.clone())
+            .or_default()
+            .push(state.total_lag(&lags).value().map(|lag| lag as f64));
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! The web console: server-rendered pages about any Kafka cluster. `README.md` has the design notes.
+//! The web console: server-rendered pages about any Kafka cluster. `README.md` has the design
+//! notes.
 
 mod chart;
 mod command;
@@ -55,7 +56,8 @@ pub struct ConsoleConfig {
     pub tls: Option<ServerTls>,
     /// The URL under which a reverse proxy serves the console.
     pub public_url: Option<PublicUrl>,
-    /// The access token, which must be URL-safe. If it is `None` and a token is required, one is generated.
+    /// The access token, which must be URL-safe. If it is `None` and a token is required, one is
+    /// generated.
     pub token: Option<String>,
     /// The klog binary, which runs jq workers and node actions.
     pub program: PathBuf,
@@ -99,10 +101,22 @@ impl ConsoleServer {
 
     /// Returns the URL to open, including the token if one is required.
     pub fn url(&self) -> String {
-        let host = if self.address.ip().is_unspecified() { format!("localhost:{}", self.address.port()) } else { self.address.to_string() };
+        let host = if self.address.ip().is_unspecified() {
+            format!("localhost:{}", self.address.port())
+        } else {
+            self.address.to_string()
+        };
         let scheme = ServerTls::scheme(self.console.config.tls.as_ref());
-        let base = self.console.config.public_url.as_ref().map_or_else(|| format!("{scheme}://{host}"), PublicUrl::to_string);
-        format!("{base}/{}", self.console.guard.token().map(|token| format!("?token={token}")).unwrap_or_default())
+        let base = self
+            .console
+            .config
+            .public_url
+            .as_ref()
+            .map_or_else(|| format!("{scheme}://{host}"), PublicUrl::to_string);
+        format!(
+            "{base}/{}",
+            self.console.guard.token().map(|token| format!("?token={token}")).unwrap_or_default()
+        )
     }
 
     /// Returns the address that the console listens on.
@@ -113,7 +127,13 @@ impl ConsoleServer {
     /// Serves requests until `stop` completes.
     pub async fn serve(self, stop: BoxFuture<'_, ()>) {
         let sampler = tokio::spawn(history::sample_while_viewed(Arc::clone(&self.console)).boxed());
-        crate::http::serve(self.listener, self.console.config.tls.clone(), pages::router(self.console), stop).await;
+        crate::http::serve(
+            self.listener,
+            self.console.config.tls.clone(),
+            pages::router(self.console),
+            stop,
+        )
+        .await;
         sampler.abort();
     }
 }
@@ -138,7 +158,8 @@ impl Console {
         }
     }
 
-    /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when it is dropped.
+    /// Connects a client for one scan or change. Its requests cannot delay pages, and they end when
+    /// it is dropped.
     fn dedicated_client(&self) -> BoxFuture<'static, Result<Client, ClientError>> {
         let config = self.operation_config();
         let options = self.config.options.clone();
@@ -153,9 +174,13 @@ impl Console {
         config.producer.delivery_timeout = OPERATION_TIMEOUT;
         // The bootstrap broker may have stopped since the console started.
         if let Some(client) = self.client.get() {
-            config
-                .bootstrap_servers
-                .extend(client.cluster().brokers.values().map(|broker| self.config.options.address_of(broker).to_owned()));
+            config.bootstrap_servers.extend(
+                client
+                    .cluster()
+                    .brokers
+                    .values()
+                    .map(|broker| self.config.options.address_of(broker).to_owned()),
+            );
         }
         config
     }

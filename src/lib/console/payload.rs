@@ -1,4 +1,5 @@
-//! Presents keys, values and headers as text, JSON or hex. JSON is never parsed into numbers, so they stay exact.
+//! Presents keys, values and headers as text, JSON or hex. JSON is never parsed into numbers, so
+//! they stay exact.
 
 use std::borrow::Cow;
 
@@ -42,7 +43,10 @@ impl Preview {
     }
 
     fn up_to(bytes: Option<&[u8]>, max: usize) -> Preview {
-        Preview { bytes: bytes.map(|bytes| prefix(bytes, max).to_vec()), truncated: bytes.is_some_and(|bytes| bytes.len() > max) }
+        Preview {
+            bytes: bytes.map(|bytes| prefix(bytes, max).to_vec()),
+            truncated: bytes.is_some_and(|bytes| bytes.len() > max),
+        }
     }
 
     pub fn json(&self, style: Style) -> Value {
@@ -50,28 +54,40 @@ impl Preview {
         match bytes.as_deref().map(|bytes| (bytes, style.text(bytes))) {
             None => json!({ "kind": "null" }),
             Some(([], _)) => json!({ "kind": "empty" }),
-            Some((_, Some(text))) => json!({ "kind": "text", "text": visible(&text), "truncated": truncated }),
-            Some((bytes, None)) => json!({ "kind": "hex", "text": hex(bytes), "truncated": truncated }),
+            Some((_, Some(text))) => {
+                json!({ "kind": "text", "text": visible(&text), "truncated": truncated })
+            }
+            Some((bytes, None)) => {
+                json!({ "kind": "hex", "text": hex(bytes), "truncated": truncated })
+            }
         }
     }
 }
 
-/// Presents a header name or value on one line. Binary data of the size of an integer also gets its big-endian value.
+/// Presents a header name or value on one line. Binary data of the size of an integer also gets its
+/// big-endian value.
 pub fn inline(bytes: Option<&[u8]>) -> Value {
     let mut shown = Preview::up_to(bytes, DETAIL_BYTES_MAX).json(Style::Detect);
     let binary = bytes.filter(|bytes| as_text(bytes).is_none()).unwrap_or_default();
-    let number = binary.try_into().map(i64::from_be_bytes).or_else(|_| binary.try_into().map(|four| i32::from_be_bytes(four).into()));
+    let number = binary
+        .try_into()
+        .map(i64::from_be_bytes)
+        .or_else(|_| binary.try_into().map(|four| i32::from_be_bytes(four).into()));
     shown["number"] = json!(number.ok().map(|number: i64| number.to_string()));
     shown
 }
 
 /// Presents a key or value as a block.
 pub fn detail(bytes: Option<&[u8]>, style: Style) -> Value {
-    let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else { return Preview::of(bytes).json(style) };
+    let Some(bytes) = bytes.filter(|bytes| !bytes.is_empty()) else {
+        return Preview::of(bytes).json(style);
+    };
     let shown = prefix(bytes, DETAIL_BYTES_MAX);
     let truncated = shown.len() < bytes.len();
     match style.text(shown).as_deref() {
-        Some(text) if !truncated && is_valid(bytes) => json!({ "kind": "json", "spans": json_spans(text) }),
+        Some(text) if !truncated && is_valid(bytes) => {
+            json!({ "kind": "json", "spans": json_spans(text) })
+        }
         Some(text) => {
             json!({ "kind": "text", "text": text.split('\n').map(visible).collect::<Vec<_>>().join("\n"), "truncated": truncated })
         }
@@ -87,7 +103,9 @@ fn prefix(bytes: &[u8], max: usize) -> &[u8] {
 
 /// Returns UTF-8 that has no control characters other than whitespace.
 pub fn as_text(bytes: &[u8]) -> Option<&str> {
-    str::from_utf8(bytes).ok().filter(|text| !text.contains(|c: char| c.is_control() && !"\t\n\r".contains(c)))
+    str::from_utf8(bytes)
+        .ok()
+        .filter(|text| !text.contains(|c: char| c.is_control() && !"\t\n\r".contains(c)))
 }
 
 pub fn hex(bytes: &[u8]) -> String {
@@ -97,14 +115,21 @@ pub fn hex(bytes: &[u8]) -> String {
 
 /// Parses pairs of hex digits, ignoring whitespace.
 pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u8> = text.chars().filter(|c| !c.is_whitespace()).map(|c| Some(c.to_digit(16)? as u8)).collect::<Option<_>>()?;
+    let digits: Vec<u8> = text
+        .chars()
+        .filter(|c| !c.is_whitespace())
+        .map(|c| Some(c.to_digit(16)? as u8))
+        .collect::<Option<_>>()?;
     let (pairs, odd) = digits.as_chunks();
     odd.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
 fn hex_dump(bytes: &[u8]) -> String {
     let line = |(index, row): (usize, &[u8])| {
-        let ascii: String = row.iter().map(|byte| if byte.is_ascii_graphic() { char::from(*byte) } else { '.' }).collect();
+        let ascii: String = row
+            .iter()
+            .map(|byte| if byte.is_ascii_graphic() { char::from(*byte) } else { '.' })
+            .collect();
         format!("{:04x}  {:47}  {ascii}\n", index * 16, hex(row))
     };
     bytes.chunks(16).enumerate().map(line).collect()
@@ -112,13 +137,20 @@ fn hex_dump(bytes: &[u8]) -> String {
 
 /// Indents JSON for display. Other text is returned unchanged.
 pub fn indented(text: &str) -> String {
-    if is_valid(text.as_bytes()) { json_spans(text).into_iter().map(|(_, text)| text).collect() } else { text.to_owned() }
+    if is_valid(text.as_bytes()) {
+        json_spans(text).into_iter().map(|(_, text)| text).collect()
+    } else {
+        text.to_owned()
+    }
 }
 
 /// Indents valid JSON, and splits it into `(CSS class, text)` spans.
 fn json_spans(text: &str) -> Vec<(&'static str, String)> {
     let newline = |depth: usize| format!("\n{}", "  ".repeat(depth.min(INDENT_LEVELS_MAX)));
-    let mut tokens = tokens(text.as_bytes()).filter(|token| !token.trim_ascii().is_empty()).map(String::from_utf8_lossy).peekable();
+    let mut tokens = tokens(text.as_bytes())
+        .filter(|token| !token.trim_ascii().is_empty())
+        .map(String::from_utf8_lossy)
+        .peekable();
     let mut spans = Vec::new();
     let mut depth = 0;
     while let Some(token) = tokens.next() {
@@ -168,7 +200,10 @@ mod tests {
     fn shortened_text_is_not_mistaken_for_binary() {
         for padding in 0..4 {
             let text = "x".repeat(padding) + &"🦀".repeat(DETAIL_BYTES_MAX);
-            for shown in [Preview::of(Some(text.as_bytes())).json(Style::Detect), detail(Some(text.as_bytes()), Style::Detect)] {
+            for shown in [
+                Preview::of(Some(text.as_bytes())).json(Style::Detect),
+                detail(Some(text.as_bytes()), Style::Detect),
+            ] {
                 assert_eq!((&shown["kind"], &shown["truncated"]), (&json!("text"), &json!(true)));
             }
         }

@@ -19,7 +19,8 @@ impl FromStr for PublicUrl {
 
     fn from_str(text: &str) -> Result<PublicUrl, String> {
         let invalid = || "expected a URL such as https://ops.example.com/kafka".to_owned();
-        let uri: Uri = text.parse().ok().filter(|_| !text.contains(['@', '?', '#'])).ok_or_else(invalid)?;
+        let uri: Uri =
+            text.parse().ok().filter(|_| !text.contains(['@', '?', '#'])).ok_or_else(invalid)?;
         let (scheme, default_port) = match uri.scheme_str() {
             Some("http") => ("http", ":80"),
             Some("https") => ("https", ":443"),
@@ -27,15 +28,27 @@ impl FromStr for PublicUrl {
         };
         let host = uri.authority().ok_or_else(invalid)?.as_str().to_ascii_lowercase();
         let prefix = uri.path().trim_end_matches('/');
-        let is_plain = |segment: &str| !segment.trim_matches('.').is_empty() && super::request::encode(segment) == segment;
+        let is_plain = |segment: &str| {
+            !segment.trim_matches('.').is_empty() && super::request::encode(segment) == segment
+        };
         if !prefix.split('/').skip(1).all(is_plain) {
-            return Err("the path may contain only names of letters, digits, '.', '-' and '_'".to_owned());
+            return Err(
+                "the path may contain only names of letters, digits, '.', '-' and '_'".to_owned()
+            );
         }
-        // A proxy may or may not remove the prefix, so the console's own paths must not start with it.
-        if let Some(first) = prefix.split('/').nth(1).filter(|first| super::pages::is_section(first)) {
-            return Err(format!("the console itself uses the path /{first}: choose another prefix"));
+        // A proxy may or may not remove the prefix, so the console's own paths must not start with
+        // it.
+        if let Some(first) =
+            prefix.split('/').nth(1).filter(|first| super::pages::is_section(first))
+        {
+            return Err(format!(
+                "the console itself uses the path /{first}: choose another prefix"
+            ));
         }
-        Ok(PublicUrl { origin: format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(&host)), prefix: prefix.to_owned() })
+        Ok(PublicUrl {
+            origin: format!("{scheme}://{}", host.strip_suffix(default_port).unwrap_or(&host)),
+            prefix: prefix.to_owned(),
+        })
     }
 }
 

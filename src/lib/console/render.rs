@@ -28,18 +28,30 @@ const TEMPLATES: &[(&str, &str)] = templates!(
 static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = Environment::new();
     environment.set_auto_escape_callback(|_| AutoEscape::Html);
-    environment.set_loader(|name| Ok(TEMPLATES.iter().find(|(known, _)| *known == name).map(|(_, source)| (*source).to_owned())));
-    environment.add_filter("number", |number: Option<i64>| number.map_or(UNKNOWN.to_owned(), grouped));
+    environment.set_loader(|name| {
+        Ok(TEMPLATES
+            .iter()
+            .find(|(known, _)| *known == name)
+            .map(|(_, source)| (*source).to_owned()))
+    });
+    environment
+        .add_filter("number", |number: Option<i64>| number.map_or(UNKNOWN.to_owned(), grouped));
     environment.add_filter("size", |bytes: Option<f64>| bytes.map_or(UNKNOWN.to_owned(), size));
-    environment.add_filter("compact", |number: Option<f64>| number.map_or(UNKNOWN.to_owned(), compact));
-    environment.add_filter("count_of", |count: i64, noun: &str| format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" }));
+    environment
+        .add_filter("compact", |number: Option<f64>| number.map_or(UNKNOWN.to_owned(), compact));
+    environment.add_filter("count_of", |count: i64, noun: &str| {
+        format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" })
+    });
     environment.add_filter("visible", |text: Option<&str>| visible(text.unwrap_or_default()));
     environment.add_filter("encode", |text: Option<&str>| encode(text.unwrap_or_default()));
     environment
 });
 
 pub fn fragment(template: &str, context: &Value) -> Result<String> {
-    ENVIRONMENT.get_template(template).and_then(|template| template.render(context)).map_err(PageError::internal)
+    ENVIRONMENT
+        .get_template(template)
+        .and_then(|template| template.render(context))
+        .map_err(PageError::internal)
 }
 
 pub fn page(request: &PageRequest, template: &str, context: Value) -> Result<Response> {
@@ -77,7 +89,11 @@ pub fn rejection(path: &str, headers: &HeaderMap, error: &PageError) -> Response
     error_response(headers, error, &|| Ok(Html(fragment("rejection", &context)?).into_response()))
 }
 
-fn error_response(headers: &HeaderMap, error: &PageError, html: &dyn Fn() -> Result<Response>) -> Response {
+fn error_response(
+    headers: &HeaderMap,
+    error: &PageError,
+    html: &dyn Fn() -> Result<Response>,
+) -> Response {
     let wants_json = headers.get(header::ACCEPT).is_some_and(|accept| accept == "application/json");
     let page = if wants_json { None } else { html().ok() };
     (error.status, page.unwrap_or_else(|| json(&error.json()))).into_response()
@@ -87,7 +103,8 @@ pub fn json(value: &Value) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], value.to_string()).into_response()
 }
 
-/// The response to a form that has made its change. `location` is the path of the next page, without any prefix.
+/// The response to a form that has made its change. `location` is the path of the next page,
+/// without any prefix.
 pub fn done(message: String, location: String) -> Result<Response> {
     Ok(json(&json!({ "message": message, "location": location })))
 }
@@ -97,7 +114,8 @@ pub fn message(message: String) -> Result<Response> {
     Ok(json(&json!({ "message": message })))
 }
 
-/// Asks before a change. If the user agrees, the form is sent again with `state`, which must not be empty, as `confirmed`.
+/// Asks before a change. If the user agrees, the form is sent again with `state`, which must not be
+/// empty, as `confirmed`.
 pub fn confirm(question: String, state: &str) -> Result<Response> {
     Ok(json(&json!({ "confirm": question, "state": state })))
 }
@@ -109,7 +127,14 @@ pub fn preview(command: impl ToString) -> Result<Response> {
 
 pub fn download(file_name: &str, body: axum::body::Body) -> Response {
     let disposition = format!("attachment; filename=\"{file_name}\"");
-    ([(header::CONTENT_TYPE, "application/octet-stream"), (header::CONTENT_DISPOSITION, &disposition)], body).into_response()
+    (
+        [
+            (header::CONTENT_TYPE, "application/octet-stream"),
+            (header::CONTENT_DISPOSITION, &disposition),
+        ],
+        body,
+    )
+        .into_response()
 }
 
 /// Formats an integer with thousands separators.
@@ -143,7 +168,13 @@ mod tests {
 
     #[test]
     fn numbers() {
-        assert_eq!([0, 999, -1000, i64::MAX].map(grouped), ["0", "999", "-1,000", "9,223,372,036,854,775,807"]);
-        assert_eq!([0.0, 100.0, 999.9, 12_340.0, 2e15].map(size), ["0 B", "100 B", "1 kB", "12.3 kB", "2000 TB"]);
+        assert_eq!(
+            [0, 999, -1000, i64::MAX].map(grouped),
+            ["0", "999", "-1,000", "9,223,372,036,854,775,807"]
+        );
+        assert_eq!(
+            [0.0, 100.0, 999.9, 12_340.0, 2e15].map(size),
+            ["0 B", "100 B", "1 kB", "12.3 kB", "2000 TB"]
+        );
     }
 }

@@ -32,11 +32,18 @@ impl PageRequest {
     pub async fn read_params(&mut self, request: Request) -> Result<()> {
         let (mut parts, body) = request.into_parts();
         if let Ok(captures) = RawPathParams::from_request_parts(&mut parts, &()).await {
-            self.params.extend(captures.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+            self.params
+                .extend(captures.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
         }
-        self.params.extend(Query::<Params>::try_from_uri(&parts.uri).map_err(PageError::invalid)?.0);
+        self.params
+            .extend(Query::<Params>::try_from_uri(&parts.uri).map_err(PageError::invalid)?.0);
         if parts.method == Method::POST {
-            self.params.extend(Form::<Params>::from_request(Request::from_parts(parts, body), &()).await.map_err(PageError::invalid)?.0);
+            self.params.extend(
+                Form::<Params>::from_request(Request::from_parts(parts, body), &())
+                    .await
+                    .map_err(PageError::invalid)?
+                    .0,
+            );
         }
         Ok(())
     }
@@ -67,7 +74,9 @@ impl PageRequest {
             "" => Ok(None),
             text => match text.parse() {
                 Ok(number) if !text.starts_with('-') => Ok(Some(number)),
-                _ => Err(PageError::invalid(format!("invalid {name} '{text}': expected a non-negative integer within range"))),
+                _ => Err(PageError::invalid(format!(
+                    "invalid {name} '{text}': expected a non-negative integer within range"
+                ))),
             },
         }
     }
@@ -86,7 +95,10 @@ impl PageRequest {
 
     /// Returns a query string with those of the named parameters that are set.
     pub fn query(&self, names: &[&str]) -> String {
-        let pairs = names.iter().filter(|name| self.has(name)).map(|name| format!("{name}={}", encode(self.text(name))));
+        let pairs = names
+            .iter()
+            .filter(|name| self.has(name))
+            .map(|name| format!("{name}={}", encode(self.text(name))));
         pairs.collect::<Vec<_>>().join("&")
     }
 
@@ -102,11 +114,15 @@ impl PageRequest {
 
     /// Starts a command that also uses the same schema registry.
     pub fn registry_command(&self, subcommand: &'static str) -> CommandLine {
-        CommandLine::new(subcommand, format!("{}{}", self.console.config.broker_flags, self.console.config.registry_flags))
+        CommandLine::new(
+            subcommand,
+            format!("{}{}", self.console.config.broker_flags, self.console.config.registry_flags),
+        )
     }
 }
 
-/// Returns the relative URL of the console's root, as seen from `path`. All links start with it, so they work under any path prefix.
+/// Returns the relative URL of the console's root, as seen from `path`. All links start with it, so
+/// they work under any path prefix.
 pub fn root_of(path: &str) -> String {
     match path.matches('/').count() {
         0 | 1 => "./".to_owned(),

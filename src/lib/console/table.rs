@@ -18,16 +18,25 @@ pub fn page_of(request: &PageRequest, total: usize) -> Result<(Range<usize>, Val
     let page = request.number("page")?.unwrap_or(1).clamp(1, pages);
     let start = (page - 1) * ROWS_PER_PAGE;
     let end = total.min(page * ROWS_PER_PAGE);
-    Ok((start..end, json!({ "page": page, "pages": pages, "first": start + 1, "last": end, "total": total })))
+    Ok((
+        start..end,
+        json!({ "page": page, "pages": pages, "first": start + 1, "last": end, "total": total }),
+    ))
 }
 
-/// Returns the indexes of the items that [`arrange`] needs rows for. Only sorting needs all of them.
+/// Returns the indexes of the items that [`arrange`] needs rows for. Only sorting needs all of
+/// them.
 pub fn needed(request: &PageRequest, total: usize) -> Result<Range<usize>> {
     Ok(if request.has("sort") { 0..total } else { page_of(request, total)?.0 })
 }
 
-/// Returns the rows of the requested page, and its pager. `rows` describes all `total` items, or those that [`needed`] selects.
-pub fn arrange(request: &PageRequest, rows: Vec<Value>, total: usize) -> Result<(Vec<Value>, Value)> {
+/// Returns the rows of the requested page, and its pager. `rows` describes all `total` items, or
+/// those that [`needed`] selects.
+pub fn arrange(
+    request: &PageRequest,
+    rows: Vec<Value>,
+    total: usize,
+) -> Result<(Vec<Value>, Value)> {
     let ((page, pager), mut rows) = (page_of(request, total)?, sorted(request, rows));
     if rows.len() == total {
         rows = rows.drain(page).collect();
@@ -35,7 +44,8 @@ pub fn arrange(request: &PageRequest, rows: Vec<Value>, total: usize) -> Result<
     Ok((rows, pager))
 }
 
-/// Sorts by the field that the `sort` parameter names, in descending order after a `-`. Unknown values come last in either order.
+/// Sorts by the field that the `sort` parameter names, in descending order after a `-`. Unknown
+/// values come last in either order.
 pub fn sorted(request: &PageRequest, mut rows: Vec<Value>) -> Vec<Value> {
     let field = request.text("sort").trim_start_matches('-');
     let is_descending = request.text("sort").starts_with('-');
@@ -43,7 +53,9 @@ pub fn sorted(request: &PageRequest, mut rows: Vec<Value>) -> Vec<Value> {
         rows.sort_by(|one, other| {
             let one = &one[field];
             let other = &other[field];
-            one.is_null().cmp(&other.is_null()).then_with(|| if is_descending { compare(other, one) } else { compare(one, other) })
+            one.is_null()
+                .cmp(&other.is_null())
+                .then_with(|| if is_descending { compare(other, one) } else { compare(one, other) })
         });
     }
     rows

@@ -14,7 +14,8 @@ use crate::types::BrokerId;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Fetches metadata that lists only live brokers and replicas, and names the active controller if there is one.
+/// Fetches metadata that lists only live brokers and replicas, and names the active controller if
+/// there is one.
 pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Cluster>> {
     Box::pin(async move {
         if local_state(console).is_some_and(|state| state.living().is_empty()) {
@@ -35,7 +36,8 @@ pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Resu
         }
         // Without a controller, the metadata keeps listing dead nodes.
         let nodes = local_state(console).map(|state| state.nodes).unwrap_or_default();
-        let dead: Vec<BrokerId> = nodes.iter().filter(|node| node.alive().is_none()).map(|node| node.id()).collect();
+        let dead: Vec<BrokerId> =
+            nodes.iter().filter(|node| node.alive().is_none()).map(|node| node.id()).collect();
         cluster.brokers.retain(|id, _| !dead.contains(id));
         for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
             partition.in_sync = partition.synced().filter(|id| !dead.contains(id)).collect();
@@ -64,10 +66,18 @@ pub fn best_effort(client: &Client) -> Admin {
 pub fn watermarks(client: &Client, topics: &[&TopicInfo]) -> BoxFuture<'static, Watermarks> {
     let mut tps = Vec::new();
     for topic in topics {
-        tps.extend(topic.partitions.iter().filter(|partition| partition.leader.is_some()).map(|partition| topic.tp(partition)));
+        tps.extend(
+            topic
+                .partitions
+                .iter()
+                .filter(|partition| partition.leader.is_some())
+                .map(|partition| topic.tp(partition)),
+        );
     }
     let admin = best_effort(client);
-    Box::pin(async move { Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await.unwrap_or_default() })
+    Box::pin(async move {
+        Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await.unwrap_or_default()
+    })
 }
 
 /// Counts partitions by health.
@@ -83,7 +93,8 @@ impl Health {
         let mut health = Health::default();
         for partition in topics.into_iter().flat_map(|topic| &topic.partitions) {
             health.partitions += 1;
-            health.under_replicated += usize::from(partition.in_sync.len() < partition.replicas.len());
+            health.under_replicated +=
+                usize::from(partition.in_sync.len() < partition.replicas.len());
             health.offline += usize::from(partition.is_leaderless());
         }
         health

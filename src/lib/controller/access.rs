@@ -1,12 +1,15 @@
 //! Stores SCRAM credentials, client quotas and ACLs, and decides the commands that change them.
 //!
-//! The rules follow Kafka's `ScramControlManager`, `ClientQuotaControlManager` and `AclControlManager`.
+//! The rules follow Kafka's `ScramControlManager`, `ClientQuotaControlManager` and
+//! `AclControlManager`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use crate::access::{Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas};
+use crate::access::{
+    Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas,
+};
 use crate::types::CollectMap as _;
 use crate::types::limits::{ACLS_REPEATED_MAX, SALT_BYTES_MAX};
 
@@ -17,7 +20,8 @@ use super::record::Record;
 /// The cluster's credentials, quotas and ACLs. Images share one value until it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Access {
-    /// Each user's credentials, one per mechanism, in the order in which they were set. Snapshots preserve the order.
+    /// Each user's credentials, one per mechanism, in the order in which they were set. Snapshots
+    /// preserve the order.
     pub credentials: BTreeMap<String, Vec<(Mechanism, Credential)>>,
     /// Each entity's quotas.
     pub quotas: Quotas,
@@ -28,10 +32,19 @@ pub struct Access {
 impl Access {
     /// Returns a user's credential for a mechanism.
     pub fn credential(&self, user: &str, mechanism: Mechanism) -> Option<&Credential> {
-        self.credentials.get(user)?.iter().find(|(of, _)| *of == mechanism).map(|(_, credential)| credential)
+        self.credentials
+            .get(user)?
+            .iter()
+            .find(|(of, _)| *of == mechanism)
+            .map(|(_, credential)| credential)
     }
 
-    pub(super) fn set_credential(&mut self, user: &str, mechanism: Mechanism, credential: Option<&Credential>) {
+    pub(super) fn set_credential(
+        &mut self,
+        user: &str,
+        mechanism: Mechanism,
+        credential: Option<&Credential>,
+    ) {
         let own = self.credentials.entry(user.to_owned()).or_default();
         own.retain(|(of, _)| *of != mechanism);
         own.extend(credential.map(|credential| (mechanism, credential.clone())));
@@ -59,14 +72,26 @@ impl Access {
             })
         });
         let quotas = self.quotas.iter().flat_map(|(entity, all)| {
-            all.iter().map(|(key, quota)| Record::Quota { entity: entity.clone(), key: *key, quota: Some(*quota) })
+            all.iter().map(|(key, quota)| Record::Quota {
+                entity: entity.clone(),
+                key: *key,
+                quota: Some(*quota),
+            })
         });
-        credentials.chain(quotas).chain(self.acls.iter().map(|acl| Record::Acl { acl, is_there: true }))
+        credentials
+            .chain(quotas)
+            .chain(self.acls.iter().map(|acl| Record::Acl { acl, is_there: true }))
     }
 }
 
-/// Inserts a value into a nested map, or removes it if `value` is `None`. Drops an inner map that becomes empty.
-fn set_nested<A: Ord, B: Ord, V>(all: &mut BTreeMap<A, BTreeMap<B, V>>, outer: A, inner: B, value: Option<V>) {
+/// Inserts a value into a nested map, or removes it if `value` is `None`. Drops an inner map that
+/// becomes empty.
+fn set_nested<A: Ord, B: Ord, V>(
+    all: &mut BTreeMap<A, BTreeMap<B, V>>,
+    outer: A,
+    inner: B,
+    value: Option<V>,
+) {
     let entry = all.entry(outer);
     match (entry, value) {
         (entry, Some(value)) => _ = entry.or_default().insert(inner, value),
@@ -119,7 +144,11 @@ pub enum CredentialError {
     #[error("Unknown SCRAM mechanism; expected SCRAM-SHA-256 or SCRAM-SHA-512")]
     UnknownMechanism,
     /// The iteration count is too low to be safe, or so high that authentication would be too slow.
-    #[error("Invalid iteration count {given}: expected at least {} and at most {}", Mechanism::ITERATIONS_MIN, Mechanism::ITERATIONS_MAX)]
+    #[error(
+        "Invalid iteration count {given}: expected at least {} and at most {}",
+        Mechanism::ITERATIONS_MIN,
+        Mechanism::ITERATIONS_MAX
+    )]
     Iterations {
         /// The requested count.
         given: i32,
@@ -137,7 +166,8 @@ pub enum CredentialError {
 
 /// Decides AlterUserScramCredentials. Returns one result per user, in request order.
 ///
-/// All changes for one user are applied atomically. Apache Kafka rejects more than one change per user.
+/// All changes for one user are applied atomically. Apache Kafka rejects more than one change per
+/// user.
 pub(super) fn credentials(
     image: &ClusterImage,
     changes: &[CredentialChange],
@@ -149,36 +179,60 @@ pub(super) fn credentials(
     let mut accepted = Vec::new();
     let mut index_by_user: BTreeMap<&String, usize> = BTreeMap::new();
     for change in changes {
-        let checked = check(image, change, is_sent_again).and_then(|record| match seen.insert((&change.user, change.mechanism)) {
-            true => Ok(record),
-            false => Err(CredentialError::Twice),
+        let checked = check(image, change, is_sent_again).and_then(|record| {
+            match seen.insert((&change.user, change.mechanism)) {
+                true => Ok(record),
+                false => Err(CredentialError::Twice),
+            }
         });
         let at = *index_by_user.entry(&change.user).or_insert(results.len());
         match (results.get_mut(at), checked) {
-            (None, checked) => results.push((change.user.clone(), checked.map(|record| accepted.push((&change.user, record))))),
+            (None, checked) => results.push((
+                change.user.clone(),
+                checked.map(|record| accepted.push((&change.user, record))),
+            )),
             // Report the user's first error.
             (Some((_, Err(_))), _) => (),
-            (Some((_, result)), checked) => *result = checked.map(|record| accepted.push((&change.user, record))),
+            (Some((_, result)), checked) => {
+                *result = checked.map(|record| accepted.push((&change.user, record)))
+            }
         }
     }
-    let is_done = |user: &String| index_by_user.get(user).and_then(|at| results.get(*at)).is_some_and(|(_, outcome)| outcome.is_ok());
-    records.extend(accepted.into_iter().filter(|(user, _)| is_done(user)).map(|(_, record)| record));
+    let is_done = |user: &String| {
+        index_by_user
+            .get(user)
+            .and_then(|at| results.get(*at))
+            .is_some_and(|(_, outcome)| outcome.is_ok())
+    };
+    records
+        .extend(accepted.into_iter().filter(|(user, _)| is_done(user)).map(|(_, record)| record));
     results
 }
 
-fn check(image: &ClusterImage, change: &CredentialChange, is_sent_again: bool) -> Result<Record, CredentialError> {
+fn check(
+    image: &ClusterImage,
+    change: &CredentialChange,
+    is_sent_again: bool,
+) -> Result<Record, CredentialError> {
     if change.user.is_empty() {
         return Err(CredentialError::NoName);
     }
     let mechanism = change.mechanism.ok_or(CredentialError::UnknownMechanism)?;
     let credential = match &change.password {
-        None if !is_sent_again && image.access().credential(&change.user, mechanism).is_none() => return Err(CredentialError::NotThere),
+        None if !is_sent_again && image.access().credential(&change.user, mechanism).is_none() => {
+            return Err(CredentialError::NotThere);
+        }
         None => None,
-        Some(password) if password.salt.len() > SALT_BYTES_MAX => return Err(CredentialError::LongSalt),
+        Some(password) if password.salt.len() > SALT_BYTES_MAX => {
+            return Err(CredentialError::LongSalt);
+        }
         Some(SaltedPassword { salt, salted, iterations }) => {
             let allowed = Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX;
             let given = *iterations;
-            let count = u32::try_from(given).ok().filter(|_| allowed.contains(&given)).ok_or(CredentialError::Iterations { given })?;
+            let count = u32::try_from(given)
+                .ok()
+                .filter(|_| allowed.contains(&given))
+                .ok_or(CredentialError::Iterations { given })?;
             Some(Credential::of_salted(mechanism, salted, salt.clone(), count))
         }
     };
@@ -199,18 +253,27 @@ pub(super) fn quotas(image: &ClusterImage, changes: &[QuotaChange], records: &mu
     for QuotaChange { entity, limits } in changes {
         let current = image.access().quotas.get(entity);
         let limits: BTreeMap<QuotaKey, Option<Quota>> = limits.iter().copied().collect_map();
-        let changed = limits.into_iter().filter(|(key, quota)| current.and_then(|current| current.get(key)).copied() != *quota);
-        records.extend(changed.map(|(key, quota)| Record::Quota { entity: entity.clone(), key, quota }));
+        let changed = limits
+            .into_iter()
+            .filter(|(key, quota)| current.and_then(|current| current.get(key)).copied() != *quota);
+        records.extend(changed.map(|(key, quota)| Record::Quota {
+            entity: entity.clone(),
+            key,
+            quota,
+        }));
     }
 }
 
 /// Decides CreateAcls, which cannot fail. ACLs that already exist are skipped.
 pub(super) fn create_acls(image: &ClusterImage, acls: &[Acl], records: &mut Vec<Record>) {
-    let new_acls: BTreeSet<&Acl> = acls.iter().filter(|acl| !image.access().acls.contains(acl)).collect();
-    records.extend(new_acls.into_iter().map(|acl| Record::Acl { acl: acl.clone(), is_there: true }));
+    let new_acls: BTreeSet<&Acl> =
+        acls.iter().filter(|acl| !image.access().acls.contains(acl)).collect();
+    records
+        .extend(new_acls.into_iter().map(|acl| Record::Acl { acl: acl.clone(), is_there: true }));
 }
 
-/// Decides DeleteAcls. Returns the matches of each filter, including those that an earlier filter also matched.
+/// Decides DeleteAcls. Returns the matches of each filter, including those that an earlier filter
+/// also matched.
 pub(super) fn delete_acls(
     image: &ClusterImage,
     filters: &[AclFilter],

@@ -1,7 +1,9 @@
-//! Cluster state that klog 0.1.0 and 0.1.1 do not know: for example deleted topics, replica limits and explicit quorum roles.
+//! Cluster state that klog 0.1.0 and 0.1.1 do not know: for example deleted topics, replica limits
+//! and explicit quorum roles.
 //!
-//! Those versions stop at an unknown record type, and drop unknown fields from their snapshots. This state is therefore stored as configs
-//! of a reserved broker id, which they keep and never show. Clients cannot set these keys, because unknown config keys are rejected.
+//! Those versions stop at an unknown record type, and drop unknown fields from their snapshots.
+//! This state is therefore stored as configs of a reserved broker id, which they keep and never
+//! show. Clients cannot set these keys, because unknown config keys are rejected.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,8 +14,8 @@ use super::command::Resource;
 use super::internal_topics::HeldMinIsr;
 use super::record::Record;
 
-/// The number of deleted topics to remember. A node that misses more deletions moves the directories of the oldest ones out of the way,
-/// instead of deleting them.
+/// The number of deleted topics to remember. A node that misses more deletions moves the
+/// directories of the oldest ones out of the way, instead of deleting them.
 const DELETED_TOPICS_MAX: usize = 10_000;
 const RESERVED_BROKER_ID: i32 = i32::MAX;
 /// The value of an [`Annotation::HeldMinIsr`] that ends the hold.
@@ -29,16 +31,19 @@ pub(crate) enum QuorumRole {
 /// One change of [`Annotations`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Annotation {
-    /// A deleted topic. Only snapshots contain this annotation. In the log, `RemoveTopic` implies it.
+    /// A deleted topic. Only snapshots contain this annotation. In the log, `RemoveTopic` implies
+    /// it.
     DeletedTopic(TopicId, TopicName),
     /// The number of partition replicas that fit in a broker's memory.
     ReplicaLimit(BrokerId, usize),
     /// Whether a broker's static config cordons it.
     StaticCordon(BrokerId, bool),
     QuorumRole(BrokerId, QuorumRole),
-    /// The lowest leader epoch since a local cluster was last reset or restored. Records with lower epochs were written before that.
+    /// The lowest leader epoch since a local cluster was last reset or restored. Records with lower
+    /// epochs were written before that.
     RestoreEpoch(LeaderEpoch),
-    /// The id of a topic that a reset or restore removed. The next topic of that name gets it, because open clients still use it.
+    /// The id of a topic that a reset or restore removed. The next topic of that name gets it,
+    /// because open clients still use it.
     ReservedTopicId(TopicId, TopicName),
     /// The leader epoch that a partition's last unclean election began.
     UncleanEpoch(TopicId, PartitionIndex, LeaderEpoch),
@@ -50,39 +55,83 @@ impl Annotation {
     pub(crate) fn to_record(&self) -> Record {
         let (name, value) = match self {
             Annotation::DeletedTopic(id, name) => (format!("klog.deleted/{id}"), name.to_string()),
-            Annotation::ReplicaLimit(broker, limit) => (format!("klog.replica.limit/{broker}"), limit.to_string()),
-            Annotation::StaticCordon(broker, is_cordoned) => (format!("klog.cordoned/{broker}"), is_cordoned.to_string()),
-            Annotation::QuorumRole(broker, QuorumRole::Voter) => (format!("klog.quorum.role/{broker}"), "voter".to_owned()),
-            Annotation::QuorumRole(broker, QuorumRole::Observer) => (format!("klog.quorum.role/{broker}"), "observer".to_owned()),
+            Annotation::ReplicaLimit(broker, limit) => {
+                (format!("klog.replica.limit/{broker}"), limit.to_string())
+            }
+            Annotation::StaticCordon(broker, is_cordoned) => {
+                (format!("klog.cordoned/{broker}"), is_cordoned.to_string())
+            }
+            Annotation::QuorumRole(broker, QuorumRole::Voter) => {
+                (format!("klog.quorum.role/{broker}"), "voter".to_owned())
+            }
+            Annotation::QuorumRole(broker, QuorumRole::Observer) => {
+                (format!("klog.quorum.role/{broker}"), "observer".to_owned())
+            }
             Annotation::RestoreEpoch(epoch) => ("klog.restore/epoch".to_owned(), epoch.to_string()),
-            Annotation::ReservedTopicId(id, name) => (format!("klog.reserved/{id}"), name.to_string()),
-            Annotation::UncleanEpoch(id, index, epoch) => (format!("klog.unclean/{index}/{id}"), epoch.to_string()),
-            Annotation::HeldMinIsr(id, held) => (format!("klog.min.isr/{id}"), held.map_or(RELEASED.to_owned(), HeldMinIsr::to_text)),
+            Annotation::ReservedTopicId(id, name) => {
+                (format!("klog.reserved/{id}"), name.to_string())
+            }
+            Annotation::UncleanEpoch(id, index, epoch) => {
+                (format!("klog.unclean/{index}/{id}"), epoch.to_string())
+            }
+            Annotation::HeldMinIsr(id, held) => (
+                format!("klog.min.isr/{id}"),
+                held.map_or(RELEASED.to_owned(), HeldMinIsr::to_text),
+            ),
         };
         let resource = Resource::Broker(BrokerId::new(RESERVED_BROKER_ID).expect("not negative"));
         Record::Setting { resource, name, value: Some(value) }
     }
 
-    /// Returns `None` for any other record. An annotation of a later version is kept as an ordinary config.
+    /// Returns `None` for any other record. An annotation of a later version is kept as an ordinary
+    /// config.
     pub(crate) fn of_record(record: &Record) -> Option<Annotation> {
-        let Record::Setting { resource: Resource::Broker(owner), name, value: Some(value) } = record else { return None };
+        let Record::Setting { resource: Resource::Broker(owner), name, value: Some(value) } =
+            record
+        else {
+            return None;
+        };
         let (kind, subject) = name.split_once('/').filter(|_| owner.get() == RESERVED_BROKER_ID)?;
         let broker = || subject.parse().ok().and_then(BrokerId::new);
         match (kind, value.as_str()) {
-            ("klog.deleted", name) => Some(Annotation::DeletedTopic(TopicId::parse(subject)?, TopicName::new(name).ok()?)),
-            ("klog.replica.limit", limit) => Some(Annotation::ReplicaLimit(broker()?, limit.parse().ok()?)),
-            ("klog.cordoned", is_cordoned) => Some(Annotation::StaticCordon(broker()?, is_cordoned.parse().ok()?)),
-            ("klog.quorum.role", "voter") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Voter)),
-            ("klog.quorum.role", "observer") => Some(Annotation::QuorumRole(broker()?, QuorumRole::Observer)),
-            ("klog.restore", epoch) => Some(Annotation::RestoreEpoch(LeaderEpoch::new(epoch.parse().ok()?)?)),
-            ("klog.reserved", name) => Some(Annotation::ReservedTopicId(TopicId::parse(subject)?, TopicName::new(name).ok()?)),
+            ("klog.deleted", name) => {
+                Some(Annotation::DeletedTopic(TopicId::parse(subject)?, TopicName::new(name).ok()?))
+            }
+            ("klog.replica.limit", limit) => {
+                Some(Annotation::ReplicaLimit(broker()?, limit.parse().ok()?))
+            }
+            ("klog.cordoned", is_cordoned) => {
+                Some(Annotation::StaticCordon(broker()?, is_cordoned.parse().ok()?))
+            }
+            ("klog.quorum.role", "voter") => {
+                Some(Annotation::QuorumRole(broker()?, QuorumRole::Voter))
+            }
+            ("klog.quorum.role", "observer") => {
+                Some(Annotation::QuorumRole(broker()?, QuorumRole::Observer))
+            }
+            ("klog.restore", epoch) => {
+                Some(Annotation::RestoreEpoch(LeaderEpoch::new(epoch.parse().ok()?)?))
+            }
+            ("klog.reserved", name) => Some(Annotation::ReservedTopicId(
+                TopicId::parse(subject)?,
+                TopicName::new(name).ok()?,
+            )),
             ("klog.unclean", epoch) => {
                 let (index, id) = subject.split_once('/')?;
                 let index = PartitionIndex::new(index.parse().ok()?)?;
-                Some(Annotation::UncleanEpoch(TopicId::parse(id)?, index, LeaderEpoch::new(epoch.parse().ok()?)?))
+                Some(Annotation::UncleanEpoch(
+                    TopicId::parse(id)?,
+                    index,
+                    LeaderEpoch::new(epoch.parse().ok()?)?,
+                ))
             }
-            ("klog.min.isr", RELEASED) => Some(Annotation::HeldMinIsr(TopicId::parse(subject)?, None)),
-            ("klog.min.isr", held) => Some(Annotation::HeldMinIsr(TopicId::parse(subject)?, Some(HeldMinIsr::parse(held)?))),
+            ("klog.min.isr", RELEASED) => {
+                Some(Annotation::HeldMinIsr(TopicId::parse(subject)?, None))
+            }
+            ("klog.min.isr", held) => Some(Annotation::HeldMinIsr(
+                TopicId::parse(subject)?,
+                Some(HeldMinIsr::parse(held)?),
+            )),
             _ => None,
         }
     }
@@ -93,9 +142,11 @@ impl Annotation {
 pub(crate) struct Annotations {
     /// The most recently deleted topics, oldest first.
     pub deleted_topics: Arc<VecDeque<(TopicId, TopicName)>>,
-    /// How many replicas fit on each broker. A broker that runs an older version of klog has no limit.
+    /// How many replicas fit on each broker. A broker that runs an older version of klog has no
+    /// limit.
     pub replica_limits: BTreeMap<BrokerId, usize>,
-    /// Whether its static config cordons a broker, for those where it ever has. A dynamic config overrides it.
+    /// Whether its static config cordons a broker, for those where it ever has. A dynamic config
+    /// overrides it.
     pub static_cordons: BTreeMap<BrokerId, bool>,
     pub quorum_roles: BTreeMap<BrokerId, QuorumRole>,
     pub restore_epoch: LeaderEpoch,
@@ -105,15 +156,22 @@ pub(crate) struct Annotations {
 }
 
 impl Annotations {
-    /// Returns the leader epoch that the partition's last unclean election began. Versions before 0.1.3 do not record it.
-    pub(crate) fn unclean_epoch(&self, topic: TopicId, index: PartitionIndex) -> Option<LeaderEpoch> {
+    /// Returns the leader epoch that the partition's last unclean election began. Versions before
+    /// 0.1.3 do not record it.
+    pub(crate) fn unclean_epoch(
+        &self,
+        topic: TopicId,
+        index: PartitionIndex,
+    ) -> Option<LeaderEpoch> {
         self.unclean_epochs.get(&topic)?.get(&index).copied()
     }
 
     pub(super) fn apply(&mut self, annotation: Annotation) {
         match annotation {
             Annotation::DeletedTopic(id, name) => {
-                if let Some(index) = self.reserved_topic_ids.iter().position(|(reserved, _)| *reserved == id) {
+                if let Some(index) =
+                    self.reserved_topic_ids.iter().position(|(reserved, _)| *reserved == id)
+                {
                     Arc::make_mut(&mut self.reserved_topic_ids).remove(index);
                 }
                 if self.unclean_epochs.contains_key(&id) {
@@ -126,11 +184,17 @@ impl Annotations {
                 }
                 deleted.push_back((id, name));
             }
-            Annotation::ReplicaLimit(broker, limit) => _ = self.replica_limits.insert(broker, limit),
-            Annotation::StaticCordon(broker, is_cordoned) => _ = self.static_cordons.insert(broker, is_cordoned),
+            Annotation::ReplicaLimit(broker, limit) => {
+                _ = self.replica_limits.insert(broker, limit)
+            }
+            Annotation::StaticCordon(broker, is_cordoned) => {
+                _ = self.static_cordons.insert(broker, is_cordoned)
+            }
             Annotation::QuorumRole(broker, role) => _ = self.quorum_roles.insert(broker, role),
             Annotation::RestoreEpoch(epoch) => self.restore_epoch = epoch,
-            Annotation::ReservedTopicId(id, name) => Arc::make_mut(&mut self.reserved_topic_ids).push_back((id, name)),
+            Annotation::ReservedTopicId(id, name) => {
+                Arc::make_mut(&mut self.reserved_topic_ids).push_back((id, name))
+            }
             Annotation::UncleanEpoch(id, index, epoch) => {
                 Arc::make_mut(&mut self.unclean_epochs).entry(id).or_default().insert(index, epoch);
             }
@@ -140,15 +204,31 @@ impl Annotations {
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = Record> {
-        let deleted = self.deleted_topics.iter().map(|(id, name)| Annotation::DeletedTopic(*id, name.clone()));
-        let limits = self.replica_limits.iter().map(|(broker, limit)| Annotation::ReplicaLimit(*broker, *limit));
-        let cordons = self.static_cordons.iter().map(|(broker, is_cordoned)| Annotation::StaticCordon(*broker, *is_cordoned));
-        let roles = self.quorum_roles.iter().map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
-        let restore = (self.restore_epoch > LeaderEpoch::ZERO).then_some(Annotation::RestoreEpoch(self.restore_epoch));
-        let reserved = self.reserved_topic_ids.iter().map(|(id, name)| Annotation::ReservedTopicId(*id, name.clone()));
-        let unclean =
-            self.unclean_epochs.iter().flat_map(|(id, all)| all.iter().map(|(index, epoch)| Annotation::UncleanEpoch(*id, *index, *epoch)));
-        let held = self.held_min_isr.iter().map(|(id, held)| Annotation::HeldMinIsr(*id, Some(*held)));
+        let deleted = self
+            .deleted_topics
+            .iter()
+            .map(|(id, name)| Annotation::DeletedTopic(*id, name.clone()));
+        let limits = self
+            .replica_limits
+            .iter()
+            .map(|(broker, limit)| Annotation::ReplicaLimit(*broker, *limit));
+        let cordons = self
+            .static_cordons
+            .iter()
+            .map(|(broker, is_cordoned)| Annotation::StaticCordon(*broker, *is_cordoned));
+        let roles =
+            self.quorum_roles.iter().map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
+        let restore = (self.restore_epoch > LeaderEpoch::ZERO)
+            .then_some(Annotation::RestoreEpoch(self.restore_epoch));
+        let reserved = self
+            .reserved_topic_ids
+            .iter()
+            .map(|(id, name)| Annotation::ReservedTopicId(*id, name.clone()));
+        let unclean = self.unclean_epochs.iter().flat_map(|(id, all)| {
+            all.iter().map(|(index, epoch)| Annotation::UncleanEpoch(*id, *index, *epoch))
+        });
+        let held =
+            self.held_min_isr.iter().map(|(id, held)| Annotation::HeldMinIsr(*id, Some(*held)));
         deleted
             .chain(unclean)
             .chain(held)
@@ -172,7 +252,10 @@ mod tests {
         let broker = BrokerId::new(4).expect("an id");
         let id_of = |number: usize| TopicId::from_bytes((number as u128).to_be_bytes());
         for number in 0..DELETED_TOPICS_MAX + 2 {
-            image.apply(&Record::Topic { name: TopicName::new("t").expect("a name"), id: id_of(number) });
+            image.apply(&Record::Topic {
+                name: TopicName::new("t").expect("a name"),
+                id: id_of(number),
+            });
             image.apply(&Record::RemoveTopic { id: id_of(number) });
         }
         image.apply(&Annotation::ReplicaLimit(broker, 9).to_record());
@@ -183,8 +266,11 @@ mod tests {
             restored.apply(&Record::decode(record.encode().into()).expect("decodes"));
         }
         assert_eq!(restored, image);
-        let Annotations { deleted_topics, replica_limits, quorum_roles, .. } = restored.annotations();
-        assert!(deleted_topics.iter().map(|(id, _)| *id).eq((2..DELETED_TOPICS_MAX + 2).map(id_of)));
+        let Annotations { deleted_topics, replica_limits, quorum_roles, .. } =
+            restored.annotations();
+        assert!(
+            deleted_topics.iter().map(|(id, _)| *id).eq((2..DELETED_TOPICS_MAX + 2).map(id_of))
+        );
         assert_eq!((replica_limits[&broker], quorum_roles[&broker]), (9, QuorumRole::Observer));
         assert!(restored.is_cordoned(broker));
         assert_eq!(restored.resources_set().count(), 0);

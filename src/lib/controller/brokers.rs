@@ -1,4 +1,5 @@
-//! Decides broker registration, fencing and controlled shutdown, and the leader elections that they cause.
+//! Decides broker registration, fencing and controlled shutdown, and the leader elections that they
+//! cause.
 //!
 //! The rules follow Kafka's `ClusterControlManager` and `ReplicationControlManager`.
 //!
@@ -22,7 +23,8 @@ use super::image::{Broker, ClusterImage, Partition};
 use super::internal_topics;
 use super::record::Record;
 
-/// Decides RegisterBroker and returns the broker epoch. A broker that may have lost records is removed from ISRs and ELRs.
+/// Decides RegisterBroker and returns the broker epoch. A broker that may have lost records is
+/// removed from ISRs and ELRs.
 pub(super) fn register(
     image: &ClusterImage,
     registration: &Registration,
@@ -32,24 +34,33 @@ pub(super) fn register(
     let id = registration.broker;
     let current = image.broker(id);
     let same_process = current.filter(|current| current.incarnation == registration.incarnation);
-    // A broker without an internal listener is standalone. It holds the lock on its log dir, so its previous process has exited.
-    let is_standalone = registration.internal.is_none() && image.brokers().all(|broker| broker.id == id && broker.internal.is_none());
+    // A broker without an internal listener is standalone. It holds the lock on its log dir, so its
+    // previous process has exited.
+    let is_standalone = registration.internal.is_none()
+        && image.brokers().all(|broker| broker.id == id && broker.internal.is_none());
     if same_process.is_none() && !is_standalone && current.is_some_and(|current| !current.fenced) {
         return Err(ControllerError::DuplicateRegistration { id });
     }
-    let is_clean = same_process.is_some() || current.is_some_and(|current| has_intact_logs(current, &registration.logs));
-    // A standalone broker with intact logs stays unfenced, because no other broker can have led in the meantime.
+    let is_clean = same_process.is_some()
+        || current.is_some_and(|current| has_intact_logs(current, &registration.logs));
+    // A standalone broker with intact logs stays unfenced, because no other broker can have led in
+    // the meantime.
     let keeps_state = same_process.or(current.filter(|_| is_standalone && is_clean));
     let index = i64::try_from(cx.next_index).unwrap_or(i64::MAX);
-    // The epoch must increase even if two registrations share a log entry, or if the metadata log was recreated.
+    // The epoch must increase even if two registrations share a log entry, or if the metadata log
+    // was recreated.
     let min_epoch = current.map_or(0, |current| current.epoch.get().saturating_add(1));
     let broker = Broker {
         id,
-        epoch: same_process.map_or(BrokerEpoch::new(index.max(min_epoch)).expect("not negative"), |same_process| same_process.epoch),
+        epoch: same_process.map_or(
+            BrokerEpoch::new(index.max(min_epoch)).expect("not negative"),
+            |same_process| same_process.epoch,
+        ),
         served_epoch: current.and_then(|current| current.served_epoch),
         incarnation: registration.incarnation,
         fenced: keeps_state.is_none_or(|before| before.fenced),
-        in_controlled_shutdown: same_process.is_some_and(|same_process| same_process.in_controlled_shutdown),
+        in_controlled_shutdown: same_process
+            .is_some_and(|same_process| same_process.in_controlled_shutdown),
         advertised: registration.advertised.clone(),
         listeners: registration.listeners.clone(),
         internal: registration.internal.clone(),
@@ -61,8 +72,7 @@ pub(super) fn register(
         records.push(Record::Broker(broker));
     }
     if !is_clean {
-        let is_stale_backup =
-            matches!(registration.logs, LogCondition::Whole(of) if current.is_some_and(|current| Some(of) < current.served_epoch));
+        let is_stale_backup = matches!(registration.logs, LogCondition::Whole(of) if current.is_some_and(|current| Some(of) < current.served_epoch));
         Elector::new(image, cx).with_fenced(id).change_partitions(image, records, |partition| {
             if registration.logs == LogCondition::Gone {
                 return mark_lost_records(partition, id).map(|next| next.mark_empty(id));
@@ -70,23 +80,38 @@ pub(super) fn register(
             if is_stale_backup && partition.replicas.len() > 1 {
                 return mark_lost_records(partition, id);
             }
-            (partition.isr.contains(&id) || partition.elr.contains(&id)).then(|| PartitionChange::new(partition).mark_unverified(id))
+            (partition.isr.contains(&id) || partition.elr.contains(&id))
+                .then(|| PartitionChange::new(partition).mark_unverified(id))
         });
-    } else if let LogCondition::Short(affected) | LogCondition::Bare(affected) = &registration.logs {
+    } else if let LogCondition::Short(affected) | LogCondition::Bare(affected) = &registration.logs
+    {
         let elector = Elector::new(image, cx);
         let has_waited = same_process.is_some_and(Broker::is_active);
         let change = |partition| match registration.logs {
-            LogCondition::Bare(_) if has_waited => {
-                change_for_empty_log(partition, id).map(|next| next.replace_absent_successor(id, &elector))
+            LogCondition::Bare(_) if has_waited => change_for_empty_log(partition, id)
+                .map(|next| next.replace_absent_successor(id, &elector)),
+            LogCondition::Bare(_) => {
+                change_for_empty_log(partition, id).map(|next| next.hand_over_to_successor(id))
             }
-            LogCondition::Bare(_) => change_for_empty_log(partition, id).map(|next| next.hand_over_to_successor(id)),
-            LogCondition::Whole(_) | LogCondition::Unsure | LogCondition::Gone | LogCondition::Short(_) => mark_lost_records(partition, id),
+            LogCondition::Whole(_)
+            | LogCondition::Unsure
+            | LogCondition::Gone
+            | LogCondition::Short(_) => mark_lost_records(partition, id),
         };
-        for (topic, index) in affected.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index))) {
+        for (topic, index) in
+            affected.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index)))
+        {
             // A sole replica continues with the records that it has.
-            let next = topic.partition(index).filter(|current| current.replicas.len() > 1).and_then(change);
+            let next = topic
+                .partition(index)
+                .filter(|current| current.replicas.len() > 1)
+                .and_then(change);
             let settled = next.and_then(|next| next.build(&elector, elector.config_of(topic)));
-            records.extend(settled.map(|partition| Record::Partition { topic: topic.id, index, partition }));
+            records.extend(settled.map(|partition| Record::Partition {
+                topic: topic.id,
+                index,
+                partition,
+            }));
         }
     }
     Ok(epoch)
@@ -94,21 +119,22 @@ pub(super) fn register(
 
 /// Whether a restarted broker still has every record that it acknowledged.
 ///
-/// A broker that crashes between registering and storing its new epoch presents the previous one. That is as good as the new epoch,
-/// under which it was never unfenced. Removing it from the ELR could let a replica that has lost records be elected instead.
+/// A broker that crashes between registering and storing its new epoch presents the previous one.
+/// That is as good as the new epoch, under which it was never unfenced. Removing it from the ELR
+/// could let a replica that has lost records be elected instead.
 fn has_intact_logs(broker: &Broker, logs: &LogCondition) -> bool {
     let oldest = broker.served_epoch.filter(|_| broker.fenced).unwrap_or(broker.epoch);
     matches!(logs, LogCondition::Whole(epoch) if (oldest..=broker.epoch).contains(epoch))
 }
 
-/// Records that a broker has lost committed records of a partition. This applies even if the partition has a leader: the same failure may
-/// have hit the leader, which is not fenced yet.
+/// Records that a broker has lost committed records of a partition. This applies even if the
+/// partition has a leader: the same failure may have hit the leader, which is not fenced yet.
 fn mark_lost_records(partition: &Partition, id: BrokerId) -> Option<PartitionChange<'_>> {
     partition.replicas.contains(&id).then(|| PartitionChange::new(partition).mark_lost_records(id))
 }
 
-/// Starts a change for a partition whose log is empty on broker `id`. Returns `None` if the broker is in the ISR or ELR. It then has all
-/// committed records, so the partition has none.
+/// Starts a change for a partition whose log is empty on broker `id`. Returns `None` if the broker
+/// is in the ISR or ELR. It then has all committed records, so the partition has none.
 fn change_for_empty_log(partition: &Partition, id: BrokerId) -> Option<PartitionChange<'_>> {
     let is_unsure = !partition.isr.contains(&id) && !partition.elr.contains(&id);
     (is_unsure && partition.replicas.contains(&id)).then(|| PartitionChange::new(partition))
@@ -131,7 +157,9 @@ pub(super) fn unfence(
     records.push(Record::Broker(unfenced));
     let elector = Elector::new(image, cx).with_active(broker_ref.broker);
     elector.change_partitions(image, records, |partition| {
-        elector.needs_leader(partition).then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
+        elector
+            .needs_leader(partition)
+            .then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
     });
     if broker.served_epoch.is_none() {
         internal_topics::raise_replication(image, cx, records);
@@ -156,7 +184,10 @@ pub(super) fn fence(
     records.push(Record::Broker(fenced));
     let elector = Elector::new(image, cx).with_fenced(broker_ref.broker);
     elector.change_partitions(image, records, |partition| {
-        partition.isr.contains(&broker_ref.broker).then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
+        partition
+            .isr
+            .contains(&broker_ref.broker)
+            .then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
     });
     Ok(())
 }
@@ -179,7 +210,10 @@ pub(super) fn begin_shutdown(
     let elector = Elector::new(image, cx).with_shutting_down(broker_ref.broker);
     // The broker keeps leading the partitions of which it is the last ISR member.
     elector.change_partitions(image, records, |partition| {
-        partition.isr.contains(&broker_ref.broker).then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
+        partition
+            .isr
+            .contains(&broker_ref.broker)
+            .then(|| PartitionChange::new(partition).shrink_isr(&elector, &liveness))
     });
     Ok(())
 }
@@ -198,15 +232,17 @@ pub(super) fn end_shutdown(
     records.push(Record::Broker(Broker { in_controlled_shutdown: false, ..broker.clone() }));
     if !broker.fenced {
         let elector = Elector::new(image, cx).with_active(broker_ref.broker);
-        elector.change_partitions(image, records, |partition| elector.needs_leader(partition).then(|| PartitionChange::new(partition)));
+        elector.change_partitions(image, records, |partition| {
+            elector.needs_leader(partition).then(|| PartitionChange::new(partition))
+        });
     }
     Ok(())
 }
 
 /// Decides UnregisterBroker.
 ///
-/// Unlike in Apache Kafka, a running broker must have no replicas. The operator cannot check that, because a topic may be created on the
-/// broker just after it was drained.
+/// Unlike in Apache Kafka, a running broker must have no replicas. The operator cannot check that,
+/// because a topic may be created on the broker just after it was drained.
 pub(super) fn unregister(
     image: &ClusterImage,
     id: BrokerId,
@@ -231,11 +267,18 @@ pub(super) fn unregister(
 }
 
 /// Returns the broker if it is registered with the given epoch.
-pub(super) fn registered(image: &ClusterImage, broker_ref: BrokerRef) -> Result<&Broker, ControllerError> {
+pub(super) fn registered(
+    image: &ClusterImage,
+    broker_ref: BrokerRef,
+) -> Result<&Broker, ControllerError> {
     let id = broker_ref.broker;
     let broker = image.broker(id).ok_or(ControllerError::NotRegistered { id })?;
     match broker.epoch == broker_ref.epoch {
         true => Ok(broker),
-        false => Err(ControllerError::StaleBrokerEpoch { id, given: broker_ref.epoch, now: broker.epoch }),
+        false => Err(ControllerError::StaleBrokerEpoch {
+            id,
+            given: broker_ref.epoch,
+            now: broker.epoch,
+        }),
     }
 }

@@ -1,4 +1,5 @@
-//! Keeps the number of partition replicas on each broker within its memory, and new replicas off cordoned brokers (KIP-1066).
+//! Keeps the number of partition replicas on each broker within its memory, and new replicas off
+//! cordoned brokers (KIP-1066).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,24 +27,39 @@ struct Usage {
 
 impl Capacity {
     pub(super) fn of(image: &ClusterImage) -> Capacity {
-        let limits = image.annotations().replica_limits.iter().filter(|(id, _)| image.broker(**id).is_some());
-        let mut brokers = limits.map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 })).collect_map();
-        for id in image.topics().flat_map(|topic| &topic.partitions).flat_map(|partition| &partition.replicas) {
+        let limits = image
+            .annotations()
+            .replica_limits
+            .iter()
+            .filter(|(id, _)| image.broker(**id).is_some());
+        let mut brokers = limits
+            .map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 }))
+            .collect_map();
+        for id in image
+            .topics()
+            .flat_map(|topic| &topic.partitions)
+            .flat_map(|partition| &partition.replicas)
+        {
             brokers.entry(*id).and_modify(|usage| usage.existing += 1);
         }
-        let cordoned = image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
+        let cordoned =
+            image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
         Capacity { limited: brokers, cordoned }
     }
 
-    /// Runs `decide` with the capacity that applies to a topic, and keeps its reservations only if it succeeds.
-    /// Internal topics are exempt from the limits, because groups and transactions must work in a full cluster.
+    /// Runs `decide` with the capacity that applies to a topic, and keeps its reservations only if
+    /// it succeeds. Internal topics are exempt from the limits, because groups and transactions
+    /// must work in a full cluster.
     pub(super) fn for_topic<T>(
         &mut self,
         name: &TopicName,
         decide: impl FnOnce(&mut Capacity) -> Result<T, ControllerError>,
     ) -> Result<T, ControllerError> {
         if name.is_internal() {
-            return decide(&mut Capacity { limited: BTreeMap::new(), cordoned: self.cordoned.clone() });
+            return decide(&mut Capacity {
+                limited: BTreeMap::new(),
+                cordoned: self.cordoned.clone(),
+            });
         }
         let mut attempt = self.clone();
         let decided = decide(&mut attempt)?;
@@ -60,22 +76,31 @@ impl Capacity {
     }
 
     pub(super) fn has_space(&self, id: BrokerId) -> bool {
-        !self.is_cordoned(id) && self.limited.get(&id).is_none_or(|usage| usage.existing + usage.added < usage.limit)
+        !self.is_cordoned(id)
+            && self.limited.get(&id).is_none_or(|usage| usage.existing + usage.added < usage.limit)
     }
 
     /// Reserves one replica on each of `brokers`.
-    pub(super) fn reserve(&mut self, brokers: impl IntoIterator<Item = BrokerId>) -> Result<(), ControllerError> {
+    pub(super) fn reserve(
+        &mut self,
+        brokers: impl IntoIterator<Item = BrokerId>,
+    ) -> Result<(), ControllerError> {
         for id in brokers {
             if self.is_cordoned(id) {
-                let why = format!("Broker {id} is cordoned and takes no new replicas. Choose another, or clear its {}.", cordon::KEY);
+                let why = format!(
+                    "Broker {id} is cordoned and takes no new replicas. Choose another, or clear \
+                     its {}.",
+                    cordon::KEY
+                );
                 return Err(ControllerError::BadAssignment { why });
             }
             let Some(usage) = self.limited.get_mut(&id) else { continue };
             let Usage { limit, existing, added } = *usage;
             if existing + added >= limit {
                 let why = format!(
-                    "Not enough memory on broker {id}: its limit is {limit} partition replicas, it has {existing}, and this request needs \
-                     more than {added}. Use fewer partitions, delete topics, or add memory or brokers."
+                    "Not enough memory on broker {id}: its limit is {limit} partition replicas, \
+                     it has {existing}, and this request needs more than {added}. Use fewer \
+                     partitions, delete topics, or add memory or brokers."
                 );
                 return Err(ControllerError::BadAssignment { why });
             }
@@ -96,7 +121,8 @@ impl ClusterImage {
 #[cfg(test)]
 mod tests {
     use super::super::{
-        Annotation, Assignment, Broker, Command, DecisionContext, NewTopic, Reassignment, Record, Replication, Reply, decide,
+        Annotation, Assignment, Broker, Command, DecisionContext, NewTopic, Reassignment, Record,
+        Replication, Reply, decide,
     };
     use super::*;
     use crate::config::{BrokerConfig, Settings};
@@ -104,9 +130,13 @@ mod tests {
 
     /// Broker 1 has no limit, and broker 2 holds three replicas.
     fn two_brokers() -> ClusterImage {
-        let (mut image, [large, small]) = (ClusterImage::default(), [1, 2].map(|id| BrokerId::new(id).expect("an id")));
+        let (mut image, [large, small]) =
+            (ClusterImage::default(), [1, 2].map(|id| BrokerId::new(id).expect("an id")));
         for id in [large, small] {
-            image.apply(&Record::Broker(Broker::for_test(id, BrokerEpoch::new(1).expect("an epoch"))));
+            image.apply(&Record::Broker(Broker::for_test(
+                id,
+                BrokerEpoch::new(1).expect("an epoch"),
+            )));
         }
         image.apply(&Annotation::ReplicaLimit(small, 3).to_record());
         image
@@ -114,7 +144,11 @@ mod tests {
 
     fn topic(name: &str, partitions: i32, factor: i16) -> NewTopic {
         let defaults = NewTopic::on_demand(name, &BrokerConfig::default());
-        NewTopic { partitions: Some(partitions), replication: Replication::Exactly(factor), ..defaults }
+        NewTopic {
+            partitions: Some(partitions),
+            replication: Replication::Exactly(factor),
+            ..defaults
+        }
     }
 
     /// Applies a command, and returns which of its items were rejected for lack of memory.
@@ -126,16 +160,28 @@ mod tests {
             last_id += 1;
             Uuid::from_random([last_id; 16])
         };
-        let mut cx =
-            DecisionContext { config: &config, fixed: &fixed, next_index: 9, new_id: &mut new_id, coming_count: 0, folds_case: false };
+        let mut cx = DecisionContext {
+            config: &config,
+            fixed: &fixed,
+            next_index: 9,
+            new_id: &mut new_id,
+            coming_count: 0,
+            folds_case: false,
+        };
         let decision = decide(image, &command, &mut cx);
         decision.records.iter().for_each(|record| image.apply(record));
         let errors: Vec<Option<ControllerError>> = match decision.reply {
-            Reply::Created(results) => results.into_iter().map(|(_, result)| result.err()).collect(),
-            Reply::Reassigned(results) => results.into_iter().map(|(_, result)| result.err()).collect(),
+            Reply::Created(results) => {
+                results.into_iter().map(|(_, result)| result.err()).collect()
+            }
+            Reply::Reassigned(results) => {
+                results.into_iter().map(|(_, result)| result.err()).collect()
+            }
             other => panic!("{other:?}"),
         };
-        errors.iter().flatten().for_each(|error| assert!(error.to_string().contains("broker 2: its limit is 3 "), "{error}"));
+        errors.iter().flatten().for_each(|error| {
+            assert!(error.to_string().contains("broker 2: its limit is 3 "), "{error}")
+        });
         errors.iter().map(Option::is_some).collect()
     }
 
@@ -148,20 +194,34 @@ mod tests {
         let mut image = two_brokers();
         // The rejected topic reserves nothing for the rest of the request.
         assert_eq!(
-            create(&mut image, &[topic("a", 4, 2), topic("b", 2, 2), topic("c", 2, 2), topic("d", 1, 2)]),
+            create(
+                &mut image,
+                &[topic("a", 4, 2), topic("b", 2, 2), topic("c", 2, 2), topic("d", 1, 2)]
+            ),
             [true, false, true, false]
         );
         let assignments = vec![Assignment { partition: 0, replicas: vec![2] }];
-        let assigned = NewTopic { assignments, ..NewTopic::on_demand("e", &BrokerConfig::default()) };
-        assert_eq!(create(&mut image, &[assigned, topic("f", 5, 1), topic("__consumer_offsets", 5, 2)]), [true, false, false]);
+        let assigned =
+            NewTopic { assignments, ..NewTopic::on_demand("e", &BrokerConfig::default()) };
+        assert_eq!(
+            create(&mut image, &[assigned, topic("f", 5, 1), topic("__consumer_offsets", 5, 2)]),
+            [true, false, false]
+        );
     }
 
     #[test]
     fn a_reassignment_needs_memory_only_for_the_replicas_that_it_adds() {
         let mut image = two_brokers();
-        assert_eq!(create(&mut image, &[topic("full", 3, 2), topic("other", 1, 1)]), [false, false]);
+        assert_eq!(
+            create(&mut image, &[topic("full", 3, 2), topic("other", 1, 1)]),
+            [false, false]
+        );
         let mut reassign = |topic: &str, replicas: &[i32]| {
-            let partitions = vec![Reassignment { topic: topic.to_owned(), partition: 0, replicas: Some(replicas.to_vec()) }];
+            let partitions = vec![Reassignment {
+                topic: topic.to_owned(),
+                partition: 0,
+                replicas: Some(replicas.to_vec()),
+            }];
             run(&mut image, Command::Reassign { partitions, replication_may_change: true })
         };
         assert_eq!(reassign("other", &[1, 2]), [true]);

@@ -1,7 +1,8 @@
-//! Computes a partition's next state: its leader, its eligible leader replicas (ELR) and whether its reassignment is complete.
+//! Computes a partition's next state: its leader, its eligible leader replicas (ELR) and whether
+//! its reassignment is complete.
 //!
-//! The rules follow Kafka's `PartitionChangeBuilder` and KIP-966. The first row that applies chooses the leader. A broker is *active* if it
-//! is neither fenced nor shutting down.
+//! The rules follow Kafka's `PartitionChangeBuilder` and KIP-966. The first row that applies
+//! chooses the leader. A broker is *active* if it is neither fenced nor shutting down.
 //!
 //! | Leader | Condition | Consequence |
 //! |---|---|---|
@@ -13,7 +14,8 @@
 //! | The active replica with the best log | The change is an unclean election (`unclean.rs`) | It is marked as recovering; records may be lost |
 //! | None | | The partition is offline |
 //!
-//! A *successor* replaces a last known leader whose log is empty. Electing that leader would make all followers truncate their logs.
+//! A *successor* replaces a last known leader whose log is empty. Electing that leader would make
+//! all followers truncate their logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +31,8 @@ use super::unclean::{LogReports, choose_leader};
 
 static NONE: Settings = Settings::new();
 
-/// The broker states and configs that elections use. The broker states include the effect of the command being decided.
+/// The broker states and configs that elections use. The broker states include the effect of the
+/// command being decided.
 pub(super) struct Elector<'a> {
     layers: Layers<'a>,
     min_in_sync: &'static Key,
@@ -46,7 +49,8 @@ pub(super) struct Elector<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct ElectionConfig {
     min_in_sync: usize,
-    /// Neither the topic nor the cluster sets `min.insync.replicas`, so each leader uses its static config.
+    /// Neither the topic nor the cluster sets `min.insync.replicas`, so each leader uses its static
+    /// config.
     uses_static_min_isr: bool,
     unclean: bool,
 }
@@ -55,10 +59,15 @@ impl<'a> Elector<'a> {
     /// Takes the broker states from `image`.
     pub(super) fn new<'r: 'a>(image: &'a ClusterImage, cx: &DecisionContext<'r>) -> Elector<'a> {
         let key = |name| config::key(Scope::Topic, name).expect("a known topic config");
-        let ids_where =
-            |predicate: fn(&Broker) -> bool| image.brokers().filter(|broker| predicate(broker)).map(|broker| broker.id).collect();
+        let ids_where = |predicate: fn(&Broker) -> bool| {
+            image.brokers().filter(|broker| predicate(broker)).map(|broker| broker.id).collect()
+        };
         Elector {
-            layers: Layers { node: &NONE, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed },
+            layers: Layers {
+                node: &NONE,
+                cluster: image.settings(&Resource::Cluster),
+                fixed: cx.fixed,
+            },
             min_in_sync: key("min.insync.replicas"),
             static_min_isr: image
                 .brokers()
@@ -102,7 +111,9 @@ impl<'a> Elector<'a> {
 
     pub(super) fn config_of(&self, topic: &Topic) -> ElectionConfig {
         let min = self.configured_min_isr(&topic.settings);
-        let uses_static_min_isr = [&topic.settings, self.layers.cluster].iter().all(|set| !set.contains_key(self.min_in_sync.name));
+        let uses_static_min_isr = [&topic.settings, self.layers.cluster]
+            .iter()
+            .all(|set| !set.contains_key(self.min_in_sync.name));
         let unclean = self.layers.own(self.unclean, &topic.settings) == Some(Value::Boolean(true));
         ElectionConfig { min_in_sync: min, uses_static_min_isr, unclean }
     }
@@ -123,14 +134,18 @@ impl<'a> Elector<'a> {
         self.static_min_isr.values().copied().fold(configured, usize::max)
     }
 
-    /// Returns the smallest ISR with which any of `replicas`, as leader, would commit records. From that size on, ELR members fall behind.
+    /// Returns the smallest ISR with which any of `replicas`, as leader, would commit records. From
+    /// that size on, ELR members fall behind.
     fn effective_min_isr(&self, config: ElectionConfig, replicas: &[BrokerId]) -> usize {
-        let static_values = replicas.iter().filter_map(|id| self.static_min_isr.get(id).copied()).filter(|_| config.uses_static_min_isr);
+        let static_values = replicas
+            .iter()
+            .filter_map(|id| self.static_min_isr.get(id).copied())
+            .filter(|_| config.uses_static_min_isr);
         static_values.fold(config.min_in_sync.min(replicas.len()), usize::min)
     }
 
-    /// Calls `step` for every partition, completes each change that it returns, and appends the records. Returns the number of changed
-    /// partitions.
+    /// Calls `step` for every partition, completes each change that it returns, and appends the
+    /// records. Returns the number of changed partitions.
     pub(super) fn change_partitions(
         &self,
         image: &ClusterImage,
@@ -144,7 +159,11 @@ impl<'a> Elector<'a> {
                 let Some(next) = step(partition) else { continue };
                 let config = *config.get_or_insert_with(|| self.config_of(topic));
                 let index = PartitionIndex::new(index).expect("counted from 0");
-                records.extend(next.build(self, config).map(|partition| Record::Partition { topic: topic.id, index, partition }));
+                records.extend(next.build(self, config).map(|partition| Record::Partition {
+                    topic: topic.id,
+                    index,
+                    partition,
+                }));
             }
         }
         records.len() - before
@@ -174,7 +193,13 @@ pub(super) struct PartitionChange<'a> {
 impl<'a> PartitionChange<'a> {
     /// Starts a change from the partition's current state.
     pub(super) fn new(current: &'a Partition) -> PartitionChange<'a> {
-        PartitionChange { current, target: current.clone(), preferred: false, unclean: None, lost: None }
+        PartitionChange {
+            current,
+            target: current.clone(),
+            preferred: false,
+            unclean: None,
+            lost: None,
+        }
     }
 
     /// Applies the ISR that the leader proposed. This ends the leader's recovery.
@@ -187,7 +212,8 @@ impl<'a> PartitionChange<'a> {
         self
     }
 
-    /// Removes a broker from the ISR, unless it is the last member. Only that one is known to have all committed records.
+    /// Removes a broker from the ISR, unless it is the last member. Only that one is known to have
+    /// all committed records.
     pub(super) fn remove_from_isr(mut self, id: BrokerId) -> PartitionChange<'a> {
         if self.target.isr.len() > 1 {
             self.target.isr.retain(|member| *member != id);
@@ -195,27 +221,35 @@ impl<'a> PartitionChange<'a> {
         self
     }
 
-    /// Removes the brokers that are not active from the ISR, except those that are as likely to lead soon as any other member.
+    /// Removes the brokers that are not active from the ISR, except those that are as likely to
+    /// lead soon as any other member.
     ///
-    /// The remaining members become the only ones that can be elected. After an outage, a member that has not been heard from may never
-    /// return. Keeping a member is safe, because nothing is committed without it.
-    pub(super) fn shrink_isr(mut self, elector: &Elector<'_>, liveness: &BTreeMap<BrokerId, Liveness>) -> PartitionChange<'a> {
+    /// The remaining members become the only ones that can be elected. After an outage, a member
+    /// that has not been heard from may never return. Keeping a member is safe, because nothing is
+    /// committed without it.
+    pub(super) fn shrink_isr(
+        mut self,
+        elector: &Elector<'_>,
+        liveness: &BTreeMap<BrokerId, Liveness>,
+    ) -> PartitionChange<'a> {
         let best = self.target.isr.iter().filter_map(|id| liveness.get(id)).max();
         self.target.isr.retain(|id| elector.is_active(*id) || liveness.get(id) == best);
         self
     }
 
-    /// Removes a broker that may have lost records from the ISR and the ELR, even if it is the last member.
+    /// Removes a broker that may have lost records from the ISR and the ELR, even if it is the last
+    /// member.
     pub(super) fn mark_unverified(mut self, id: BrokerId) -> PartitionChange<'a> {
         self.target.isr.retain(|member| *member != id);
         self.lost = Some(id);
         self
     }
 
-    /// Records that a broker has lost committed records, so it cannot be elected as the last known leader.
+    /// Records that a broker has lost committed records, so it cannot be elected as the last known
+    /// leader.
     ///
-    /// Its log is no longer assumed to be empty, because a volume may have been mounted or a backup restored since. If the log is still
-    /// empty, the broker reports that next.
+    /// Its log is no longer assumed to be empty, because a volume may have been mounted or a backup
+    /// restored since. If the log is still empty, the broker reports that next.
     pub(super) fn mark_lost_records(mut self, id: BrokerId) -> PartitionChange<'a> {
         self.target.bare.retain(|other| *other != id);
         self.target.emptied.retain(|other| *other != id);
@@ -223,7 +257,8 @@ impl<'a> PartitionChange<'a> {
         self.mark_unverified(id)
     }
 
-    /// Records that a broker's log is empty. This is remembered until the partition has a leader to replicate from.
+    /// Records that a broker's log is empty. This is remembered until the partition has a leader to
+    /// replicate from.
     pub(super) fn mark_empty(mut self, id: BrokerId) -> PartitionChange<'a> {
         if !self.target.bare.contains(&id) {
             self.target.bare.push(id);
@@ -233,21 +268,31 @@ impl<'a> PartitionChange<'a> {
         self.mark_unverified(id)
     }
 
-    /// Handles a broker's report that its log is empty. If it is the last known leader, the best other replica becomes its successor,
-    /// because electing the empty log would truncate all others. Nothing changes if all other logs are known to be empty too.
+    /// Handles a broker's report that its log is empty. If it is the last known leader, the best
+    /// other replica becomes its successor, because electing the empty log would truncate all
+    /// others. Nothing changes if all other logs are known to be empty too.
     pub(super) fn hand_over_to_successor(mut self, id: BrokerId) -> PartitionChange<'a> {
         if self.target.last_known_elr.contains(&id) {
-            let Some(successor) = self.successor_candidates().find(|other| *other != id) else { return self };
+            let Some(successor) = self.successor_candidates().find(|other| *other != id) else {
+                return self;
+            };
             self.set_successor(successor);
         }
         self.mark_empty(id)
     }
 
-    /// Replaces a successor that did not return in time with the best active replica, or else with `id`, whose log is empty. A last known
-    /// leader that may still have records is never replaced.
-    pub(super) fn replace_absent_successor(mut self, id: BrokerId, elector: &Elector<'_>) -> PartitionChange<'a> {
+    /// Replaces a successor that did not return in time with the best active replica, or else with
+    /// `id`, whose log is empty. A last known leader that may still have records is never replaced.
+    pub(super) fn replace_absent_successor(
+        mut self,
+        id: BrokerId,
+        elector: &Elector<'_>,
+    ) -> PartitionChange<'a> {
         if self.current.heir().is_some() && self.target.elr.is_empty() {
-            let best = self.successor_candidates().find(|other| elector.active.contains(other)).unwrap_or(id);
+            let best = self
+                .successor_candidates()
+                .find(|other| elector.active.contains(other))
+                .unwrap_or(id);
             self.set_successor(best);
         }
         self
@@ -258,16 +303,27 @@ impl<'a> PartitionChange<'a> {
         self.target.last_known_elr = vec![id];
     }
 
-    /// Returns the replicas that may hold records, best first. Those with no known loss come first, starting with the last to leave the
-    /// ISR.
+    /// Returns the replicas that may hold records, best first. Those with no known loss come first,
+    /// starting with the last to leave the ISR.
     fn successor_candidates(&self) -> impl Iterator<Item = BrokerId> {
         let intact = self.by_last_in_sync().filter(|id| !self.target.emptied.contains(id));
-        intact.chain(self.target.emptied.iter().copied().filter(|id| self.target.replicas.contains(id) && !self.target.bare.contains(id)))
+        intact.chain(
+            self.target
+                .emptied
+                .iter()
+                .copied()
+                .filter(|id| self.target.replicas.contains(id) && !self.target.bare.contains(id)),
+        )
     }
 
     /// Returns the replicas, starting with the one that left the ISR last. May repeat a replica.
     fn by_last_in_sync(&self) -> impl Iterator<Item = BrokerId> {
-        self.target.left.iter().chain(&self.target.replicas).copied().filter(|id| self.target.replicas.contains(id))
+        self.target
+            .left
+            .iter()
+            .chain(&self.target.replicas)
+            .copied()
+            .filter(|id| self.target.replicas.contains(id))
     }
 
     /// Removes an unregistered broker from the ELR, and from the ISR unless it is the last member.
@@ -286,7 +342,12 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Replaces the replica list, and removes former replicas from the ISR.
-    pub(super) fn with_replicas(mut self, replicas: Vec<BrokerId>, adding: Vec<BrokerId>, removing: Vec<BrokerId>) -> PartitionChange<'a> {
+    pub(super) fn with_replicas(
+        mut self,
+        replicas: Vec<BrokerId>,
+        adding: Vec<BrokerId>,
+        removing: Vec<BrokerId>,
+    ) -> PartitionChange<'a> {
         self.target.isr.retain(|member| replicas.contains(member));
         self.target.replicas = replicas;
         self.target.adding = adding;
@@ -296,16 +357,24 @@ impl<'a> PartitionChange<'a> {
 
     /// Whether the change removes every replica that could be elected without an unclean election.
     pub(super) fn drops_all_eligible(&self) -> bool {
-        let eligible = [&self.current.isr, &self.current.elr, &self.current.last_known_elr].into_iter().find(|ids| !ids.is_empty());
+        let eligible = [&self.current.isr, &self.current.elr, &self.current.last_known_elr]
+            .into_iter()
+            .find(|ids| !ids.is_empty());
         eligible.is_some_and(|ids| !ids.iter().any(|id| self.target.replicas.contains(id)))
     }
 
-    /// Completes the reassignment if possible, updates the ELR, elects a leader and bumps the epochs. Returns `None` if nothing changed.
-    pub(super) fn build(mut self, elector: &Elector<'_>, config: ElectionConfig) -> Option<Partition> {
+    /// Completes the reassignment if possible, updates the ELR, elects a leader and bumps the
+    /// epochs. Returns `None` if nothing changed.
+    pub(super) fn build(
+        mut self,
+        elector: &Elector<'_>,
+        config: ElectionConfig,
+    ) -> Option<Partition> {
         self.complete_reassignment();
         self.update_elr(elector.effective_min_isr(config, &self.target.replicas));
         self.elect_leader(elector);
-        // A leader from outside the ISR may be the only replica that the reassignment waits for. No ISR change would follow.
+        // A leader from outside the ISR may be the only replica that the reassignment waits for. No
+        // ISR change would follow.
         self.complete_reassignment();
         let PartitionChange { current, mut target, .. } = self;
         target.emptied.retain(|id| !target.isr.contains(id) && target.replicas.contains(id));
@@ -317,15 +386,24 @@ impl<'a> PartitionChange<'a> {
             .copied()
             .filter(|id| !target.isr.contains(id) && target.replicas.contains(id))
             .collect();
-        // As in Kafka, removing a replica bumps the leader epoch. Its old fetches must not count for a new log if it is added again.
-        if target.leader != current.leader || !current.replicas.iter().all(|id| target.replicas.contains(id)) {
+        // As in Kafka, removing a replica bumps the leader epoch. Its old fetches must not count
+        // for a new log if it is added again.
+        if target.leader != current.leader
+            || !current.replicas.iter().all(|id| target.replicas.contains(id))
+        {
             target.leader_epoch = current.leader_epoch.next();
         }
         if let Some(leader) = target.leader {
             assert!(target.isr.contains(&leader), "the leader is in the ISR");
         }
-        assert!(target.isr.iter().chain(&target.elr).all(|id| target.replicas.contains(id)), "only replicas are in sync");
-        assert!(target.elr.iter().all(|id| !target.isr.contains(id)), "the ISR and the ELR are disjoint");
+        assert!(
+            target.isr.iter().chain(&target.elr).all(|id| target.replicas.contains(id)),
+            "only replicas are in sync"
+        );
+        assert!(
+            target.elr.iter().all(|id| !target.isr.contains(id)),
+            "the ISR and the ELR are disjoint"
+        );
         if target == *current {
             return None;
         }
@@ -350,8 +428,8 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Adds replicas that leave an undersized ISR to the ELR. They keep all committed records, because nothing is committed until the ISR
-    /// recovers.
+    /// Adds replicas that leave an undersized ISR to the ELR. They keep all committed records,
+    /// because nothing is committed until the ISR recovers.
     fn update_elr(&mut self, min_in_sync: usize) {
         let target = &mut self.target;
         if target.isr.len() >= min_in_sync {
@@ -361,40 +439,56 @@ impl<'a> PartitionChange<'a> {
         }
         let left = self.current.isr.iter().filter(|id| !self.current.elr.contains(id));
         target.elr.extend(left);
-        target.elr.retain(|id| !target.isr.contains(id) && self.lost != Some(*id) && target.replicas.contains(id));
+        target.elr.retain(|id| {
+            !target.isr.contains(id) && self.lost != Some(*id) && target.replicas.contains(id)
+        });
         if target.isr.is_empty()
             && let Some(last) = self.current.isr.first()
         {
             target.last_known_elr = vec![*last];
         }
-        target.last_known_elr.retain(|id| target.replicas.contains(id) && !target.emptied.contains(id));
-        // If the successor dropped out, choose the next candidate, or else the original last leader.
+        target
+            .last_known_elr
+            .retain(|id| target.replicas.contains(id) && !target.emptied.contains(id));
+        // If the successor dropped out, choose the next candidate, or else the original last
+        // leader.
         if target.last_known_elr.is_empty() && self.current.heir().is_some() {
             let next = self.successor_candidates().chain(self.by_last_in_sync()).next();
             next.into_iter().for_each(|next| self.set_successor(next));
         }
     }
 
-    /// Returns the active replicas, starting with the one that the metadata suggests has the most records. A replica that a reassignment
-    /// has just added ranks last. May repeat a replica.
+    /// Returns the active replicas, starting with the one that the metadata suggests has the most
+    /// records. A replica that a reassignment has just added ranks last. May repeat a replica.
     fn unclean_candidates(&self, elector: &Elector<'_>) -> Vec<BrokerId> {
-        let mut active: Vec<BrokerId> = self.by_last_in_sync().filter(|id| elector.active.contains(id)).collect();
+        let mut active: Vec<BrokerId> =
+            self.by_last_in_sync().filter(|id| elector.active.contains(id)).collect();
         let Partition { adding, left, emptied, bare, .. } = &self.target;
-        let is_new = |id| adding.contains(&id) && !left.contains(&id) && !self.current.isr.contains(&id);
-        // Old replicas rank above new ones only if the last ISR member is among them. Any other replica that has lost records may have lost
-        // all of them, because empty logs are tracked only while there is no leader.
+        let is_new =
+            |id| adding.contains(&id) && !left.contains(&id) && !self.current.isr.contains(&id);
+        // Old replicas rank above new ones only if the last ISR member is among them. Any other
+        // replica that has lost records may have lost all of them, because empty logs are tracked
+        // only while there is no leader.
         let last = self.current.isr.iter().chain(left).next();
-        let is_last_available = last.is_some_and(|last| elector.active.contains(last) && !bare.contains(last));
-        active.order_by_key(|id| (is_last_available && is_new(*id), emptied.iter().position(|other| other == id)));
+        let is_last_available =
+            last.is_some_and(|last| elector.active.contains(last) && !bare.contains(last));
+        active.order_by_key(|id| {
+            (is_last_available && is_new(*id), emptied.iter().position(|other| other == id))
+        });
         active
     }
 
     fn elect_leader(&mut self, elector: &Elector<'_>) {
-        let unclean_candidate = self.unclean.and_then(|reports| choose_leader(&self.target, &self.unclean_candidates(elector), reports));
+        let unclean_candidate = self.unclean.and_then(|reports| {
+            choose_leader(&self.target, &self.unclean_candidates(elector), reports)
+        });
         let target = &mut self.target;
         let is_in_sync = |id: &BrokerId| target.isr.contains(id) && elector.active.contains(id);
-        let first = |predicate: &dyn Fn(&BrokerId) -> bool| target.replicas.iter().copied().find(|id| predicate(id));
-        let preferred = target.replicas.first().copied().filter(|id| self.preferred && is_in_sync(id));
+        let first = |predicate: &dyn Fn(&BrokerId) -> bool| {
+            target.replicas.iter().copied().find(|id| predicate(id))
+        };
+        let preferred =
+            target.replicas.first().copied().filter(|id| self.preferred && is_in_sync(id));
         let present = target.leader.filter(is_in_sync);
         let last = target.leader.filter(|id| target.isr.contains(id) && elector.alive.contains(id));
         if let Some(leader) = preferred.or(present).or_else(|| first(&is_in_sync)).or(last) {
@@ -402,21 +496,25 @@ impl<'a> PartitionChange<'a> {
             return;
         }
         if let Some(leader) = first(&|id| target.elr.contains(id) && elector.active.contains(id)) {
-            // Nothing was committed since the new leader left the ISR, so the remaining ISR members have no additional committed records.
+            // Nothing was committed since the new leader left the ISR, so the remaining ISR members
+            // have no additional committed records.
             target.elr.append(&mut std::mem::replace(&mut target.isr, vec![leader]));
             target.elr.retain(|id| *id != leader);
             target.leader = Some(leader);
             return;
         }
-        let is_known = |id: &BrokerId| target.last_known_elr.contains(id) && elector.active.contains(id);
-        let last_known = first(&is_known).filter(|_| target.isr.is_empty() && target.elr.is_empty());
+        let is_known =
+            |id: &BrokerId| target.last_known_elr.contains(id) && elector.active.contains(id);
+        let last_known =
+            first(&is_known).filter(|_| target.isr.is_empty() && target.elr.is_empty());
         target.leader = last_known.or(unclean_candidate);
         if let Some(leader) = target.leader {
             target.isr = vec![leader];
             target.elr.clear();
             target.last_known_elr.clear();
-            // `emptied` describes losses relative to the last leader's log, so clear it if another replica is elected. A successor that is
-            // named and elected in one step keeps the list, because the last leader has only just reported its empty log.
+            // `emptied` describes losses relative to the last leader's log, so clear it if another
+            // replica is elected. A successor that is named and elected in one step keeps the list,
+            // because the last leader has only just reported its empty log.
             if last_known.is_none() || self.current.heir().is_some() {
                 target.emptied.clear();
             }

@@ -11,17 +11,20 @@ use super::access::{CredentialChange, QuotaChange};
 /// A request to the controller.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// Registers a broker process. It is fenced until [`Command::UnfenceBroker`]. Registering the same process again keeps its epoch.
+    /// Registers a broker process. It is fenced until [`Command::UnfenceBroker`]. Registering the
+    /// same process again keeps its epoch.
     RegisterBroker(Registration),
     /// Makes a broker electable, once it is sending heartbeats and has caught up with the metadata.
     UnfenceBroker(BrokerRef),
-    /// Fences a broker that has stopped or missed its heartbeats, and elects other leaders for its partitions.
+    /// Fences a broker that has stopped or missed its heartbeats, and elects other leaders for its
+    /// partitions.
     FenceBroker(BrokerRef),
     /// Starts a controlled shutdown, which moves leadership to other brokers where possible.
     BeginShutdown(BrokerRef),
     /// Cancels a controlled shutdown.
     EndShutdown(BrokerRef),
-    /// Removes a broker from the cluster. If it is still running, its requests are rejected from then on.
+    /// Removes a broker from the cluster. If it is still running, its requests are rejected from
+    /// then on.
     UnregisterBroker {
         /// The broker id.
         broker: BrokerId,
@@ -40,9 +43,11 @@ pub enum Command {
         /// Whether a reassignment may change the replication factor.
         replication_may_change: bool,
     },
-    /// Moves leadership back to brokers that lead too few of the partitions for which they are the preferred leader.
+    /// Moves leadership back to brokers that lead too few of the partitions for which they are the
+    /// preferred leader.
     BalanceLeaders,
-    /// Changes nothing. A successful reply proves that the replying node is still the active controller.
+    /// Changes nothing. A successful reply proves that the replying node is still the active
+    /// controller.
     Confirm,
     /// Creates topics.
     CreateTopics {
@@ -55,7 +60,8 @@ pub enum Command {
     DeleteTopics {
         /// The topics.
         topics: Vec<TopicKey>,
-        /// Whether the caller authenticated with the cluster's inter-broker secret, which exempts it from `delete.topic.enable`.
+        /// Whether the caller authenticated with the cluster's inter-broker secret, which exempts
+        /// it from `delete.topic.enable`.
         by_operator: bool,
     },
     /// Adds partitions to topics.
@@ -76,7 +82,8 @@ pub enum Command {
     ElectLeaders {
         /// The type of election.
         election: Election,
-        /// Topic names and partition indexes. `None` selects all partitions, and omits those that need no election from the reply.
+        /// Topic names and partition indexes. `None` selects all partitions, and omits those that
+        /// need no election from the reply.
         partitions: Option<Vec<(String, i32)>>,
     },
     /// Allocates a block of producer ids to one broker.
@@ -85,10 +92,12 @@ pub enum Command {
     AlterCredentials {
         /// The changes.
         changes: Vec<CredentialChange>,
-        /// Whether this is a retry that a previous controller may have applied. Deleting a missing credential then succeeds.
+        /// Whether this is a retry that a previous controller may have applied. Deleting a missing
+        /// credential then succeeds.
         is_sent_again: bool,
     },
-    /// Sets these credentials only if the cluster has none. Every broker that is configured with an initial user may send this.
+    /// Sets these credentials only if the cluster has none. Every broker that is configured with an
+    /// initial user may send this.
     MakeFirstUser(Vec<CredentialChange>),
     /// Changes client quotas (KIP-546).
     AlterQuotas {
@@ -104,17 +113,22 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether the controller must confirm its leadership before replying, even if the command produces no metadata records.
+    /// Whether the controller must confirm its leadership before replying, even if the command
+    /// produces no metadata records.
     ///
-    /// The caller takes such a reply (for example "the topic already exists") as the current state, which a deposed controller does not
-    /// know. The controller confirms its leadership by committing an empty entry.
+    /// The caller takes such a reply (for example "the topic already exists") as the current state,
+    /// which a deposed controller does not know. The controller confirms its leadership by
+    /// committing an empty entry.
     pub fn vouches_for_state(&self) -> bool {
         match self {
             Command::AlterConfigs { validate_only, .. }
             | Command::AlterQuotas { validate_only, .. }
             | Command::CreatePartitions { validate_only, .. } => !validate_only,
-            // Automatic topic creation (`sending` is `None`) needs no confirmation, because it is repeated until the topic exists.
-            Command::CreateTopics { topics, validate_only } => !validate_only && topics.iter().any(|topic| topic.sending.is_some()),
+            // Automatic topic creation (`sending` is `None`) needs no confirmation, because it is
+            // repeated until the topic exists.
+            Command::CreateTopics { topics, validate_only } => {
+                !validate_only && topics.iter().any(|topic| topic.sending.is_some())
+            }
             Command::Confirm
             | Command::Reassign { .. }
             | Command::ElectLeaders { .. }
@@ -143,23 +157,27 @@ impl Command {
 pub enum LogCondition {
     /// Intact: no log has lost records since the broker ran under this broker epoch.
     ///
-    /// If the broker has since been unfenced under a later epoch, the controller treats the logs as a restored backup that lacks records.
+    /// If the broker has since been unfenced under a later epoch, the controller treats the logs as
+    /// a restored backup that lacks records.
     Whole(BrokerEpoch),
-    /// Unverified: some logs may have lost their tails. The broker is removed from every ISR and ELR.
+    /// Unverified: some logs may have lost their tails. The broker is removed from every ISR and
+    /// ELR.
     Unsure,
-    /// All logs are lost, because the disk is new. The broker is removed from every ISR and ELR, and cannot be elected as a last known
-    /// leader.
+    /// All logs are lost, because the disk is new. The broker is removed from every ISR and ELR,
+    /// and cannot be elected as a last known leader.
     Gone,
-    /// Truncated: these partitions lack committed records. The broker is removed from their ISRs and ELRs, and cannot be elected as their
-    /// last known leader.
+    /// Truncated: these partitions lack committed records. The broker is removed from their ISRs
+    /// and ELRs, and cannot be elected as their last known leader.
     ///
     /// A broker reports this by registering again after it has opened its logs.
     Short(Vec<(TopicId, PartitionIndex)>),
-    /// Empty: these partitions have no records, possibly because of a power failure. If the broker is the last known leader of one, the
-    /// controller names another replica to be elected in its place.
+    /// Empty: these partitions have no records, possibly because of a power failure. If the broker
+    /// is the last known leader of one, the controller names another replica to be elected in its
+    /// place.
     ///
-    /// A broker reports this by registering again after it has opened its logs. If it repeats the report while it is unfenced, the
-    /// controller stops waiting for that replica and chooses among the active ones.
+    /// A broker reports this by registering again after it has opened its logs. If it repeats the
+    /// report while it is unfenced, the controller stops waiting for that replica and chooses among
+    /// the active ones.
     Bare(Vec<(TopicId, PartitionIndex)>),
 }
 
@@ -180,7 +198,8 @@ pub struct Registration {
     pub internal: Option<(String, u16)>,
     /// The broker's rack.
     pub rack: Option<String>,
-    /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does not report it.
+    /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does
+    /// not report it.
     pub min_in_sync: Option<u32>,
 }
 
@@ -235,8 +254,8 @@ pub enum Replication {
     Default,
     /// This factor. Creation fails if there are fewer brokers.
     Exactly(i16),
-    /// This factor, capped at the cluster size. The size includes brokers that the controller expects but that have not registered yet, so
-    /// creation fails until enough of them have.
+    /// This factor, capped at the cluster size. The size includes brokers that the controller
+    /// expects but that have not registered yet, so creation fails until enough of them have.
     AtMost(i16),
 }
 
@@ -258,30 +277,35 @@ pub struct NewTopic {
     pub partitions: Option<i32>,
     /// The replication factor.
     pub replication: Replication,
-    /// A manual replica assignment. If it is not empty, `partitions` and `replication` must have their defaults.
+    /// A manual replica assignment. If it is not empty, `partitions` and `replication` must have
+    /// their defaults.
     pub assignments: Vec<Assignment>,
     /// The topic configs. A null value is rejected.
     pub settings: Vec<(String, Option<String>)>,
-    /// Identifies the client request and its attempt, so that a retry is recognized. `None` if it need not be, as in automatic creation.
+    /// Identifies the client request and its attempt, so that a retry is recognized. `None` if it
+    /// need not be, as in automatic creation.
     pub sending: Option<RequestAttempt>,
 }
 
 /// One attempt to forward a CreateTopics request to the controller.
 ///
-/// After a controller failover the outcome is unknown, and the request is retried. Topic ids are derived from the request id, so the new
-/// controller can tell that an existing topic was created by this same request.
+/// After a controller failover the outcome is unknown, and the request is retried. Topic ids are
+/// derived from the request id, so the new controller can tell that an existing topic was created
+/// by this same request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestAttempt {
     /// The request id, which is the same in all attempts.
     pub request: Uuid,
-    /// The number of earlier attempts. It gives a new id to a topic that was deleted between two attempts.
+    /// The number of earlier attempts. It gives a new id to a topic that was deleted between two
+    /// attempts.
     pub earlier_count: u16,
     /// The index of the topic in the request.
     pub item: u16,
 }
 
 impl RequestAttempt {
-    /// Returns the id of the new topic: 12 bytes of the request id, then the attempt number and the topic's index.
+    /// Returns the id of the new topic: 12 bytes of the request id, then the attempt number and the
+    /// topic's index.
     pub fn topic_id(&self) -> TopicId {
         let mut bytes = self.request.to_bytes();
         let [a, b] = self.earlier_count.to_be_bytes();

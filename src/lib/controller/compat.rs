@@ -6,9 +6,10 @@ use crate::types::Tick;
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use super::{
-    BrokerRef as BrokerLife, ConfigUpdate as Change, ControllerError as Refusal, CredentialError as CredentialRefusal,
-    DecisionContext as Rules, IsrChangeResult as IsrAnswer, LogCondition as Logs, NewPartitions as MorePartitions,
-    PartitionsAdded as Grown, RequestAttempt as Sending, SilentBroker as Silent,
+    BrokerRef as BrokerLife, ConfigUpdate as Change, ControllerError as Refusal,
+    CredentialError as CredentialRefusal, DecisionContext as Rules, IsrChangeResult as IsrAnswer,
+    LogCondition as Logs, NewPartitions as MorePartitions, PartitionsAdded as Grown,
+    RequestAttempt as Sending, SilentBroker as Silent,
 };
 
 impl Leases {

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::config::share::ShareConfig;
-use crate::config::{self, BrokerConfig, ConfigError, GroupConsumerConfig, Key, Kind, Layers, Scope, Settings};
+use crate::config::{
+    self, BrokerConfig, ConfigError, GroupConsumerConfig, Key, Kind, Layers, Scope, Settings,
+};
 use crate::types::limits::TEXT_BYTES_MAX;
 
 use super::command::{ConfigChange, ConfigUpdate, Operation, Resource};
@@ -21,13 +23,17 @@ pub(super) fn alter(
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Vec<(Resource, Result<Altered, ControllerError>)> {
-    reject_duplicates(changes, |change| change.resource.clone(), |change| describe(&change.resource))
-        .into_iter()
-        .map(|(resource, change)| {
-            let altered = change.and_then(|change| alter_resource(image, change, cx, records));
-            (resource, altered)
-        })
-        .collect()
+    reject_duplicates(
+        changes,
+        |change| change.resource.clone(),
+        |change| describe(&change.resource),
+    )
+    .into_iter()
+    .map(|(resource, change)| {
+        let altered = change.and_then(|change| alter_resource(image, change, cx, records));
+        (resource, altered)
+    })
+    .collect()
 }
 
 fn describe(resource: &Resource) -> String {
@@ -59,30 +65,49 @@ fn alter_resource(
         check_defaults(image, resource, &after, cx).map_err(ControllerError::BrokerConfig)?;
     }
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
-    let changed: Vec<&String> = names.into_iter().filter(|name| before.get(*name) != after.get(*name)).collect();
+    let changed: Vec<&String> =
+        names.into_iter().filter(|name| before.get(*name) != after.get(*name)).collect();
     if let Resource::Group(_) = resource {
-        // Check only the changed keys. Others may have been set while the broker's limits were wider.
+        // Check only the changed keys. Others may have been set while the broker's limits were
+        // wider.
         let set = changed.iter().filter_map(|name| Some((name, after.get(*name)?)));
-        set.into_iter().try_for_each(|(name, value)| cx.config.group_consumer.check(name, value))?;
+        set.into_iter()
+            .try_for_each(|(name, value)| cx.config.group_consumer.check(name, value))?;
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: cx.fixed };
-        let together = |own| GroupConsumerConfig::check_together(&layers, own).and_then(|()| ShareConfig::check(&layers, own));
+        let together = |own| {
+            GroupConsumerConfig::check_together(&layers, own)
+                .and_then(|()| ShareConfig::check(&layers, own))
+        };
         if together(&after) != together(before) {
             together(&after)?;
         }
     }
-    records.extend(changed.into_iter().map(|name| config_record(image, resource, name, after.get(name).cloned())));
+    records.extend(
+        changed
+            .into_iter()
+            .map(|name| config_record(image, resource, name, after.get(name).cloned())),
+    );
     Ok(Altered)
 }
 
-/// Checks that the resulting config is consistent for every registered broker, and for one that joins later. An error that existed before
-/// the change is ignored.
-fn check_defaults(image: &ClusterImage, resource: &Resource, after: &Settings, cx: &DecisionContext<'_>) -> Result<(), ConfigError> {
+/// Checks that the resulting config is consistent for every registered broker, and for one that
+/// joins later. An error that existed before the change is ignored.
+fn check_defaults(
+    image: &ClusterImage,
+    resource: &Resource,
+    after: &Settings,
+    cx: &DecisionContext<'_>,
+) -> Result<(), ConfigError> {
     let none = Settings::new();
     let nodes = image.brokers().map(|broker| Some(Resource::Broker(broker.id))).chain([None]);
     for node in nodes {
         let cluster = image.settings(&Resource::Cluster);
-        let current = Layers { node: node.as_ref().map_or(&none, |node| image.settings(node)), cluster, fixed: cx.fixed };
+        let current = Layers {
+            node: node.as_ref().map_or(&none, |node| image.settings(node)),
+            cluster,
+            fixed: cx.fixed,
+        };
         let proposed = match resource {
             Resource::Cluster => Layers { cluster: after, ..current },
             _ if node.as_ref() == Some(resource) => Layers { node: after, ..current },
@@ -96,22 +121,33 @@ fn check_defaults(image: &ClusterImage, resource: &Resource, after: &Settings, c
     Ok(())
 }
 
-fn config_record(image: &ClusterImage, resource: &Resource, name: &str, value: Option<String>) -> Record {
+fn config_record(
+    image: &ClusterImage,
+    resource: &Resource,
+    name: &str,
+    value: Option<String>,
+) -> Record {
     let name = name.to_owned();
     match resource {
         Resource::Topic(topic) => {
             let topic = image.topic(topic).expect("check_resource saw it in the same image").id;
             Record::TopicSetting { topic, name, value }
         }
-        Resource::Broker(_) | Resource::Cluster | Resource::Group(_) => Record::Setting { resource: resource.clone(), name, value },
+        Resource::Broker(_) | Resource::Cluster | Resource::Group(_) => {
+            Record::Setting { resource: resource.clone(), name, value }
+        }
     }
 }
 
 fn check_resource(image: &ClusterImage, resource: &Resource) -> Result<(), ControllerError> {
     match resource {
         Resource::Topic(name) if name.is_empty() => Err(ControllerError::NoName { what: "topic" }),
-        Resource::Topic(name) if image.topic(name).is_none() => Err(ControllerError::UnknownTopic { name: name.clone() }),
-        Resource::Broker(id) if image.broker(*id).is_none() => Err(ControllerError::UnknownBroker { id: *id }),
+        Resource::Topic(name) if image.topic(name).is_none() => {
+            Err(ControllerError::UnknownTopic { name: name.clone() })
+        }
+        Resource::Broker(id) if image.broker(*id).is_none() => {
+            Err(ControllerError::UnknownBroker { id: *id })
+        }
         Resource::Group(name) if name.is_empty() => Err(ControllerError::NoName { what: "group" }),
         Resource::Topic(_) | Resource::Broker(_) | Resource::Cluster | Resource::Group(_) => Ok(()),
     }
@@ -151,12 +187,16 @@ fn apply_operations(
             Operation::Append(value) => {
                 let mut items = current_items(image, resource, name, "APPEND", cx)?;
                 let mut existing: BTreeSet<String> = items.iter().cloned().collect();
-                items.extend(split_list(value.as_ref().ok_or_else(null)?).filter(|item| existing.insert(item.clone())));
+                items.extend(
+                    split_list(value.as_ref().ok_or_else(null)?)
+                        .filter(|item| existing.insert(item.clone())),
+                );
                 check_value(resource, name, &items.join(","))?;
                 settings.insert(name.clone(), items.join(","));
             }
             Operation::Subtract(value) => {
-                let removed: BTreeSet<String> = split_list(value.as_ref().ok_or_else(null)?).collect();
+                let removed: BTreeSet<String> =
+                    split_list(value.as_ref().ok_or_else(null)?).collect();
                 let mut items = current_items(image, resource, name, "SUBTRACT", cx)?;
                 items.retain(|item| !removed.contains(item));
                 check_value(resource, name, &items.join(","))?;
@@ -167,10 +207,14 @@ fn apply_operations(
     Ok(settings)
 }
 
-fn replace_all(resource: &Resource, pairs: &[(String, Option<String>)]) -> Result<Settings, ControllerError> {
+fn replace_all(
+    resource: &Resource,
+    pairs: &[(String, Option<String>)],
+) -> Result<Settings, ControllerError> {
     let mut settings = Settings::new();
     for (name, value) in pairs {
-        let value = value.as_ref().ok_or_else(|| ControllerError::NullValue { name: name.clone() })?;
+        let value =
+            value.as_ref().ok_or_else(|| ControllerError::NullValue { name: name.clone() })?;
         check_value(resource, name, value)?;
         if settings.insert(name.clone(), value.clone()).is_some() {
             return Err(ControllerError::Twice { what: format!("Config key '{name}'") });
@@ -181,15 +225,19 @@ fn replace_all(resource: &Resource, pairs: &[(String, Option<String>)]) -> Resul
 
 fn lookup_key(resource: &Resource, name: &str) -> Result<&'static Key, ControllerError> {
     let scope = scope(resource);
-    Ok(config::accepted_key(scope, name).ok_or_else(|| ConfigError::Unknown { scope, name: name.to_owned() })?)
+    Ok(config::accepted_key(scope, name)
+        .ok_or_else(|| ConfigError::Unknown { scope, name: name.to_owned() })?)
 }
 
 fn check_value(resource: &Resource, name: &str, value: &str) -> Result<(), ControllerError> {
     let key = lookup_key(resource, name)?;
-    // Repeated appends could otherwise build a value that is too long for old versions of DescribeConfigs.
+    // Repeated appends could otherwise build a value that is too long for old versions of
+    // DescribeConfigs.
     if value.len() > TEXT_BYTES_MAX {
         let allowed = format!("Value must have at most {TEXT_BYTES_MAX} bytes");
-        return Err(ConfigError::NotAllowed { name: key.name, value: value.to_owned(), allowed }.into());
+        return Err(
+            ConfigError::NotAllowed { name: key.name, value: value.to_owned(), allowed }.into()
+        );
     }
     if key.scope == Scope::Broker {
         if !key.dynamic {
@@ -199,8 +247,13 @@ fn check_value(resource: &Resource, name: &str, value: &str) -> Result<(), Contr
             return Err(ControllerError::OfAllNodes { name: key.name });
         }
         if *resource == Resource::Cluster && name == config::cordon::KEY {
-            let allowed = "It must be set for a single broker, not as a cluster-wide default".to_owned();
-            return Err(ControllerError::BrokerConfig(ConfigError::NotAllowed { name: key.name, value: value.to_owned(), allowed }));
+            let allowed =
+                "It must be set for a single broker, not as a cluster-wide default".to_owned();
+            return Err(ControllerError::BrokerConfig(ConfigError::NotAllowed {
+                name: key.name,
+                value: value.to_owned(),
+                allowed,
+            }));
         }
         return key.check(value).map(|_| ()).map_err(ControllerError::BrokerConfig);
     }
@@ -228,10 +281,17 @@ fn current_items(
     let none = Settings::new();
     let value = match resource {
         Resource::Topic(_) | Resource::Group(_) => {
-            let layers = Layers { node: &none, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed };
+            let layers = Layers {
+                node: &none,
+                cluster: image.settings(&Resource::Cluster),
+                fixed: cx.fixed,
+            };
             layers.own(key, own)
         }
-        Resource::Broker(_) => Layers { node: own, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed }.broker(key),
+        Resource::Broker(_) => {
+            Layers { node: own, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed }
+                .broker(key)
+        }
         Resource::Cluster => Layers { node: &none, cluster: own, fixed: cx.fixed }.broker(key),
     };
     Ok(value.map_or(Vec::new(), |value| split_list(&value.to_string()).collect()))

@@ -1,6 +1,7 @@
 //! What the controller's connections reveal about the brokers.
 //!
-//! After an outage, the metadata still lists every broker as active. Only its connections tell the controller which of them have returned.
+//! After an outage, the metadata still lists every broker as active. Only its connections tell the
+//! controller which of them have returned.
 
 use std::collections::BTreeMap;
 
@@ -33,29 +34,45 @@ pub(crate) enum Liveness {
 impl Contacts {
     /// Takes the metadata at its word: the brokers that are not fenced are connected.
     pub(super) fn assumed(image: &ClusterImage) -> Contacts {
-        let contact = |broker: &Broker| Contact { incarnation: broker.incarnation, is_connected: !broker.fenced };
+        let contact = |broker: &Broker| Contact {
+            incarnation: broker.incarnation,
+            is_connected: !broker.fenced,
+        };
         Contacts(image.brokers().map(|broker| (broker.id, contact(broker))).collect_map())
     }
 
     pub(crate) fn liveness(&self, broker: &Broker) -> Liveness {
         match self.0.get(&broker.id).filter(|contact| contact.is_connected) {
             None => Liveness::Unreachable,
-            Some(contact) if contact.incarnation == broker.incarnation && broker.is_active() => Liveness::Serving,
+            Some(contact) if contact.incarnation == broker.incarnation && broker.is_active() => {
+                Liveness::Serving
+            }
             Some(_) => Liveness::Reachable,
         }
     }
 
-    /// Returns the liveness of every registered broker, after `changed` has replaced its entry in `image`.
-    pub(super) fn liveness_after(&self, image: &ClusterImage, changed: &Broker) -> BTreeMap<BrokerId, Liveness> {
-        let mut all: BTreeMap<BrokerId, Liveness> = image.brokers().map(|broker| (broker.id, self.liveness(broker))).collect_map();
+    /// Returns the liveness of every registered broker, after `changed` has replaced its entry in
+    /// `image`.
+    pub(super) fn liveness_after(
+        &self,
+        image: &ClusterImage,
+        changed: &Broker,
+    ) -> BTreeMap<BrokerId, Liveness> {
+        let mut all: BTreeMap<BrokerId, Liveness> =
+            image.brokers().map(|broker| (broker.id, self.liveness(broker))).collect_map();
         // Only a broker's own heartbeat makes it active.
-        all.insert(changed.id, if changed.is_active() { Liveness::Serving } else { self.liveness(changed) });
+        all.insert(
+            changed.id,
+            if changed.is_active() { Liveness::Serving } else { self.liveness(changed) },
+        );
         all
     }
 
-    /// Whether a fenced broker may be about to serve. That holds unless the controller has seen its latest process serve and fail.
+    /// Whether a fenced broker may be about to serve. That holds unless the controller has seen its
+    /// latest process serve and fail.
     pub(crate) fn may_be_starting(&self, broker: &Broker) -> bool {
-        let was_seen = self.0.get(&broker.id).is_some_and(|contact| contact.incarnation == broker.incarnation);
+        let was_seen =
+            self.0.get(&broker.id).is_some_and(|contact| contact.incarnation == broker.incarnation);
         let has_served = broker.served_epoch == Some(broker.epoch);
         broker.fenced && !(was_seen && has_served)
     }

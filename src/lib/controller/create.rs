@@ -4,7 +4,9 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, Placement, TopicName, limits};
+use crate::types::{
+    BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, Placement, TopicName, limits,
+};
 
 use super::capacity::Capacity;
 use super::command::{Assignment, NewPartitions, NewTopic, Replication, Resource};
@@ -17,30 +19,50 @@ use super::reply::{Created, PartitionsAdded};
 impl NewTopic {
     /// Returns the parameters for a topic that is created automatically.
     ///
-    /// Ordinary topics get the broker's defaults. Internal topics are compacted, have their own segment size, and have their replication
-    /// factor capped at the cluster size.
+    /// Ordinary topics get the broker's defaults. Internal topics are compacted, have their own
+    /// segment size, and have their replication factor capped at the cluster size.
     pub fn on_demand(name: &str, config: &BrokerConfig) -> NewTopic {
         let (partitions, replicas, segment_bytes) = match name {
-            "__consumer_offsets" => (config.offsets_topic_partitions, config.offsets_topic_replication, config.offsets_topic_segment_bytes),
-            "__transaction_state" => {
-                (config.transactions_topic_partitions, config.transactions_topic_replication, config.transactions_topic_segment_bytes)
-            }
+            "__consumer_offsets" => (
+                config.offsets_topic_partitions,
+                config.offsets_topic_replication,
+                config.offsets_topic_segment_bytes,
+            ),
+            "__transaction_state" => (
+                config.transactions_topic_partitions,
+                config.transactions_topic_replication,
+                config.transactions_topic_segment_bytes,
+            ),
             _ => {
                 let partitions = None;
                 let replication = Replication::Default;
                 let name = name.to_owned();
                 let assignments = Vec::new();
                 let settings = Vec::new();
-                return NewTopic { name, partitions, replication, assignments, settings, sending: None };
+                return NewTopic {
+                    name,
+                    partitions,
+                    replication,
+                    assignments,
+                    settings,
+                    sending: None,
+                };
             }
         };
         let setting = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
         let segment_bytes = segment_bytes.max(1 << 20).to_string();
-        let mut settings =
-            vec![setting("cleanup.policy", "compact"), setting("compression.type", "producer"), setting("segment.bytes", &segment_bytes)];
+        let mut settings = vec![
+            setting("cleanup.policy", "compact"),
+            setting("compression.type", "producer"),
+            setting("segment.bytes", &segment_bytes),
+        ];
         if name == "__transaction_state" {
-            // The outcome of a transaction must never depend on a single disk, whatever the defaults for other topics are.
-            settings.push(setting("min.insync.replicas", &config.transactions_topic_min_isr.to_string()));
+            // The outcome of a transaction must never depend on a single disk, whatever the
+            // defaults for other topics are.
+            settings.push(setting(
+                "min.insync.replicas",
+                &config.transactions_topic_min_isr.to_string(),
+            ));
             settings.push(setting("unclean.leader.election.enable", "false"));
         }
         NewTopic {
@@ -61,21 +83,39 @@ pub(super) fn topics(
     cx: &mut DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Vec<(String, Result<Created, ControllerError>)> {
-    let requested = topics.iter().fold(0usize, |sum, topic| sum.saturating_add(requested_partitions(topic, cx.config)));
+    let requested = topics
+        .iter()
+        .fold(0usize, |sum, topic| sum.saturating_add(requested_partitions(topic, cx.config)));
     let mut placement = image.placement();
     let mut capacity = Capacity::of(image);
     let by_metric_name = TopicsByMetricName::new();
     let spelling = |name: &str| (name.to_ascii_lowercase(), name.to_owned());
-    let mut spellings: Option<BTreeMap<_, _>> =
-        cx.folds_case.then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect_map());
+    let mut spellings: Option<BTreeMap<_, _>> = cx
+        .folds_case
+        .then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect_map());
     reject_duplicates(topics, |topic| topic.name.clone(), |topic| format!("Topic '{}'", topic.name))
         .into_iter()
         .map(|(name, topic)| {
-            let other = spellings.as_ref().and_then(|all| all.get(&name.to_ascii_lowercase())).filter(|other| **other != name);
+            let other = spellings
+                .as_ref()
+                .and_then(|all| all.get(&name.to_ascii_lowercase()))
+                .filter(|other| **other != name);
             let created = topic.and_then(|topic| match other {
-                _ if requested > limits::PARTITIONS_PER_REQUEST_MAX => Err(ControllerError::TooManyPartitions { asked: requested }),
-                Some(other) => Err(ControllerError::SameFolders { name: name.clone(), other: other.clone() }),
-                None => create_topic(image, topic, &by_metric_name, &mut placement, &mut capacity, cx, records),
+                _ if requested > limits::PARTITIONS_PER_REQUEST_MAX => {
+                    Err(ControllerError::TooManyPartitions { asked: requested })
+                }
+                Some(other) => {
+                    Err(ControllerError::SameFolders { name: name.clone(), other: other.clone() })
+                }
+                None => create_topic(
+                    image,
+                    topic,
+                    &by_metric_name,
+                    &mut placement,
+                    &mut capacity,
+                    cx,
+                    records,
+                ),
             });
             if let (Some(all), Ok(_)) = (&mut spellings, &created) {
                 all.extend([spelling(&name)]);
@@ -87,7 +127,11 @@ pub(super) fn topics(
 
 fn requested_partitions(topic: &NewTopic, config: &BrokerConfig) -> usize {
     let count = topic.partitions.unwrap_or(config.num_partitions);
-    if topic.assignments.is_empty() { usize::try_from(count).unwrap_or(0) } else { topic.assignments.len() }
+    if topic.assignments.is_empty() {
+        usize::try_from(count).unwrap_or(0)
+    } else {
+        topic.assignments.len()
+    }
 }
 
 fn create_topic(
@@ -99,7 +143,10 @@ fn create_topic(
     cx: &mut DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Result<Created, ControllerError> {
-    if let Some(existing) = image.topic(&topic.name).filter(|existing| topic.sending.is_some_and(|sending| sending.has_made(existing.id))) {
+    if let Some(existing) = image
+        .topic(&topic.name)
+        .filter(|existing| topic.sending.is_some_and(|sending| sending.has_made(existing.id)))
+    {
         return Ok(already_created(existing));
     }
     let name = validate_name(image, &topic.name, by_metric_name)?;
@@ -116,20 +163,40 @@ fn create_topic(
     {
         lower_min_isr(&mut settings, replicas.len());
     }
-    let partitions =
-        (0..).zip(&placed).map(|(index, replicas)| new_partition(image, index, replicas, placement)).collect::<Result<Vec<_>, _>>()?;
-    let reserved = image.annotations().reserved_topic_ids.iter().find(|(_, reserved)| *reserved == name).map(|(id, _)| *id);
-    let id = reserved.or(topic.sending.map(|sending| sending.topic_id())).unwrap_or_else(|| (cx.new_id)());
+    let partitions = (0..)
+        .zip(&placed)
+        .map(|(index, replicas)| new_partition(image, index, replicas, placement))
+        .collect::<Result<Vec<_>, _>>()?;
+    let reserved = image
+        .annotations()
+        .reserved_topic_ids
+        .iter()
+        .find(|(_, reserved)| *reserved == name)
+        .map(|(id, _)| *id);
+    let id = reserved
+        .or(topic.sending.map(|sending| sending.topic_id()))
+        .unwrap_or_else(|| (cx.new_id)());
     records.push(Record::Topic { name, id });
-    records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition { topic: id, index, partition }));
-    let set = settings.iter().map(|(name, value)| Record::TopicSetting { topic: id, name: name.clone(), value: Some(value.clone()) });
+    records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition {
+        topic: id,
+        index,
+        partition,
+    }));
+    let set = settings.iter().map(|(name, value)| Record::TopicSetting {
+        topic: id,
+        name: name.clone(),
+        value: Some(value.clone()),
+    });
     records.extend(set);
-    let partitions_count = i32::try_from(placed.len()).expect("at most PARTITIONS_PER_REQUEST_MAX are made at once");
-    let replicas_count = placed.first().map_or(0, |replicas| i16::try_from(replicas.len()).unwrap_or(i16::MAX));
+    let partitions_count =
+        i32::try_from(placed.len()).expect("at most PARTITIONS_PER_REQUEST_MAX are made at once");
+    let replicas_count =
+        placed.first().map_or(0, |replicas| i16::try_from(replicas.len()).unwrap_or(i16::MAX));
     Ok(Created { id, partitions_count, replicas_count, settings })
 }
 
-/// Lowers `min.insync.replicas` for a topic with a capped replication factor. With two replicas, every write would otherwise need both.
+/// Lowers `min.insync.replicas` for a topic with a capped replication factor. With two replicas,
+/// every write would otherwise need both.
 fn lower_min_isr(settings: &mut Settings, replicas_count: usize) {
     if let Some(min) = settings.get_mut("min.insync.replicas") {
         *min = min_isr_with_spare(min.parse().unwrap_or(usize::MAX), replicas_count).to_string();
@@ -152,26 +219,38 @@ fn already_created(topic: &Topic) -> Created {
     }
 }
 
-/// Returns the initial state of a partition. All active replicas are in the ISR, because the log is empty.
+/// Returns the initial state of a partition. All active replicas are in the ISR, because the log is
+/// empty.
 fn new_partition(
     image: &ClusterImage,
     index: i32,
     replicas: &[BrokerId],
     placement: &Placement<'_>,
 ) -> Result<(PartitionIndex, Partition), ControllerError> {
-    let isr: Vec<BrokerId> = replicas.iter().copied().filter(|id| placement.is_active(*id)).collect();
+    let isr: Vec<BrokerId> =
+        replicas.iter().copied().filter(|id| placement.is_active(*id)).collect();
     let leader = Some(*isr.first().ok_or(ControllerError::NobodyActive { partition: index })?);
     let index = PartitionIndex::new(index).expect("counted from 0");
     Ok((
         index,
-        Partition { replicas: replicas.to_vec(), isr, leader, leader_epoch: image.annotations().restore_epoch, ..Partition::default() },
+        Partition {
+            replicas: replicas.to_vec(),
+            isr,
+            leader,
+            leader_epoch: image.annotations().restore_epoch,
+            ..Partition::default()
+        },
     ))
 }
 
 /// The topics with `.` or `_` in their names, keyed by their metric names. Built on first use.
 type TopicsByMetricName = OnceCell<BTreeMap<String, TopicName>>;
 
-fn validate_name(image: &ClusterImage, name: &str, by_metric_name: &TopicsByMetricName) -> Result<TopicName, ControllerError> {
+fn validate_name(
+    image: &ClusterImage,
+    name: &str,
+    by_metric_name: &TopicsByMetricName,
+) -> Result<TopicName, ControllerError> {
     let valid = TopicName::new(name)?;
     if name == "__cluster_metadata" {
         return Err(ControllerError::Reserved { name: name.to_owned() });
@@ -180,17 +259,28 @@ fn validate_name(image: &ClusterImage, name: &str, by_metric_name: &TopicsByMetr
         return Err(ControllerError::Exists { name: name.to_owned() });
     }
     let metric_name = |name: &str| name.contains(['.', '_']).then(|| name.replace('.', "_"));
-    let all = || image.topics().filter_map(|topic| Some((metric_name(topic.name.as_str())?, topic.name.clone()))).collect_map();
-    if let Some(other) = metric_name(name).and_then(|own| by_metric_name.get_or_init(all).get(&own)) {
+    let all = || {
+        image
+            .topics()
+            .filter_map(|topic| Some((metric_name(topic.name.as_str())?, topic.name.clone())))
+            .collect_map()
+    };
+    if let Some(other) = metric_name(name).and_then(|own| by_metric_name.get_or_init(all).get(&own))
+    {
         return Err(ControllerError::Collision { name: name.to_owned(), other: other.clone() });
     }
     Ok(valid)
 }
 
-fn validate_configs(image: &ClusterImage, topic: &NewTopic, cx: &DecisionContext<'_>) -> Result<Settings, ControllerError> {
+fn validate_configs(
+    image: &ClusterImage,
+    topic: &NewTopic,
+    cx: &DecisionContext<'_>,
+) -> Result<Settings, ControllerError> {
     let mut settings = Settings::new();
     for (name, value) in &topic.settings {
-        let value = value.as_ref().ok_or_else(|| ControllerError::NullSetting { name: name.clone() })?;
+        let value =
+            value.as_ref().ok_or_else(|| ControllerError::NullSetting { name: name.clone() })?;
         config::check(Scope::Topic, name, value)?;
         settings.insert(name.clone(), value.clone());
     }
@@ -199,9 +289,14 @@ fn validate_configs(image: &ClusterImage, topic: &NewTopic, cx: &DecisionContext
 }
 
 /// Checks that a topic's configs are consistent with each other.
-pub(super) fn check_consistency(image: &ClusterImage, settings: &Settings, cx: &DecisionContext<'_>) -> Result<(), ControllerError> {
+pub(super) fn check_consistency(
+    image: &ClusterImage,
+    settings: &Settings,
+    cx: &DecisionContext<'_>,
+) -> Result<(), ControllerError> {
     let none = Settings::new();
-    let layers = Layers { node: &none, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed };
+    let layers =
+        Layers { node: &none, cluster: image.settings(&Resource::Cluster), fixed: cx.fixed };
     Ok(TopicConfig::read(&layers, settings).check()?)
 }
 
@@ -211,14 +306,19 @@ fn place_new(
     capacity: &mut Capacity,
     cx: &DecisionContext<'_>,
 ) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
-    // Count fenced and expected brokers too, so that a temporary outage does not lower the replication factor.
+    // Count fenced and expected brokers too, so that a temporary outage does not lower the
+    // replication factor.
     let nodes = placement.nodes_count() - capacity.cordoned_count();
     let requested_factor = match topic.replication {
         Replication::Default => cx.config.default_replication_factor,
         Replication::Exactly(count) => count,
-        Replication::AtMost(count) => count.min(i16::try_from(nodes.saturating_add(cx.coming_count).max(1)).unwrap_or(i16::MAX)),
+        Replication::AtMost(count) => count
+            .min(i16::try_from(nodes.saturating_add(cx.coming_count).max(1)).unwrap_or(i16::MAX)),
     };
-    let replicas_count = usize::try_from(requested_factor).ok().filter(|n| *n >= 1).ok_or(ControllerError::ReplicationNotPositive)?;
+    let replicas_count = usize::try_from(requested_factor)
+        .ok()
+        .filter(|n| *n >= 1)
+        .ok_or(ControllerError::ReplicationNotPositive)?;
     let count = topic.partitions.unwrap_or(cx.config.num_partitions);
     if count < 1 {
         return Err(ControllerError::PartitionsNotPositive);
@@ -227,9 +327,13 @@ fn place_new(
     (0..count).map(|_| place(replicas_count, placement, capacity)).collect()
 }
 
-/// Chooses a partition's replicas, avoiding brokers that are cordoned or at their replica limit. If too few others are left, the error
-/// names a full one.
-fn place(replicas_count: usize, placement: &mut Placement<'_>, capacity: &mut Capacity) -> Result<Vec<BrokerId>, ControllerError> {
+/// Chooses a partition's replicas, avoiding brokers that are cordoned or at their replica limit. If
+/// too few others are left, the error names a full one.
+fn place(
+    replicas_count: usize,
+    placement: &mut Placement<'_>,
+    capacity: &mut Capacity,
+) -> Result<Vec<BrokerId>, ControllerError> {
     let requested = i16::try_from(replicas_count).unwrap_or(i16::MAX);
     let mut placed = placement.extend(&[], &[], replicas_count, |id| capacity.has_space(id));
     if placed.is_none() {
@@ -240,7 +344,10 @@ fn place(replicas_count: usize, placement: &mut Placement<'_>, capacity: &mut Ca
     capacity.reserve(replicas.iter().copied()).map(|()| replicas)
 }
 
-fn check_assignments(topic: &NewTopic, placement: &Placement<'_>) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
+fn check_assignments(
+    topic: &NewTopic,
+    placement: &Placement<'_>,
+) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
     if topic.replication != Replication::Default {
         return Err(ControllerError::CountAndAssignment { what: "Replication factor" });
     }
@@ -250,36 +357,55 @@ fn check_assignments(topic: &NewTopic, placement: &Placement<'_>) -> Result<Vec<
     let mut rows: Vec<&Assignment> = topic.assignments.iter().collect();
     rows.order_by_key(|row| row.partition);
     if !rows.iter().map(|row| row.partition).eq((0..).take(rows.len())) {
-        let why = "partitions should be a consecutive 0-based integer sequence, each named once".to_owned();
+        let why = "partitions should be a consecutive 0-based integer sequence, each named once"
+            .to_owned();
         return Err(ControllerError::BadAssignment { why });
     }
-    let placed = rows.iter().map(|row| check_replicas(&row.replicas, None, placement)).collect::<Result<Vec<_>, _>>()?;
-    let same_len = placed.iter().all(|replicas| Some(replicas.len()) == placed.first().map(Vec::len));
+    let placed = rows
+        .iter()
+        .map(|row| check_replicas(&row.replicas, None, placement))
+        .collect::<Result<Vec<_>, _>>()?;
+    let same_len =
+        placed.iter().all(|replicas| Some(replicas.len()) == placed.first().map(Vec::len));
     if !same_len {
-        return Err(ControllerError::BadAssignment { why: "all partitions should have the same number of replicas".to_owned() });
+        return Err(ControllerError::BadAssignment {
+            why: "all partitions should have the same number of replicas".to_owned(),
+        });
     }
     Ok(placed)
 }
 
 /// Checks the replicas that a client chose for one partition.
-pub(super) fn check_replicas(replicas: &[i32], count: Option<usize>, placement: &Placement<'_>) -> Result<Vec<BrokerId>, ControllerError> {
+pub(super) fn check_replicas(
+    replicas: &[i32],
+    count: Option<usize>,
+    placement: &Placement<'_>,
+) -> Result<Vec<BrokerId>, ControllerError> {
     let reject = |why: String| Err(ControllerError::BadAssignment { why });
     if replicas.is_empty() {
-        return reject("The manual partition assignment includes an empty replica list.".to_owned());
+        return reject(
+            "The manual partition assignment includes an empty replica list.".to_owned(),
+        );
     }
     let mut placed = Vec::with_capacity(replicas.len());
     for id in replicas {
         let Some(id) = BrokerId::new(*id).filter(|id| placement.has(*id)) else {
-            return reject(format!("The manual partition assignment includes broker {id}, but no such broker is registered."));
+            return reject(format!(
+                "The manual partition assignment includes broker {id}, but no such broker is \
+                 registered."
+            ));
         };
         if placed.contains(&id) {
-            return reject(format!("The manual partition assignment includes the broker {id} more than once."));
+            return reject(format!(
+                "The manual partition assignment includes the broker {id} more than once."
+            ));
         }
         placed.push(id);
     }
     match count {
         Some(count) if count != placed.len() => reject(format!(
-            "The manual partition assignment includes a partition with {} replica(s), but this is not consistent with previous partitions, which have {count} replica(s).",
+            "The manual partition assignment includes a partition with {} replica(s), but this is \
+             not consistent with previous partitions, which have {count} replica(s).",
             placed.len()
         )),
         Some(_) | None => Ok(placed),
@@ -295,14 +421,19 @@ pub(super) fn partitions(
     let mut placement = image.placement();
     let mut capacity = Capacity::of(image);
     let mut added_count = 0;
-    reject_duplicates(topics, |topic| topic.topic.clone(), |topic| format!("Topic '{}'", topic.topic))
-        .into_iter()
-        .map(|(name, request)| {
-            let grown =
-                request.and_then(|request| add_partitions(image, request, &mut placement, &mut capacity, &mut added_count, records));
-            (name, grown)
-        })
-        .collect()
+    reject_duplicates(
+        topics,
+        |topic| topic.topic.clone(),
+        |topic| format!("Topic '{}'", topic.topic),
+    )
+    .into_iter()
+    .map(|(name, request)| {
+        let grown = request.and_then(|request| {
+            add_partitions(image, request, &mut placement, &mut capacity, &mut added_count, records)
+        });
+        (name, grown)
+    })
+    .collect()
 }
 
 fn add_partitions(
@@ -313,10 +444,16 @@ fn add_partitions(
     added_count: &mut usize,
     records: &mut Vec<Record>,
 ) -> Result<PartitionsAdded, ControllerError> {
-    let topic = image.topic(&request.topic).ok_or_else(|| ControllerError::UnknownTopic { name: request.topic.clone() })?;
+    let topic = image
+        .topic(&request.topic)
+        .ok_or_else(|| ControllerError::UnknownTopic { name: request.topic.clone() })?;
     let current_count = topic.partitions_count();
     if request.count <= current_count {
-        return Err(ControllerError::NoIncrease { topic: request.topic.clone(), now: current_count, asked: request.count });
+        return Err(ControllerError::NoIncrease {
+            topic: request.topic.clone(),
+            now: current_count,
+            asked: request.count,
+        });
     }
     if topic.name.is_internal() {
         return Err(ControllerError::FixedPartitions { name: request.topic.clone() });
@@ -326,19 +463,30 @@ fn add_partitions(
     if requested > limits::PARTITIONS_PER_REQUEST_MAX {
         return Err(ControllerError::TooManyPartitions { asked: requested });
     }
-    let replicas_count = topic.partitions.first().map_or(1, |partition| partition.replicas.len() - partition.removing.len());
+    let replicas_count = topic
+        .partitions
+        .first()
+        .map_or(1, |partition| partition.replicas.len() - partition.removing.len());
     let placed = capacity.for_topic(&topic.name, |capacity| match &request.assignments {
         Some(rows) if rows.len() != new_count => {
-            let why =
-                format!("Attempted to add {new_count} additional partition(s), but only {} assignment(s) were specified.", rows.len());
+            let why = format!(
+                "Attempted to add {new_count} additional partition(s), but only {} assignment(s) \
+                 were specified.",
+                rows.len()
+            );
             Err(ControllerError::BadAssignment { why })
         }
         Some(rows) => {
-            let placed = rows.iter().map(|row| check_replicas(row, Some(replicas_count), placement)).collect::<Result<Vec<_>, _>>()?;
+            let placed = rows
+                .iter()
+                .map(|row| check_replicas(row, Some(replicas_count), placement))
+                .collect::<Result<Vec<_>, _>>()?;
             capacity.reserve(placed.iter().flatten().copied()).map(|()| placed)
         }
         None => {
-            placement.begin_topic(topic.partitions.iter().filter_map(|partition| partition.replicas.first().copied()));
+            placement.begin_topic(
+                topic.partitions.iter().filter_map(|partition| partition.replicas.first().copied()),
+            );
             (0..new_count).map(|_| place(replicas_count, placement, capacity)).collect()
         }
     })?;
@@ -347,7 +495,11 @@ fn add_partitions(
         .map(|(index, replicas)| new_partition(image, index, replicas, placement))
         .collect::<Result<Vec<_>, _>>()?;
     *added_count = requested;
-    records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition { topic: topic.id, index, partition }));
+    records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition {
+        topic: topic.id,
+        index,
+        partition,
+    }));
     Ok(PartitionsAdded { partitions_count: request.count })
 }
 
@@ -362,7 +514,10 @@ mod tests {
             settings.into_iter().find(|(key, _)| key == name).and_then(|(_, value)| value)
         };
         assert_eq!(set("__transaction_state", "min.insync.replicas").as_deref(), Some("2"));
-        assert_eq!(set("__transaction_state", "unclean.leader.election.enable").as_deref(), Some("false"));
+        assert_eq!(
+            set("__transaction_state", "unclean.leader.election.enable").as_deref(),
+            Some("false")
+        );
         assert_eq!(set("__consumer_offsets", "min.insync.replicas"), None);
     }
 

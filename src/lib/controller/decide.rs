@@ -1,4 +1,5 @@
-//! Turns a command and the current image into metadata records and a reply, without changing the image.
+//! Turns a command and the current image into metadata records and a reply, without changing the
+//! image.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,8 @@ use super::reply::{Removed, Reply};
 use super::unclean::UncleanElection;
 use super::{access, brokers, configs, create, elect, internal_topics, isr, reassign};
 
-/// A cluster's first block of producer ids is chosen from this many, which keeps ids at a readable nine digits.
+/// A cluster's first block of producer ids is chosen from this many, which keeps ids at a readable
+/// nine digits.
 const FIRST_BLOCKS_COUNT: i64 = 1_000_000;
 
 /// The inputs to a decision other than the image and the command.
@@ -23,13 +25,15 @@ pub struct DecisionContext<'a> {
     pub config: &'a BrokerConfig,
     /// The controller node's static config, which supplies the defaults for topic configs.
     pub fixed: &'a Settings,
-    /// The index that the records will have in the metadata log. It becomes the epoch of a registering broker.
+    /// The index that the records will have in the metadata log. It becomes the epoch of a
+    /// registering broker.
     pub next_index: u64,
     /// Generates the id of a new topic.
     pub new_id: &'a mut dyn FnMut() -> TopicId,
     /// The number of brokers that are expected but have not registered yet.
     pub coming_count: usize,
-    /// Whether the controller's log dir is on a case-insensitive file system. The other brokers are assumed to be alike.
+    /// Whether the controller's log dir is on a case-insensitive file system. The other brokers are
+    /// assumed to be alike.
     pub folds_case: bool,
 }
 
@@ -44,15 +48,22 @@ pub struct Decision {
 
 /// Returns the first records of a new cluster.
 ///
-/// Producer ids start at a block chosen by `random`, because a producer can outlive a deleted cluster. If the next cluster gave its id to
-/// another producer, their batches would be taken for duplicates and acknowledged without being written.
+/// Producer ids start at a block chosen by `random`, because a producer can outlive a deleted
+/// cluster. If the next cluster gave its id to another producer, their batches would be taken for
+/// duplicates and acknowledged without being written.
 pub fn first_records(id: Uuid, random: Uuid) -> [Record; 2] {
     let [a, b, c, d, ..] = random.to_bytes();
     let block = i64::from(u32::from_be_bytes([a, b, c, d])) % FIRST_BLOCKS_COUNT;
-    [Record::Cluster { id }, Record::ProducerIds { next: ProducerId::new(block * limits::PRODUCER_IDS_PER_BLOCK).expect("not negative") }]
+    [
+        Record::Cluster { id },
+        Record::ProducerIds {
+            next: ProducerId::new(block * limits::PRODUCER_IDS_PER_BLOCK).expect("not negative"),
+        },
+    ]
 }
 
-/// Validates a command against `image`, and returns the records that carry it out together with the reply.
+/// Validates a command against `image`, and returns the records that carry it out together with the
+/// reply.
 pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<'_>) -> Decision {
     let mut decision = decide_with_contacts(image, command, cx, &Contacts::assumed(image));
     if !decision.records.is_empty() {
@@ -62,9 +73,15 @@ pub fn decide(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<
     decision
 }
 
-/// Like [`decide`], for a controller that knows which brokers it can reach. It leaves the elections that `unclean.leader.election.enable`
-/// allows to the caller, which first asks the replicas for their logs.
-pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: &mut DecisionContext<'_>, contacts: &Contacts) -> Decision {
+/// Like [`decide`], for a controller that knows which brokers it can reach. It leaves the elections
+/// that `unclean.leader.election.enable` allows to the caller, which first asks the replicas for
+/// their logs.
+pub(crate) fn decide_with_contacts(
+    image: &ClusterImage,
+    command: &Command,
+    cx: &mut DecisionContext<'_>,
+    contacts: &Contacts,
+) -> Decision {
     let mut records = Vec::new();
     let reply = match command {
         Command::RegisterBroker(registration) => {
@@ -77,26 +94,43 @@ pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: 
             elect::after_config_change(image, cx, &mut records);
             Reply::Broker(unfenced)
         }
-        Command::FenceBroker(broker_ref) => Reply::Broker(brokers::fence(image, *broker_ref, contacts, cx, &mut records)),
-        Command::BeginShutdown(broker_ref) => Reply::Broker(brokers::begin_shutdown(image, *broker_ref, contacts, cx, &mut records)),
-        Command::EndShutdown(broker_ref) => Reply::Broker(brokers::end_shutdown(image, *broker_ref, cx, &mut records)),
-        Command::UnregisterBroker { broker } => Reply::Broker(brokers::unregister(image, *broker, cx, &mut records)),
+        Command::FenceBroker(broker_ref) => {
+            Reply::Broker(brokers::fence(image, *broker_ref, contacts, cx, &mut records))
+        }
+        Command::BeginShutdown(broker_ref) => {
+            Reply::Broker(brokers::begin_shutdown(image, *broker_ref, contacts, cx, &mut records))
+        }
+        Command::EndShutdown(broker_ref) => {
+            Reply::Broker(brokers::end_shutdown(image, *broker_ref, cx, &mut records))
+        }
+        Command::UnregisterBroker { broker } => {
+            Reply::Broker(brokers::unregister(image, *broker, cx, &mut records))
+        }
         Command::AlterPartitions { from, changes } => {
             let altered = isr::alter(image, *from, changes, cx, &mut records);
             internal_topics::raise_min_isr(image, cx, &mut records);
             elect::after_config_change(image, cx, &mut records);
             Reply::IsrAnswered(altered)
         }
-        Command::Reassign { partitions, replication_may_change } => {
-            Reply::Reassigned(reassign::partitions(image, partitions, *replication_may_change, cx, &mut records))
-        }
+        Command::Reassign { partitions, replication_may_change } => Reply::Reassigned(
+            reassign::partitions(image, partitions, *replication_may_change, cx, &mut records),
+        ),
         Command::Confirm => Reply::Broker(Ok(())),
-        Command::BalanceLeaders => Reply::Balanced { moved_count: elect::balance(image, cx, &mut records) },
-        Command::CreateTopics { topics, .. } => Reply::Created(create::topics(image, topics, cx, &mut records)),
-        Command::DeleteTopics { topics, by_operator } => {
-            Reply::Deleted(delete(image, topics, *by_operator || cx.config.delete_topics, &mut records))
+        Command::BalanceLeaders => {
+            Reply::Balanced { moved_count: elect::balance(image, cx, &mut records) }
         }
-        Command::CreatePartitions { topics, .. } => Reply::Grown(create::partitions(image, topics, &mut records)),
+        Command::CreateTopics { topics, .. } => {
+            Reply::Created(create::topics(image, topics, cx, &mut records))
+        }
+        Command::DeleteTopics { topics, by_operator } => Reply::Deleted(delete(
+            image,
+            topics,
+            *by_operator || cx.config.delete_topics,
+            &mut records,
+        )),
+        Command::CreatePartitions { topics, .. } => {
+            Reply::Grown(create::partitions(image, topics, &mut records))
+        }
         Command::AlterConfigs { changes, .. } => {
             let altered = configs::alter(image, changes, cx, &mut records);
             internal_topics::raise_replication_if_uncordoned(image, cx, &mut records);
@@ -104,18 +138,26 @@ pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: 
             elect::after_config_change(image, cx, &mut records);
             Reply::Altered(altered)
         }
-        Command::ElectLeaders { election, partitions } => {
-            Reply::Elected(elect::leaders(image, *election, partitions.as_deref(), &BTreeMap::new(), cx, &mut records))
-        }
+        Command::ElectLeaders { election, partitions } => Reply::Elected(elect::leaders(
+            image,
+            *election,
+            partitions.as_deref(),
+            &BTreeMap::new(),
+            cx,
+            &mut records,
+        )),
         Command::AllocateProducerIds => {
             let first = image.producer_id_next();
-            let next = first.get().checked_add(limits::PRODUCER_IDS_PER_BLOCK).and_then(ProducerId::new);
-            records.push(Record::ProducerIds { next: next.expect("2^63 producer ids are never given out") });
+            let next =
+                first.get().checked_add(limits::PRODUCER_IDS_PER_BLOCK).and_then(ProducerId::new);
+            records.push(Record::ProducerIds {
+                next: next.expect("2^63 producer ids are never given out"),
+            });
             Reply::ProducerIds { first }
         }
-        Command::AlterCredentials { changes, is_sent_again } => {
-            Reply::CredentialsAltered(access::credentials(image, changes, *is_sent_again, &mut records))
-        }
+        Command::AlterCredentials { changes, is_sent_again } => Reply::CredentialsAltered(
+            access::credentials(image, changes, *is_sent_again, &mut records),
+        ),
         Command::MakeFirstUser(changes) => {
             let changes = if image.access().credentials.is_empty() { &changes[..] } else { &[] };
             Reply::CredentialsAltered(access::credentials(image, changes, false, &mut records))
@@ -128,7 +170,9 @@ pub(crate) fn decide_with_contacts(image: &ClusterImage, command: &Command, cx: 
             access::create_acls(image, acls, &mut records);
             Reply::AclsCreated
         }
-        Command::DeleteAcls(filters) => Reply::AclsDeleted(access::delete_acls(image, filters, &mut records)),
+        Command::DeleteAcls(filters) => {
+            Reply::AclsDeleted(access::delete_acls(image, filters, &mut records))
+        }
     };
     if is_validation(command) {
         records.clear();
@@ -169,15 +213,21 @@ fn delete(
     records: &mut Vec<Record>,
 ) -> Vec<(TopicKey, Result<Removed, ControllerError>)> {
     let named: BTreeSet<&TopicKey> = keys.iter().collect();
-    let is_named_both_ways =
-        |topic: &Removed| named.contains(&TopicKey::Id(topic.id)) && named.contains(&TopicKey::Name(topic.name.to_string()));
+    let is_named_both_ways = |topic: &Removed| {
+        named.contains(&TopicKey::Id(topic.id))
+            && named.contains(&TopicKey::Name(topic.name.to_string()))
+    };
     reject_duplicates(keys, TopicKey::clone, TopicKey::to_string)
         .into_iter()
         .map(|(key, requested)| {
             let removed =
-                requested.and_then(|key| delete_one(image, key, enabled)).and_then(|removed| match is_named_both_ways(&removed) {
-                    true => Err(ControllerError::Twice { what: TopicKey::Name(removed.name.to_string()).to_string() }),
-                    false => Ok(removed),
+                requested.and_then(|key| delete_one(image, key, enabled)).and_then(|removed| {
+                    match is_named_both_ways(&removed) {
+                        true => Err(ControllerError::Twice {
+                            what: TopicKey::Name(removed.name.to_string()).to_string(),
+                        }),
+                        false => Ok(removed),
+                    }
                 });
             if let Ok(removed) = &removed {
                 records.push(Record::RemoveTopic { id: removed.id });
@@ -187,18 +237,27 @@ fn delete(
         .collect()
 }
 
-fn delete_one(image: &ClusterImage, key: &TopicKey, enabled: bool) -> Result<Removed, ControllerError> {
+fn delete_one(
+    image: &ClusterImage,
+    key: &TopicKey,
+    enabled: bool,
+) -> Result<Removed, ControllerError> {
     if !enabled {
         return Err(ControllerError::DeletionDisabled);
     }
     let topic = match key {
-        TopicKey::Name(name) => image.topic(name).ok_or_else(|| ControllerError::UnknownTopic { name: name.clone() }),
-        TopicKey::Id(id) => image.topic_by_id(*id).ok_or(ControllerError::UnknownTopicId { id: *id }),
+        TopicKey::Name(name) => {
+            image.topic(name).ok_or_else(|| ControllerError::UnknownTopic { name: name.clone() })
+        }
+        TopicKey::Id(id) => {
+            image.topic_by_id(*id).ok_or(ControllerError::UnknownTopicId { id: *id })
+        }
     }?;
     Ok(Removed { name: topic.name.clone(), id: topic.id })
 }
 
-/// Returns each distinct key once, in request order, with its item. A key that appears more than once gets an error instead.
+/// Returns each distinct key once, in request order, with its item. A key that appears more than
+/// once gets an error instead.
 pub(super) fn reject_duplicates<T, K: Ord + Clone>(
     requested: &[T],
     key: impl Fn(&T) -> K,
@@ -216,7 +275,11 @@ pub(super) fn reject_duplicates<T, K: Ord + Clone>(
     distinct
         .map(|item| {
             let key = key(item);
-            let item = if duplicates.contains(&key) { Err(ControllerError::Twice { what: describe(item) }) } else { Ok(item) };
+            let item = if duplicates.contains(&key) {
+                Err(ControllerError::Twice { what: describe(item) })
+            } else {
+                Ok(item)
+            };
             (key, item)
         })
         .collect()

@@ -1,6 +1,8 @@
-//! Decides requested leader elections, automatic leader balancing, and the changes that follow a new `min.insync.replicas`.
+//! Decides requested leader elections, automatic leader balancing, and the changes that follow a
+//! new `min.insync.replicas`.
 //!
-//! The rules follow `electLeaders` and `maybeBalancePartitionLeaders` in Kafka's `ReplicationControlManager`.
+//! The rules follow `electLeaders` and `maybeBalancePartitionLeaders` in Kafka's
+//! `ReplicationControlManager`.
 
 use std::collections::BTreeMap;
 
@@ -34,24 +36,36 @@ pub(super) fn leaders(
             let index = PartitionIndex::new(partition)?;
             Some((topic, index, topic.partition(index)?))
         });
-        let (topic, index, current) = found.ok_or_else(|| ControllerError::UnknownPartition { topic: topic.to_owned(), partition })?;
+        let (topic, index, current) = found.ok_or_else(|| ControllerError::UnknownPartition {
+            topic: topic.to_owned(),
+            partition,
+        })?;
         let reports = reports.get(&(topic.id, index)).copied().unwrap_or(&no_reports);
         let partition = elect(&elector, topic, current, election, reports)?;
         if election == Election::Unclean && partition.leader.is_some() {
-            records.push(Annotation::UncleanEpoch(topic.id, index, partition.leader_epoch).to_record());
+            records.push(
+                Annotation::UncleanEpoch(topic.id, index, partition.leader_epoch).to_record(),
+            );
         }
         records.push(Record::Partition { topic: topic.id, index, partition });
         Ok(Elected)
     };
     match partitions {
-        Some(named) => named.iter().map(|(topic, partition)| ((topic.clone(), *partition), elect_one(topic, *partition))).collect(),
+        Some(named) => named
+            .iter()
+            .map(|(topic, partition)| ((topic.clone(), *partition), elect_one(topic, *partition)))
+            .collect(),
         None => {
-            let all = image.topics().flat_map(|topic| (0..topic.partitions_count()).map(|partition| (topic.name.to_string(), partition)));
+            let all = image.topics().flat_map(|topic| {
+                (0..topic.partitions_count()).map(|partition| (topic.name.to_string(), partition))
+            });
             let results = all.map(|(topic, partition)| {
                 let result = elect_one(&topic, partition);
                 ((topic, partition), result)
             });
-            results.filter(|(_, result)| *result != Err(ControllerError::ElectionNotNeeded)).collect()
+            results
+                .filter(|(_, result)| *result != Err(ControllerError::ElectionNotNeeded))
+                .collect()
         }
     }
 }
@@ -64,21 +78,35 @@ fn elect(
     reports: &LogReports,
 ) -> Result<Partition, ControllerError> {
     let (next, error) = match election {
-        Election::Preferred if current.leader.is_some() && current.leader == current.replicas.first().copied() => {
+        Election::Preferred
+            if current.leader.is_some() && current.leader == current.replicas.first().copied() =>
+        {
             return Err(ControllerError::ElectionNotNeeded);
         }
-        Election::Unclean if current.leader.is_some() => return Err(ControllerError::ElectionNotNeeded),
-        Election::Preferred => (PartitionChange::new(current).elect_preferred(), ControllerError::PreferredNotAvailable),
-        Election::Unclean => (PartitionChange::new(current).allow_unclean(reports), ControllerError::NobodyCanLead),
+        Election::Unclean if current.leader.is_some() => {
+            return Err(ControllerError::ElectionNotNeeded);
+        }
+        Election::Preferred => (
+            PartitionChange::new(current).elect_preferred(),
+            ControllerError::PreferredNotAvailable,
+        ),
+        Election::Unclean => {
+            (PartitionChange::new(current).allow_unclean(reports), ControllerError::NobodyCanLead)
+        }
     };
     next.build(elector, elector.config_of(topic)).ok_or(error)
 }
 
-/// Decides BalanceLeaders and returns the number of changed partitions, which is at most `ELECTIONS_PER_BALANCE_MAX`.
+/// Decides BalanceLeaders and returns the number of changed partitions, which is at most
+/// `ELECTIONS_PER_BALANCE_MAX`.
 ///
-/// A broker gets leadership back if others lead more than 10 % of the partitions for which it is the preferred leader. That is the default
-/// of `leader.imbalance.per.broker.percentage`.
-pub(super) fn balance(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) -> usize {
+/// A broker gets leadership back if others lead more than 10 % of the partitions for which it is
+/// the preferred leader. That is the default of `leader.imbalance.per.broker.percentage`.
+pub(super) fn balance(
+    image: &ClusterImage,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) -> usize {
     const MISSED_PERCENT_MAX: usize = 10;
     let mut counts: BTreeMap<BrokerId, (usize, usize)> = BTreeMap::new();
     for partition in image.topics().flat_map(|topic| &topic.partitions) {
@@ -93,7 +121,10 @@ pub(super) fn balance(image: &ClusterImage, cx: &DecisionContext<'_>, records: &
     let mut moved_count = 0;
     elector.change_partitions(image, records, |partition| {
         let preferred = partition.replicas.first().filter(|id| {
-            partition.leader != Some(**id) && counts.contains_key(id) && partition.isr.contains(id) && elector.is_active(**id)
+            partition.leader != Some(**id)
+                && counts.contains_key(id)
+                && partition.isr.contains(id)
+                && elector.is_active(**id)
         });
         if preferred.is_none() || moved_count >= limits::ELECTIONS_PER_BALANCE_MAX {
             return None;
@@ -103,14 +134,24 @@ pub(super) fn balance(image: &ClusterImage, cx: &DecisionContext<'_>, records: &
     })
 }
 
-/// Re-evaluates partitions if `records` change `min.insync.replicas`, including the static value that a broker registers with.
+/// Re-evaluates partitions if `records` change `min.insync.replicas`, including the static value
+/// that a broker registers with.
 ///
-/// A lower minimum can clear the eligible leader replicas (ELR): once the ISR is large enough to commit records, they no longer have all
-/// committed records.
-pub(super) fn after_config_change(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
+/// A lower minimum can clear the eligible leader replicas (ELR): once the ISR is large enough to
+/// commit records, they no longer have all committed records.
+pub(super) fn after_config_change(
+    image: &ClusterImage,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
     let affects_elections = |record: &Record| match record {
-        Record::TopicSetting { name, .. } | Record::Setting { resource: Resource::Cluster, name, .. } => name == "min.insync.replicas",
-        Record::Broker(broker) => image.broker(broker.id).and_then(|before| before.min_in_sync) != broker.min_in_sync,
+        Record::TopicSetting { name, .. }
+        | Record::Setting { resource: Resource::Cluster, name, .. } => {
+            name == "min.insync.replicas"
+        }
+        Record::Broker(broker) => {
+            image.broker(broker.id).and_then(|before| before.min_in_sync) != broker.min_in_sync
+        }
         _ => false,
     };
     if !records.iter().any(affects_elections) {
@@ -120,6 +161,7 @@ pub(super) fn after_config_change(image: &ClusterImage, cx: &DecisionContext<'_>
     records.iter().for_each(|record| after.apply(record));
     let elector = Elector::new(&after, cx);
     elector.change_partitions(&after, records, |partition| {
-        (partition.leader.is_none() || !partition.elr.is_empty()).then(|| PartitionChange::new(partition))
+        (partition.leader.is_none() || !partition.elr.is_empty())
+            .then(|| PartitionChange::new(partition))
     });
 }

@@ -3,7 +3,9 @@
 use std::fmt;
 
 use crate::config::ConfigError;
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicName, TopicNameError, limits};
+use crate::types::{
+    BrokerEpoch, BrokerId, LeaderEpoch, TopicId, TopicName, TopicNameError, limits,
+};
 
 /// Why a broker may not join an ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +37,8 @@ pub enum ControllerError {
     /// The topic name is invalid.
     #[error(transparent)]
     BadName(#[from] TopicNameError),
-    /// The name differs from an existing one only in `.` and `_`, so both topics would have the same metric name.
+    /// The name differs from an existing one only in `.` and `_`, so both topics would have the
+    /// same metric name.
     #[error("Topic '{name}' collides with existing topic: {other}")]
     Collision {
         /// The name.
@@ -43,8 +46,12 @@ pub enum ControllerError {
         /// The existing topic.
         other: TopicName,
     },
-    /// The name differs from an existing one only in case, so both topics would use the same directories.
-    #[error("Topic '{name}' collides with existing topic: {other}. The broker's file system is case-insensitive.")]
+    /// The name differs from an existing one only in case, so both topics would use the same
+    /// directories.
+    #[error(
+        "Topic '{name}' collides with existing topic: {other}. The broker's file system is \
+         case-insensitive."
+    )]
     SameFolders {
         /// The name.
         name: String,
@@ -94,27 +101,40 @@ pub enum ControllerError {
         /// The requested count.
         asked: i32,
     },
-    /// An internal topic cannot grow, because groups and transactions are mapped to partitions by its partition count.
-    #[error("Cannot add partitions to internal topic {name}: existing group and transaction state would no longer be found.")]
+    /// An internal topic cannot grow, because groups and transactions are mapped to partitions by
+    /// its partition count.
+    #[error(
+        "Cannot add partitions to internal topic {name}: existing group and transaction state \
+         would no longer be found."
+    )]
     FixedPartitions {
         /// The topic.
         name: String,
     },
     /// The request would create too many partitions.
-    #[error("Cannot create {asked} partitions in one request; the limit is {}.", limits::PARTITIONS_PER_REQUEST_MAX)]
+    #[error(
+        "Cannot create {asked} partitions in one request; the limit is {}.",
+        limits::PARTITIONS_PER_REQUEST_MAX
+    )]
     TooManyPartitions {
         /// The requested count.
         asked: usize,
     },
     /// The filters of one request match the same ACLs too many times.
-    #[error("Earlier filters matched more than {} ACLs repeatedly; send this filter in a separate request.", limits::ACLS_REPEATED_MAX)]
+    #[error(
+        "Earlier filters matched more than {} ACLs repeatedly; send this filter in a separate \
+         request.",
+        limits::ACLS_REPEATED_MAX
+    )]
     TooManyMatches,
     /// The replication factor is zero or negative.
     #[error("Replication factor must be larger than 0, or -1 to use the default value.")]
     ReplicationNotPositive,
     /// The replication factor exceeds the number of brokers.
     #[error(
-        "Unable to replicate the partition {asked} time(s): The target replication factor of {asked} cannot be reached because only {nodes} broker(s) are registered and not cordoned."
+        "Unable to replicate the partition {asked} time(s): The target replication factor of \
+         {asked} cannot be reached because only {nodes} broker(s) are registered and not \
+         cordoned."
     )]
     TooFewNodes {
         /// The requested replication factor.
@@ -173,7 +193,10 @@ pub enum ControllerError {
         name: String,
     },
     /// The config cannot be set for a single broker.
-    #[error("Broker-level {name} cannot be altered: the controller uses it for leader election. Set it for all brokers, or for a topic.")]
+    #[error(
+        "Broker-level {name} cannot be altered: the controller uses it for leader election. Set \
+         it for all brokers, or for a topic."
+    )]
     OfAllNodes {
         /// The key.
         name: &'static str,
@@ -191,7 +214,10 @@ pub enum ControllerError {
         id: BrokerId,
     },
     /// Another process is registered with this broker id and is not fenced.
-    #[error("Another broker is registered with the broker id {id}. After a restart, this clears when the controller fences the old one.")]
+    #[error(
+        "Another broker is registered with the broker id {id}. After a restart, this clears when \
+         the controller fences the old one."
+    )]
     DuplicateRegistration {
         /// The id.
         id: BrokerId,
@@ -209,7 +235,10 @@ pub enum ControllerError {
         id: BrokerId,
     },
     /// A running broker that has replicas cannot be unregistered.
-    #[error("Broker {id} is running and has replicas: reassign them or stop the broker before unregistering it.")]
+    #[error(
+        "Broker {id} is running and has replicas: reassign them or stop the broker before \
+         unregistering it."
+    )]
     HasReplicas {
         /// The id.
         id: BrokerId,
@@ -250,7 +279,10 @@ pub enum ControllerError {
         now: i32,
     },
     /// The proposed ISR has a duplicate or a broker that is not a replica, or it lacks the leader.
-    #[error("The proposed ISR {isr:?} must consist of distinct replicas of the partition and include the leader.")]
+    #[error(
+        "The proposed ISR {isr:?} must consist of distinct replicas of the partition and include \
+         the leader."
+    )]
     BadIsr {
         /// The proposed ISR's members.
         isr: Vec<BrokerId>,
@@ -275,7 +307,10 @@ pub enum ControllerError {
         asked: usize,
     },
     /// The reassignment would remove every replica that can be elected without data loss.
-    #[error("Cannot reassign partition {topic}-{partition}: it would require an unclean leader election.")]
+    #[error(
+        "Cannot reassign partition {topic}-{partition}: it would require an unclean leader \
+         election."
+    )]
     ReassignmentUnclean {
         /// The topic.
         topic: String,

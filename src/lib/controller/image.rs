@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::config::Settings;
-use crate::types::{BrokerEpoch, BrokerId, Host, LeaderEpoch, PartitionIndex, Placement, ProducerId, TopicId, TopicName, Uuid};
+use crate::types::{
+    BrokerEpoch, BrokerId, Host, LeaderEpoch, PartitionIndex, Placement, ProducerId, TopicId,
+    TopicName, Uuid,
+};
 
 use super::access::Access;
 use super::annotations::{Annotation, Annotations};
@@ -22,19 +25,24 @@ pub struct Broker {
     pub served_epoch: Option<BrokerEpoch>,
     /// A random id of the process, generated at every start.
     pub incarnation: Uuid,
-    /// Whether it is presumed dead or has not caught up yet. A fenced broker neither leads nor joins an ISR.
+    /// Whether it is presumed dead or has not caught up yet. A fenced broker neither leads nor
+    /// joins an ISR.
     pub fenced: bool,
-    /// Whether it is shutting down. It then joins no ISR, and leads only partitions that no other broker can lead.
+    /// Whether it is shutting down. It then joins no ISR, and leads only partitions that no other
+    /// broker can lead.
     pub in_controlled_shutdown: bool,
-    /// The advertised host and port of the first listener. If `None`, each client is given the address that it connected to.
+    /// The advertised host and port of the first listener. If `None`, each client is given the
+    /// address that it connected to.
     pub advertised: Option<(String, u16)>,
-    /// The advertised address of each listener, by name. Empty for a standalone broker and for older versions of klog.
+    /// The advertised address of each listener, by name. Empty for a standalone broker and for
+    /// older versions of klog.
     pub listeners: BTreeMap<String, (String, u16)>,
     /// The host and port for inter-broker traffic. `None` for a standalone broker.
     pub internal: Option<(String, u16)>,
     /// The broker's rack.
     pub rack: Option<String>,
-    /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does not report it.
+    /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does
+    /// not report it.
     pub min_in_sync: Option<u32>,
 }
 
@@ -73,22 +81,23 @@ pub struct Partition {
     pub replicas: Vec<BrokerId>,
     /// The in-sync replicas.
     pub isr: Vec<BrokerId>,
-    /// The eligible leader replicas (KIP-966). They left the ISR while it was below `min.insync.replicas`, so they still hold all committed
-    /// records.
+    /// The eligible leader replicas (KIP-966). They left the ISR while it was below
+    /// `min.insync.replicas`, so they still hold all committed records.
     pub elr: Vec<BrokerId>,
-    /// The last known leader from when the ISR and ELR became empty, which is elected if no other replica can be. If that leader's log is
-    /// empty, this holds the replica to elect in its place (see [`Partition::heir`]).
+    /// The last known leader from when the ISR and ELR became empty, which is elected if no other
+    /// replica can be. If that leader's log is empty, this holds the replica to elect in its place
+    /// (see [`Partition::heir`]).
     pub last_known_elr: Vec<BrokerId>,
     /// The former ISR members, the most recently removed first.
     pub left: Vec<BrokerId>,
-    /// The replicas that have lost committed records since they were last in sync and since the last unclean election. Despite the name,
-    /// their logs need not be empty: see `bare`.
+    /// The replicas that have lost committed records since they were last in sync and since the
+    /// last unclean election. Despite the name, their logs need not be empty: see `bare`.
     ///
-    /// An unclean election considers them last, in this order: first those with shortened logs, then those that were empty, by how long
-    /// they may have replicated since.
+    /// An unclean election considers them last, in this order: first those with shortened logs,
+    /// then those that were empty, by how long they may have replicated since.
     pub emptied: Vec<BrokerId>,
-    /// The members of `emptied` whose logs are empty, or were written under discarded metadata, and that have had no leader to replicate
-    /// from since.
+    /// The members of `emptied` whose logs are empty, or were written under discarded metadata, and
+    /// that have had no leader to replicate from since.
     pub bare: Vec<BrokerId>,
     /// The replicas that a reassignment is adding.
     pub adding: Vec<BrokerId>,
@@ -98,28 +107,32 @@ pub struct Partition {
     pub leader: Option<BrokerId>,
     /// Incremented when the leader changes or a replica is removed.
     pub leader_epoch: LeaderEpoch,
-    /// Whether the leader was elected from outside the ISR and ELR, and has not proposed an ISR yet.
+    /// Whether the leader was elected from outside the ISR and ELR, and has not proposed an ISR
+    /// yet.
     pub recovering: bool,
     /// Incremented with every change to this state.
     pub partition_epoch: i32,
 }
 
 impl Partition {
-    /// Whether a broker's replica is out of sync. As in Kafka, a replica that a reassignment is adding does not count.
+    /// Whether a broker's replica is out of sync. As in Kafka, a replica that a reassignment is
+    /// adding does not count.
     pub fn misses(&self, id: BrokerId) -> bool {
         self.replicas.contains(&id) && !self.isr.contains(&id) && !self.adding.contains(&id)
     }
 
-    /// Returns the *successor*: the replica that is to be elected in place of a last known leader whose log is empty. `None` once it is
-    /// elected.
+    /// Returns the *successor*: the replica that is to be elected in place of a last known leader
+    /// whose log is empty. `None` once it is elected.
     pub fn heir(&self) -> Option<BrokerId> {
-        let gave_way = self.isr.is_empty() && self.left.first().is_some_and(|last| self.emptied.contains(last));
+        let gave_way = self.isr.is_empty()
+            && self.left.first().is_some_and(|last| self.emptied.contains(last));
         self.last_known_elr.first().copied().filter(|_| gave_way)
     }
 
     /// Returns a copy with the next partition epoch.
     pub(super) fn with_next_epoch(&self) -> Partition {
-        let partition_epoch = self.partition_epoch.checked_add(1).expect("no partition changes 2^31 times");
+        let partition_epoch =
+            self.partition_epoch.checked_add(1).expect("no partition changes 2^31 times");
         Partition { partition_epoch, ..self.clone() }
     }
 }
@@ -131,7 +144,8 @@ pub struct Topic {
     pub name: TopicName,
     /// The topic's id. A topic that is deleted and created again gets a new one.
     pub id: TopicId,
-    /// The topic's partitions, by index. Images share them, so changing one partition does not copy the others.
+    /// The topic's partitions, by index. Images share them, so changing one partition does not copy
+    /// the others.
     pub partitions: Vec<Arc<Partition>>,
     /// The topic's config overrides.
     pub settings: Settings,
@@ -176,8 +190,17 @@ impl ClusterImage {
 
     /// Returns the current load of the brokers, for placing new replicas.
     pub(super) fn placement(&self) -> Placement<'_> {
-        let hosts = self.brokers().map(|broker| Host { id: broker.id, rack: broker.rack.as_deref(), is_active: broker.is_active() });
-        Placement::new(hosts, self.topics().flat_map(|topic| &topic.partitions).map(|partition| &partition.replicas[..]))
+        let hosts = self.brokers().map(|broker| Host {
+            id: broker.id,
+            rack: broker.rack.as_deref(),
+            is_active: broker.is_active(),
+        });
+        Placement::new(
+            hosts,
+            self.topics()
+                .flat_map(|topic| &topic.partitions)
+                .map(|partition| &partition.replicas[..]),
+        )
     }
 
     /// Returns a registered broker.
@@ -185,7 +208,8 @@ impl ClusterImage {
         self.brokers.get(&id)
     }
 
-    /// Returns the brokers that were unregistered and have not registered again. They no longer count as expected brokers.
+    /// Returns the brokers that were unregistered and have not registered again. They no longer
+    /// count as expected brokers.
     pub fn departed(&self) -> &BTreeSet<BrokerId> {
         &self.departed
     }
@@ -197,7 +221,9 @@ impl ClusterImage {
 
     /// Returns the topics in name order, starting at `name`.
     pub fn topics_from<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Arc<Topic>> + use<'a> {
-        self.topics.range::<str, _>((std::ops::Bound::Included(name), std::ops::Bound::Unbounded)).map(|(_, topic)| topic)
+        self.topics
+            .range::<str, _>((std::ops::Bound::Included(name), std::ops::Bound::Unbounded))
+            .map(|(_, topic)| topic)
     }
 
     /// Returns a topic by name.
@@ -212,9 +238,17 @@ impl ClusterImage {
 
     /// Returns the partitions that are being reassigned, in topic order.
     pub fn reassignments(&self) -> impl Iterator<Item = (&Topic, PartitionIndex, &Partition)> {
-        let all = self.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(|(index, partition)| (topic.as_ref(), index, partition)));
-        let moving = all.filter(|(_, _, partition)| !partition.adding.is_empty() || !partition.removing.is_empty());
-        moving.map(|(topic, index, partition)| (topic, PartitionIndex::new(index).expect("counted from 0"), partition.as_ref()))
+        let all = self.topics().flat_map(|topic| {
+            (0..)
+                .zip(&topic.partitions)
+                .map(|(index, partition)| (topic.as_ref(), index, partition))
+        });
+        let moving = all.filter(|(_, _, partition)| {
+            !partition.adding.is_empty() || !partition.removing.is_empty()
+        });
+        moving.map(|(topic, index, partition)| {
+            (topic, PartitionIndex::new(index).expect("counted from 0"), partition.as_ref())
+        })
     }
 
     /// Returns the dynamic configs of a resource, which are empty if it has none or does not exist.
@@ -222,7 +256,9 @@ impl ClusterImage {
         static NONE: Settings = Settings::new();
         match resource {
             Resource::Topic(name) => self.topic(name).map_or(&NONE, |topic| &topic.settings),
-            Resource::Broker(_) | Resource::Cluster | Resource::Group(_) => self.settings.get(resource).unwrap_or(&NONE),
+            Resource::Broker(_) | Resource::Cluster | Resource::Group(_) => {
+                self.settings.get(resource).unwrap_or(&NONE)
+            }
         }
     }
 
@@ -246,12 +282,19 @@ impl ClusterImage {
         &self.annotations
     }
 
-    /// Whether a record can be applied to this image. A record from another cluster's log may not be applicable.
+    /// Whether a record can be applied to this image. A record from another cluster's log may not
+    /// be applicable.
     pub fn fits(&self, record: &Record) -> bool {
         match record {
-            Record::Topic { name, id } => !self.topics.contains_key(name) && !self.names.contains_key(id),
-            Record::Partition { topic, index, .. } => self.topic_by_id(*topic).is_some_and(|topic| index.get() <= topic.partitions_count()),
-            Record::RemoveTopic { id } | Record::TopicSetting { topic: id, .. } => self.names.contains_key(id),
+            Record::Topic { name, id } => {
+                !self.topics.contains_key(name) && !self.names.contains_key(id)
+            }
+            Record::Partition { topic, index, .. } => self
+                .topic_by_id(*topic)
+                .is_some_and(|topic| index.get() <= topic.partitions_count()),
+            Record::RemoveTopic { id } | Record::TopicSetting { topic: id, .. } => {
+                self.names.contains_key(id)
+            }
             _ => true,
         }
     }
@@ -276,7 +319,12 @@ impl ClusterImage {
                 self.departed.insert(*id);
             }
             Record::Topic { name, id } => {
-                let topic = Topic { name: name.clone(), id: *id, partitions: Vec::new(), settings: Settings::new() };
+                let topic = Topic {
+                    name: name.clone(),
+                    id: *id,
+                    partitions: Vec::new(),
+                    settings: Settings::new(),
+                };
                 let before = self.topics.insert(name.clone(), Arc::new(topic));
                 assert!(before.is_none(), "a topic is removed before its name is used again");
                 self.names.insert(*id, name.clone());
@@ -295,7 +343,9 @@ impl ClusterImage {
                 self.topics.remove(&name);
                 self.annotations.apply(Annotation::DeletedTopic(*id, name));
             }
-            Record::TopicSetting { topic, name, value } => set_or_remove(&mut self.topic_mut(*topic).settings, name, value.as_deref()),
+            Record::TopicSetting { topic, name, value } => {
+                set_or_remove(&mut self.topic_mut(*topic).settings, name, value.as_deref())
+            }
             Record::Setting { resource, name, value } => {
                 let settings = self.settings.entry(resource.clone()).or_default();
                 set_or_remove(settings, name, value.as_deref());
@@ -305,10 +355,18 @@ impl ClusterImage {
             }
             Record::ProducerIds { next } => self.producer_id_next = next.get(),
             Record::Credential { user, mechanism, credential } => {
-                Arc::make_mut(&mut self.access).set_credential(user, *mechanism, credential.as_ref());
+                Arc::make_mut(&mut self.access).set_credential(
+                    user,
+                    *mechanism,
+                    credential.as_ref(),
+                );
             }
-            Record::Quota { entity, key, quota } => Arc::make_mut(&mut self.access).set_quota(entity, *key, *quota),
-            Record::Acl { acl, is_there: exists } => Arc::make_mut(&mut self.access).set_acl(acl, *exists),
+            Record::Quota { entity, key, quota } => {
+                Arc::make_mut(&mut self.access).set_quota(entity, *key, *quota)
+            }
+            Record::Acl { acl, is_there: exists } => {
+                Arc::make_mut(&mut self.access).set_acl(acl, *exists)
+            }
         }
     }
 
@@ -333,10 +391,12 @@ impl ClusterImage {
         records.extend(self.departed.iter().map(|id| Record::RemoveBroker { id: *id }));
         for topic in self.topics.values() {
             records.push(Record::Topic { name: topic.name.clone(), id: topic.id });
-            records.extend(topic.partitions.iter().zip(0..).map(|(partition, index)| Record::Partition {
-                topic: topic.id,
-                index: PartitionIndex::new(index).expect("counted from 0"),
-                partition: Partition::clone(partition),
+            records.extend(topic.partitions.iter().zip(0..).map(|(partition, index)| {
+                Record::Partition {
+                    topic: topic.id,
+                    index: PartitionIndex::new(index).expect("counted from 0"),
+                    partition: Partition::clone(partition),
+                }
             }));
             records.extend(topic.settings.iter().map(|(name, value)| Record::TopicSetting {
                 topic: topic.id,

@@ -1,5 +1,5 @@
-//! Commands that only the broker issues, and that cannot be rejected. They are separate because a new variant of the public `Command` would
-//! be a breaking change.
+//! Commands that only the broker issues, and that cannot be rejected. They are separate because a
+//! new variant of the public `Command` would be a breaking change.
 
 use crate::types::{BrokerId, LeaderEpoch, PartitionIndex, ProducerId, TopicId, limits};
 
@@ -16,8 +16,9 @@ const SKIPPED_PRODUCER_IDS: i64 = 100_000 * limits::PRODUCER_IDS_PER_BLOCK;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum InternalCommand {
     Annotate(Annotation),
-    /// Prepares for a broker's logs that were written under discarded metadata, each given with its latest leader epoch. Raises the leader
-    /// epochs above those, and skips the producer ids that the logs may contain: a new producer's records would be taken for duplicates.
+    /// Prepares for a broker's logs that were written under discarded metadata, each given with its
+    /// latest leader epoch. Raises the leader epochs above those, and skips the producer ids that
+    /// the logs may contain: a new producer's records would be taken for duplicates.
     RecoverLogs(BrokerId, Vec<(TopicId, PartitionIndex, LeaderEpoch)>),
     /// Commits an entry without records. A node that receives it is alive and has caught up.
     Barrier,
@@ -31,11 +32,22 @@ impl InternalCommand {
             InternalCommand::Annotate(annotation) => vec![annotation.to_record()],
             InternalCommand::RecoverLogs(broker, logs) => {
                 let recover = |&(topic, index, used): &(TopicId, PartitionIndex, LeaderEpoch)| {
-                    let partition = with_discarded_log(image.topic_by_id(topic)?.partition(index)?, *broker, used)?;
+                    let partition = with_discarded_log(
+                        image.topic_by_id(topic)?.partition(index)?,
+                        *broker,
+                        used,
+                    )?;
                     Some(Record::Partition { topic, index, partition })
                 };
-                let next = image.producer_id_next().get().checked_add(SKIPPED_PRODUCER_IDS).and_then(ProducerId::new);
-                logs.iter().filter_map(recover).chain(next.map(|next| Record::ProducerIds { next })).collect()
+                let next = image
+                    .producer_id_next()
+                    .get()
+                    .checked_add(SKIPPED_PRODUCER_IDS)
+                    .and_then(ProducerId::new);
+                logs.iter()
+                    .filter_map(recover)
+                    .chain(next.map(|next| Record::ProducerIds { next }))
+                    .collect()
             }
             InternalCommand::Barrier => Vec::new(),
             InternalCommand::ElectUncleanly(election) => return election.decide(image, cx),
@@ -44,15 +56,26 @@ impl InternalCommand {
     }
 }
 
-/// Raises the leader epoch above `used`, and ranks the broker's log below those of the kept history in an unclean election. Returns `None`
-/// if nothing changes.
-fn with_discarded_log(current: &Partition, broker: BrokerId, used: LeaderEpoch) -> Option<Partition> {
+/// Raises the leader epoch above `used`, and ranks the broker's log below those of the kept history
+/// in an unclean election. Returns `None` if nothing changes.
+fn with_discarded_log(
+    current: &Partition,
+    broker: BrokerId,
+    used: LeaderEpoch,
+) -> Option<Partition> {
     let mut next = current.clone();
     next.leader_epoch = current.leader_epoch.max(LeaderEpoch::new(used.get().checked_add(1)?)?);
-    if current.leader.is_none() && current.emptied.contains(&broker) && !current.bare.contains(&broker) {
+    if current.leader.is_none()
+        && current.emptied.contains(&broker)
+        && !current.bare.contains(&broker)
+    {
         // It goes after the shortened logs, and before the empty ones.
         next.emptied.retain(|id| *id != broker);
-        let position = next.emptied.iter().position(|id| current.bare.contains(id)).unwrap_or(next.emptied.len());
+        let position = next
+            .emptied
+            .iter()
+            .position(|id| current.bare.contains(id))
+            .unwrap_or(next.emptied.len());
         next.emptied.insert(position, broker);
         next.bare.push(broker);
     }

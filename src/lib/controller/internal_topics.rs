@@ -1,10 +1,12 @@
 //! Raises the replication factor of the internal topics when the cluster grows.
 //!
-//! They are created with fewer replicas than configured if there are too few brokers. Only a broker's first start or the end of its cordon
-//! triggers this, so an operator can still move replicas off a broker that is about to be removed.
+//! They are created with fewer replicas than configured if there are too few brokers. Only a
+//! broker's first start or the end of its cordon triggers this, so an operator can still move
+//! replicas off a broker that is about to be removed.
 //!
-//! `min.insync.replicas` is capped at the replication factor, so more replicas could make every write depend on the new brokers. The
-//! controller therefore holds the topic's minimum where it was, and raises it as far as the ISRs have a member to spare.
+//! `min.insync.replicas` is capped at the replication factor, so more replicas could make every
+//! write depend on the new brokers. The controller therefore holds the topic's minimum where it
+//! was, and raises it as far as the ISRs have a member to spare.
 
 use crate::types::BrokerId;
 
@@ -35,14 +37,21 @@ impl HeldMinIsr {
 
     pub(super) fn parse(text: &str) -> Option<HeldMinIsr> {
         match text.split_once('/') {
-            Some((value, wanted)) => Some(HeldMinIsr { value: value.parse().ok()?, wanted: Some(wanted.parse().ok()?) }),
+            Some((value, wanted)) => {
+                Some(HeldMinIsr { value: value.parse().ok()?, wanted: Some(wanted.parse().ok()?) })
+            }
             None => Some(HeldMinIsr { value: text.parse().ok()?, wanted: None }),
         }
     }
 }
 
-/// Adds the reassignments of the internal topics to `records`, which must be the records that unfence a new broker.
-pub(super) fn raise_replication(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
+/// Adds the reassignments of the internal topics to `records`, which must be the records that
+/// unfence a new broker.
+pub(super) fn raise_replication(
+    image: &ClusterImage,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
     let image = image.after(records);
     for topic in image.topics().filter(|topic| topic.name.is_internal()) {
         let configured = NewTopic::on_demand(topic.name.as_str(), cx.config);
@@ -59,9 +68,15 @@ pub(super) fn raise_replication(image: &ClusterImage, cx: &DecisionContext<'_>, 
     }
 }
 
-/// Grows the internal topics if `records` lift a broker's cordon, which may have kept them from growing when it joined.
-pub(super) fn raise_replication_if_uncordoned(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
-    let cordoned: Vec<BrokerId> = image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
+/// Grows the internal topics if `records` lift a broker's cordon, which may have kept them from
+/// growing when it joined.
+pub(super) fn raise_replication_if_uncordoned(
+    image: &ClusterImage,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
+    let cordoned: Vec<BrokerId> =
+        image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
     if cordoned.is_empty() {
         return;
     }
@@ -71,15 +86,19 @@ pub(super) fn raise_replication_if_uncordoned(image: &ClusterImage, cx: &Decisio
     }
 }
 
-/// Returns the reassignments that add active brokers to the partitions with fewer than `factor` replicas.
+/// Returns the reassignments that add active brokers to the partitions with fewer than `factor`
+/// replicas.
 fn plan_growth(image: &ClusterImage, topic: &Topic, factor: usize) -> Vec<Reassignment> {
     let mut placement = image.placement();
     let mut rows = Vec::new();
     for (index, partition) in (0..).zip(&topic.partitions) {
         let stays = |id: &BrokerId| image.broker(*id).is_some() && !partition.removing.contains(id);
         let kept: Vec<BrokerId> = partition.replicas.iter().copied().filter(stays).collect();
-        let is_free =
-            |id| image.broker(id).is_some_and(|broker| broker.is_active()) && !image.is_cordoned(id) && !partition.replicas.contains(&id);
+        let is_free = |id| {
+            image.broker(id).is_some_and(|broker| broker.is_active())
+                && !image.is_cordoned(id)
+                && !partition.replicas.contains(&id)
+        };
         let free_count = image.brokers().filter(|broker| is_free(broker.id)).count();
         let count = factor.min(kept.len() + free_count);
         if count <= kept.len() {
@@ -94,24 +113,43 @@ fn plan_growth(image: &ClusterImage, topic: &Topic, factor: usize) -> Vec<Reassi
     rows
 }
 
-/// Returns the records that keep the number of replicas that a write needs, if it would rise with the replication factor or has yet to.
-fn hold_min_isr(image: &ClusterImage, topic: &Topic, configured: &NewTopic, cx: &DecisionContext<'_>) -> Vec<Record> {
+/// Returns the records that keep the number of replicas that a write needs, if it would rise with
+/// the replication factor or has yet to.
+fn hold_min_isr(
+    image: &ClusterImage,
+    topic: &Topic,
+    configured: &NewTopic,
+    cx: &DecisionContext<'_>,
+) -> Vec<Record> {
     if image.annotations().held_min_isr.contains_key(&topic.id) {
         return Vec::new();
     }
     let default = Elector::new(image, cx).default_min_isr();
     let own = own_min_isr(topic);
-    let at_creation = configured.settings.iter().find(|(name, _)| name == MIN_ISR).and_then(|(_, value)| value.as_ref()?.parse().ok());
+    let at_creation = configured
+        .settings
+        .iter()
+        .find(|(name, _)| name == MIN_ISR)
+        .and_then(|(_, value)| value.as_ref()?.parse().ok());
     let wanted = own.max(at_creation);
-    let value = topic.partitions.iter().map(|partition| partition.replicas.len()).fold(own.unwrap_or(default), usize::min);
+    let value = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len())
+        .fold(own.unwrap_or(default), usize::min);
     if value >= wanted.unwrap_or(default) {
         return Vec::new();
     }
     hold(topic, HeldMinIsr { value, wanted }).into()
 }
 
-/// Adds the records that raise or release a held `min.insync.replicas`, after `records` have changed ISRs or configs.
-pub(super) fn raise_min_isr(image: &ClusterImage, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
+/// Adds the records that raise or release a held `min.insync.replicas`, after `records` have
+/// changed ISRs or configs.
+pub(super) fn raise_min_isr(
+    image: &ClusterImage,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
     if records.is_empty() || image.annotations().held_min_isr.is_empty() {
         return;
     }
@@ -126,7 +164,12 @@ pub(super) fn raise_min_isr(image: &ClusterImage, cx: &DecisionContext<'_>, reco
             continue;
         }
         let goal = held.wanted.unwrap_or(default);
-        let in_sync_count = topic.partitions.iter().map(|partition| staying_isr_count(partition)).min().unwrap_or(0);
+        let in_sync_count = topic
+            .partitions
+            .iter()
+            .map(|partition| staying_isr_count(partition))
+            .min()
+            .unwrap_or(0);
         let value = min_isr_with_spare(goal, in_sync_count).max(held.value);
         if value >= goal {
             records.extend([set_min_isr(topic, held.wanted), release]);
@@ -149,5 +192,9 @@ fn hold(topic: &Topic, held: HeldMinIsr) -> [Record; 2] {
 }
 
 fn set_min_isr(topic: &Topic, value: Option<usize>) -> Record {
-    Record::TopicSetting { topic: topic.id, name: MIN_ISR.to_owned(), value: value.map(|value| value.to_string()) }
+    Record::TopicSetting {
+        topic: topic.id,
+        name: MIN_ISR.to_owned(),
+        value: value.map(|value| value.to_string()),
+    }
 }

@@ -27,70 +27,134 @@ pub(super) fn alter(
     let elector = Elector::new(image, cx);
     let mut seen = BTreeSet::new();
     let mut alter_one = |change: &IsrChange| {
-        let topic = image.topic_by_id(change.topic).ok_or(ControllerError::UnknownTopicId { id: change.topic })?;
-        let unknown = || ControllerError::UnknownPartition { topic: topic.name.to_string(), partition: change.index.get() };
+        let topic = image
+            .topic_by_id(change.topic)
+            .ok_or(ControllerError::UnknownTopicId { id: change.topic })?;
+        let unknown = || ControllerError::UnknownPartition {
+            topic: topic.name.to_string(),
+            partition: change.index.get(),
+        };
         let current = topic.partition(change.index).ok_or_else(unknown)?;
         let resigns = change.isr.is_empty();
-        if resigns { check_resignation(current, from, change, &elector) } else { check(image, current, from, change) }?;
+        if resigns {
+            check_resignation(current, from, change, &elector)
+        } else {
+            check(image, current, from, change)
+        }?;
         if !seen.insert((change.topic, change.index)) {
-            return Err(ControllerError::Twice { what: format!("Partition {}-{}", topic.name, change.index) });
+            return Err(ControllerError::Twice {
+                what: format!("Partition {}-{}", topic.name, change.index),
+            });
         }
         let isr: Vec<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
-        let mut next =
-            if resigns { PartitionChange::new(current).remove_from_isr(from.broker) } else { PartitionChange::new(current).with_isr(&isr) };
+        let mut next = if resigns {
+            PartitionChange::new(current).remove_from_isr(from.broker)
+        } else {
+            PartitionChange::new(current).with_isr(&isr)
+        };
         if image.broker(from.broker).is_some_and(|broker| broker.in_controlled_shutdown) {
-            // The broker kept leading only because it was the last ISR member. Another member can take over now.
+            // The broker kept leading only because it was the last ISR member. Another member can
+            // take over now.
             next = next.remove_from_isr(from.broker);
         }
-        // Bump the partition epoch even if nothing else changes. A leader proposes the current ISR to invalidate its earlier proposals,
-        // which may still be in flight.
-        let partition = next.build(&elector, elector.config_of(topic)).unwrap_or_else(|| current.with_next_epoch());
-        records.push(Record::Partition { topic: change.topic, index: change.index, partition: partition.clone() });
+        // Bump the partition epoch even if nothing else changes. A leader proposes the current ISR
+        // to invalidate its earlier proposals, which may still be in flight.
+        let partition = next
+            .build(&elector, elector.config_of(topic))
+            .unwrap_or_else(|| current.with_next_epoch());
+        records.push(Record::Partition {
+            topic: change.topic,
+            index: change.index,
+            partition: partition.clone(),
+        });
         Ok(partition)
     };
-    Ok(changes.iter().map(|change| IsrChangeResult { topic: change.topic, index: change.index, outcome: alter_one(change) }).collect())
+    Ok(changes
+        .iter()
+        .map(|change| IsrChangeResult {
+            topic: change.topic,
+            index: change.index,
+            outcome: alter_one(change),
+        })
+        .collect())
 }
 
-/// Validates an empty proposal, with which a damaged replica gives up its ISR membership and leadership. Another member must be active.
-fn check_resignation(current: &Partition, from: BrokerRef, change: &IsrChange, elector: &Elector<'_>) -> Result<(), ControllerError> {
+/// Validates an empty proposal, with which a damaged replica gives up its ISR membership and
+/// leadership. Another member must be active.
+fn check_resignation(
+    current: &Partition,
+    from: BrokerRef,
+    change: &IsrChange,
+    elector: &Elector<'_>,
+) -> Result<(), ControllerError> {
     if change.partition_epoch != current.partition_epoch {
-        return Err(ControllerError::OldPartitionEpoch { given: change.partition_epoch, now: current.partition_epoch });
+        return Err(ControllerError::OldPartitionEpoch {
+            given: change.partition_epoch,
+            now: current.partition_epoch,
+        });
     }
     let has_successor = current.isr.iter().any(|id| *id != from.broker && elector.is_active(*id));
-    if current.isr.contains(&from.broker) && has_successor { Ok(()) } else { Err(ControllerError::BadIsr { isr: Vec::new() }) }
+    if current.isr.contains(&from.broker) && has_successor {
+        Ok(())
+    } else {
+        Err(ControllerError::BadIsr { isr: Vec::new() })
+    }
 }
 
-/// Validates a proposal. The order of the checks matters: a leader steps down on a stale leader epoch, but retries on a stale partition
-/// epoch.
-fn check(image: &ClusterImage, current: &Partition, from: BrokerRef, change: &IsrChange) -> Result<(), ControllerError> {
-    if change.leader_epoch > current.leader_epoch || change.partition_epoch > current.partition_epoch {
+/// Validates a proposal. The order of the checks matters: a leader steps down on a stale leader
+/// epoch, but retries on a stale partition epoch.
+fn check(
+    image: &ClusterImage,
+    current: &Partition,
+    from: BrokerRef,
+    change: &IsrChange,
+) -> Result<(), ControllerError> {
+    if change.leader_epoch > current.leader_epoch
+        || change.partition_epoch > current.partition_epoch
+    {
         return Err(ControllerError::NewerThanController);
     }
     if change.leader_epoch < current.leader_epoch {
-        return Err(ControllerError::FencedLeaderEpoch { given: change.leader_epoch, now: current.leader_epoch });
+        return Err(ControllerError::FencedLeaderEpoch {
+            given: change.leader_epoch,
+            now: current.leader_epoch,
+        });
     }
     if current.leader != Some(from.broker) {
         return Err(ControllerError::NotTheLeader { from: from.broker });
     }
     if change.partition_epoch < current.partition_epoch {
-        return Err(ControllerError::OldPartitionEpoch { given: change.partition_epoch, now: current.partition_epoch });
+        return Err(ControllerError::OldPartitionEpoch {
+            given: change.partition_epoch,
+            now: current.partition_epoch,
+        });
     }
     let members: BTreeSet<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
-    let is_valid =
-        members.len() == change.isr.len() && members.contains(&from.broker) && members.iter().all(|id| current.replicas.contains(id));
+    let is_valid = members.len() == change.isr.len()
+        && members.contains(&from.broker)
+        && members.iter().all(|id| current.replicas.contains(id));
     if !is_valid {
-        return Err(ControllerError::BadIsr { isr: change.isr.iter().map(|member| member.broker).collect() });
+        return Err(ControllerError::BadIsr {
+            isr: change.isr.iter().map(|member| member.broker).collect(),
+        });
     }
     change.isr.iter().try_for_each(|member| check_eligible(image, from, *member))
 }
 
-fn check_eligible(image: &ClusterImage, from: BrokerRef, member: BrokerRef) -> Result<(), ControllerError> {
+fn check_eligible(
+    image: &ClusterImage,
+    from: BrokerRef,
+    member: BrokerRef,
+) -> Result<(), ControllerError> {
     let reject = |why| Err(ControllerError::Ineligible { id: member.broker, why });
     match image.broker(member.broker) {
         None => reject(Ineligibility::NotRegistered),
         Some(broker) if broker.fenced => reject(Ineligibility::Fenced),
-        // A leader that is shutting down may keep itself in the ISR. The replica that it adds then takes over.
-        Some(broker) if broker.in_controlled_shutdown && broker.id != from.broker => reject(Ineligibility::ShuttingDown),
+        // A leader that is shutting down may keep itself in the ISR. The replica that it adds then
+        // takes over.
+        Some(broker) if broker.in_controlled_shutdown && broker.id != from.broker => {
+            reject(Ineligibility::ShuttingDown)
+        }
         Some(broker) if broker.epoch != member.epoch => reject(Ineligibility::OldEpoch),
         Some(_) => Ok(()),
     }

@@ -7,7 +7,8 @@ use crate::types::{BrokerEpoch, BrokerId, Tick};
 use super::command::BrokerRef;
 use super::image::ClusterImage;
 
-/// The broker leases of one controller. They exist only in memory, so a new controller starts with fresh ones.
+/// The broker leases of one controller. They exist only in memory, so a new controller starts with
+/// fresh ones.
 #[derive(Clone, Debug)]
 pub struct Leases {
     length_ms: u64,
@@ -37,12 +38,14 @@ impl Leases {
 
     /// Grants every unfenced broker a full lease when this node becomes controller.
     ///
-    /// The lease of the previous controller, `before`, is shortened by the time for which it has been silent. That time is zero after a
-    /// graceful handover.
+    /// The lease of the previous controller, `before`, is shortened by the time for which it has
+    /// been silent. That time is zero after a graceful handover.
     pub fn begin(&mut self, now: Tick, image: &ClusterImage, before: Option<SilentBroker>) {
         self.leases.clear();
         for broker in image.brokers().filter(|broker| !broker.fenced) {
-            let silent_ms = before.filter(|before| before.broker == broker.id).map_or(0, |before| before.for_ms);
+            let silent_ms = before
+                .filter(|before| before.broker == broker.id)
+                .map_or(0, |before| before.for_ms);
             let last_heartbeat = Tick::from_ms(now.as_ms().saturating_sub(silent_ms));
             self.renew(last_heartbeat, BrokerRef { broker: broker.id, epoch: broker.epoch });
         }
@@ -59,7 +62,9 @@ impl Leases {
 
     /// Extends all leases, after a period in which the controller could not receive heartbeats.
     pub fn prolong(&mut self, by_ms: u64) {
-        self.leases.values_mut().for_each(|lease| lease.expires_at = lease.expires_at.plus_ms(by_ms));
+        self.leases
+            .values_mut()
+            .for_each(|lease| lease.expires_at = lease.expires_at.plus_ms(by_ms));
     }
 
     /// Drops the lease of a broker that was fenced or unregistered.
@@ -70,7 +75,9 @@ impl Leases {
     /// Removes the expired leases and returns their brokers, which must be fenced.
     pub fn expired(&mut self, now: Tick) -> Vec<BrokerRef> {
         let silent = self.leases.iter().filter(|(_, lease)| lease.expires_at <= now);
-        let silent: Vec<BrokerRef> = silent.map(|(broker, lease)| BrokerRef { broker: *broker, epoch: lease.epoch }).collect();
+        let silent: Vec<BrokerRef> = silent
+            .map(|(broker, lease)| BrokerRef { broker: *broker, epoch: lease.epoch })
+            .collect();
         silent.iter().for_each(|broker_ref| self.forget(broker_ref.broker));
         silent
     }
@@ -88,7 +95,10 @@ mod tests {
     use super::*;
 
     fn broker_ref(broker: i32, epoch: i64) -> BrokerRef {
-        BrokerRef { broker: BrokerId::new(broker).expect("an id"), epoch: BrokerEpoch::new(epoch).expect("an epoch") }
+        BrokerRef {
+            broker: BrokerId::new(broker).expect("an id"),
+            epoch: BrokerEpoch::new(epoch).expect("an epoch"),
+        }
     }
 
     fn at(ms: u64) -> Tick {
@@ -136,7 +146,11 @@ mod tests {
         leases.begin(at(500), &image, None);
         assert_eq!(leases.next_deadline(), Some(at(600)));
         assert_eq!(leases.expired(at(600)), [broker_ref(1, 4), broker_ref(3, 4)]);
-        leases.begin(at(500), &image, Some(SilentBroker { broker: broker_ref(3, 4).broker, for_ms: 70 }));
+        leases.begin(
+            at(500),
+            &image,
+            Some(SilentBroker { broker: broker_ref(3, 4).broker, for_ms: 70 }),
+        );
         assert_eq!(leases.expired(at(529)), []);
         assert_eq!(leases.expired(at(530)), [broker_ref(3, 4)]);
         assert_eq!(leases.expired(at(600)), [broker_ref(1, 4)]);

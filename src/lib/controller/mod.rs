@@ -1,8 +1,10 @@
-//! *Internal.* The controller's state machine for cluster metadata: brokers, topics, partitions, configs, ACLs and producer ids.
+//! *Internal.* The controller's state machine for cluster metadata: brokers, topics, partitions,
+//! configs, ACLs and producer ids.
 //!
 //! A change takes three steps:
 //!
-//! 1. [`decide`] validates a [`Command`] against the current [`ClusterImage`], and returns records and a reply.
+//! 1. [`decide`] validates a [`Command`] against the current [`ClusterImage`], and returns records
+//!    and a reply.
 //! 2. The caller commits the records to the metadata log.
 //! 3. Every node applies them with [`ClusterImage::apply`].
 //!
@@ -40,8 +42,9 @@ mod unclean;
 pub use access::{Access, CredentialChange, CredentialError, QuotaChange, SaltedPassword};
 pub(crate) use annotations::{Annotation, QuorumRole};
 pub use command::{
-    Assignment, BrokerRef, Command, ConfigChange, ConfigUpdate, Election, IsrChange, LogCondition, NewPartitions, NewTopic, Operation,
-    Reassignment, Registration, Replication, RequestAttempt, Resource, TopicKey,
+    Assignment, BrokerRef, Command, ConfigChange, ConfigUpdate, Election, IsrChange, LogCondition,
+    NewPartitions, NewTopic, Operation, Reassignment, Registration, Replication, RequestAttempt,
+    Resource, TopicKey,
 };
 pub use compat::*;
 pub(crate) use contacts::{Contact, Contacts, Liveness};
@@ -52,6 +55,10 @@ pub use image::{Broker, ClusterImage, Partition, Topic};
 pub(crate) use internal_command::InternalCommand;
 pub use leases::{Leases, SilentBroker};
 pub use record::{Record, RecordError};
-pub use reply::{Altered, Created, Elected, IsrChangeResult, PartitionsAdded, Reassigned, Removed, Reply};
+pub use reply::{
+    Altered, Created, Elected, IsrChangeResult, PartitionsAdded, Reassigned, Removed, Reply,
+};
 pub use size::{TooLarge, check_size};
-pub(crate) use unclean::{LogReport, LogReports, OfflinePartition, Survey, Trigger, UncleanElection};
+pub(crate) use unclean::{
+    LogReport, LogReports, OfflinePartition, Survey, Trigger, UncleanElection,
+};

@@ -9,9 +9,13 @@
 use bytes::Bytes;
 
 use crate::access::{
-    Acl, AclEntry, AclOperation, Credential, EntityName, Mechanism, PatternType, Permission, Quota, QuotaEntity, QuotaKey, ResourceKind,
+    Acl, AclEntry, AclOperation, Credential, EntityName, Mechanism, PatternType, Permission, Quota,
+    QuotaEntity, QuotaKey, ResourceKind,
 };
-use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName, Uuid};
+use crate::types::{
+    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId, TopicId,
+    TopicName, Uuid,
+};
 use crate::wire::codec::{DecodeError, Reader, Version, Wire, Writer, message};
 
 use super::command::Resource;
@@ -107,7 +111,10 @@ pub enum Record {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     /// The record type or version is unknown to this version of klog.
-    #[error("unknown metadata record type {kind}, version {version}: it was written by a newer version of klog")]
+    #[error(
+        "unknown metadata record type {kind}, version {version}: it was written by a newer \
+         version of klog"
+    )]
     Unknown {
         /// The record type.
         kind: u8,
@@ -191,32 +198,63 @@ impl Record {
         match self {
             Record::Cluster { id } => body(kind::CLUSTER, &ClusterBody { id: *id }),
             Record::Broker(broker) => body(kind::BROKER, &broker_body(broker)),
-            Record::RemoveBroker { id } => body(kind::REMOVE_BROKER, &RemoveBrokerBody { id: id.get() }),
-            Record::Topic { name, id } => body(kind::TOPIC, &TopicBody { name: name.to_string(), id: *id }),
-            Record::Partition { topic, index, partition } => body(kind::PARTITION, &partition_body(*topic, *index, partition)),
-            Record::RemoveTopic { id } => body(kind::REMOVE_TOPIC, &RemoveTopicBody { id: *id }),
-            Record::TopicSetting { topic, name, value } => {
-                body(kind::TOPIC_SETTING, &TopicSettingBody { topic: *topic, name: name.clone(), value: value.clone() })
+            Record::RemoveBroker { id } => {
+                body(kind::REMOVE_BROKER, &RemoveBrokerBody { id: id.get() })
             }
+            Record::Topic { name, id } => {
+                body(kind::TOPIC, &TopicBody { name: name.to_string(), id: *id })
+            }
+            Record::Partition { topic, index, partition } => {
+                body(kind::PARTITION, &partition_body(*topic, *index, partition))
+            }
+            Record::RemoveTopic { id } => body(kind::REMOVE_TOPIC, &RemoveTopicBody { id: *id }),
+            Record::TopicSetting { topic, name, value } => body(
+                kind::TOPIC_SETTING,
+                &TopicSettingBody { topic: *topic, name: name.clone(), value: value.clone() },
+            ),
             Record::Setting { resource, name, value } => {
                 let (scope, of) = match resource {
                     Resource::Broker(id) => (scope::BROKER, id.to_string()),
                     Resource::Cluster => (scope::CLUSTER, String::new()),
                     Resource::Group(name) => (scope::GROUP, name.clone()),
-                    Resource::Topic(_) => unreachable!("a topic's settings have a record of their own"),
+                    Resource::Topic(_) => {
+                        unreachable!("a topic's settings have a record of their own")
+                    }
                 };
-                body(kind::SETTING, &SettingBody { scope, of, name: name.clone(), value: value.clone() })
+                body(
+                    kind::SETTING,
+                    &SettingBody { scope, of, name: name.clone(), value: value.clone() },
+                )
             }
-            Record::ProducerIds { next } => body(kind::PRODUCER_IDS, &ProducerIdsBody { next: next.get() }),
+            Record::ProducerIds { next } => {
+                body(kind::PRODUCER_IDS, &ProducerIdsBody { next: next.get() })
+            }
             Record::Credential { user, mechanism, credential } => {
                 let credential = credential.as_ref().map(credential_keys);
-                body(kind::CREDENTIAL, &CredentialBody { user: user.clone(), mechanism: mechanism.number(), credential })
+                body(
+                    kind::CREDENTIAL,
+                    &CredentialBody {
+                        user: user.clone(),
+                        mechanism: mechanism.number(),
+                        credential,
+                    },
+                )
             }
             Record::Quota { entity, key, quota } => {
-                let part = |(kind, named): (&str, &EntityName)| QuotaPart { kind: kind.to_owned(), name: named.name().map(str::to_owned) };
+                let part = |(kind, named): (&str, &EntityName)| QuotaPart {
+                    kind: kind.to_owned(),
+                    name: named.name().map(str::to_owned),
+                };
                 // A quota is always positive, so 0 encodes its deletion.
                 let quota = quota.map_or(0.0, Quota::get);
-                body(kind::QUOTA, &QuotaBody { entity: entity.parts().map(part).collect(), key: key.name().to_owned(), quota })
+                body(
+                    kind::QUOTA,
+                    &QuotaBody {
+                        entity: entity.parts().map(part).collect(),
+                        key: key.name().to_owned(),
+                        quota,
+                    },
+                )
             }
             Record::Acl { acl, is_there: exists } => body(kind::ACL, &acl_body(acl, *exists)),
         }
@@ -233,25 +271,41 @@ impl Record {
         let mut input = Reader::new(bytes.slice(2..));
         let malformed = |error| RecordError::Malformed { kind, error };
         let record = match kind {
-            kind::CLUSTER => Record::Cluster { id: ClusterBody::get(BODY, &mut input).map_err(malformed)?.id },
+            kind::CLUSTER => {
+                Record::Cluster { id: ClusterBody::get(BODY, &mut input).map_err(malformed)?.id }
+            }
             kind::BROKER => broker(BrokerBody::get(BODY, &mut input).map_err(malformed)?)?,
             kind::TOPIC => {
                 let TopicBody { name, id } = TopicBody::get(BODY, &mut input).map_err(malformed)?;
-                Record::Topic { name: TopicName::new(&name).map_err(|_| RecordError::OutOfRange { what: "topic name" })?, id }
+                Record::Topic {
+                    name: TopicName::new(&name)
+                        .map_err(|_| RecordError::OutOfRange { what: "topic name" })?,
+                    id,
+                }
             }
-            kind::REMOVE_BROKER => Record::RemoveBroker { id: broker_id(RemoveBrokerBody::get(BODY, &mut input).map_err(malformed)?.id)? },
+            kind::REMOVE_BROKER => Record::RemoveBroker {
+                id: broker_id(RemoveBrokerBody::get(BODY, &mut input).map_err(malformed)?.id)?,
+            },
             kind::PARTITION => partition(PartitionBody::get(BODY, &mut input).map_err(malformed)?)?,
-            kind::REMOVE_TOPIC => Record::RemoveTopic { id: RemoveTopicBody::get(BODY, &mut input).map_err(malformed)?.id },
+            kind::REMOVE_TOPIC => Record::RemoveTopic {
+                id: RemoveTopicBody::get(BODY, &mut input).map_err(malformed)?.id,
+            },
             kind::TOPIC_SETTING => {
-                let TopicSettingBody { topic, name, value } = TopicSettingBody::get(BODY, &mut input).map_err(malformed)?;
+                let TopicSettingBody { topic, name, value } =
+                    TopicSettingBody::get(BODY, &mut input).map_err(malformed)?;
                 Record::TopicSetting { topic, name, value }
             }
             kind::SETTING => setting(SettingBody::get(BODY, &mut input).map_err(malformed)?)?,
             kind::PRODUCER_IDS => {
                 let next = ProducerIdsBody::get(BODY, &mut input).map_err(malformed)?.next;
-                Record::ProducerIds { next: ProducerId::new(next).ok_or(RecordError::OutOfRange { what: "producer id" })? }
+                Record::ProducerIds {
+                    next: ProducerId::new(next)
+                        .ok_or(RecordError::OutOfRange { what: "producer id" })?,
+                }
             }
-            kind::CREDENTIAL => credential(CredentialBody::get(BODY, &mut input).map_err(malformed)?)?,
+            kind::CREDENTIAL => {
+                credential(CredentialBody::get(BODY, &mut input).map_err(malformed)?)?
+            }
             kind::QUOTA => quota(&QuotaBody::get(BODY, &mut input).map_err(malformed)?)?,
             kind::ACL => acl(AclBody::get(BODY, &mut input).map_err(malformed)?)?,
             kind => return Err(RecordError::Unknown { kind, version }),
@@ -272,8 +326,13 @@ fn broker_id(id: i32) -> Result<BrokerId, RecordError> {
 
 fn broker_body(broker: &Broker) -> BrokerBody {
     let host = |address: &Option<(String, u16)>| address.as_ref().map(|(host, _)| host.clone());
-    let port = |address: &Option<(String, u16)>| address.as_ref().map_or(0, |(_, port)| i32::from(*port));
-    let listener = |(name, (host, port)): (&String, &(String, u16))| ListenerBody { name: name.clone(), host: host.clone(), port: *port };
+    let port =
+        |address: &Option<(String, u16)>| address.as_ref().map_or(0, |(_, port)| i32::from(*port));
+    let listener = |(name, (host, port)): (&String, &(String, u16))| ListenerBody {
+        name: name.clone(),
+        host: host.clone(),
+        port: *port,
+    };
     BrokerBody {
         id: broker.id.get(),
         host: host(&broker.advertised),
@@ -298,13 +357,18 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
     };
     Ok(Record::Broker(Broker {
         id: broker_id(body.id)?,
-        epoch: BrokerEpoch::new(body.epoch).ok_or(RecordError::OutOfRange { what: "broker epoch" })?,
+        epoch: BrokerEpoch::new(body.epoch)
+            .ok_or(RecordError::OutOfRange { what: "broker epoch" })?,
         served_epoch: BrokerEpoch::new(body.served_epoch),
         incarnation: body.incarnation,
         fenced: body.fenced,
         in_controlled_shutdown: body.in_controlled_shutdown,
         advertised: address(body.host, body.port)?,
-        listeners: body.listeners.into_iter().map(|ListenerBody { name, host, port }| (name, (host, port))).collect_map(),
+        listeners: body
+            .listeners
+            .into_iter()
+            .map(|ListenerBody { name, host, port }| (name, (host, port)))
+            .collect_map(),
         internal: address(body.internal_host, body.internal_port)?,
         rack: body.rack,
         min_in_sync: u32::try_from(body.min_in_sync).ok().filter(|min| *min > 0),
@@ -345,11 +409,13 @@ fn partition(body: PartitionBody) -> Result<Record, RecordError> {
         adding: ids(body.adding)?,
         removing: ids(body.removing)?,
         leader: BrokerId::new(body.leader),
-        leader_epoch: LeaderEpoch::new(body.leader_epoch).ok_or(RecordError::OutOfRange { what: "leader epoch" })?,
+        leader_epoch: LeaderEpoch::new(body.leader_epoch)
+            .ok_or(RecordError::OutOfRange { what: "leader epoch" })?,
         recovering: body.recovering,
         partition_epoch: body.partition_epoch,
     };
-    let index = PartitionIndex::new(body.index).ok_or(RecordError::OutOfRange { what: "partition" })?;
+    let index =
+        PartitionIndex::new(body.index).ok_or(RecordError::OutOfRange { what: "partition" })?;
     Ok(Record::Partition { topic: body.topic, index, partition })
 }
 
@@ -358,23 +424,32 @@ fn credential_keys(credential: &Credential) -> CredentialKeys {
         salt: Bytes::copy_from_slice(&credential.salt),
         stored_key: Bytes::copy_from_slice(&credential.stored_key),
         server_key: Bytes::copy_from_slice(&credential.server_key),
-        iterations: i32::try_from(credential.iterations).expect("the iteration count was validated"),
+        iterations: i32::try_from(credential.iterations)
+            .expect("the iteration count was validated"),
     }
 }
 
 fn credential(body: CredentialBody) -> Result<Record, RecordError> {
-    let mechanism = Mechanism::of_number(body.mechanism).ok_or(RecordError::OutOfRange { what: "SCRAM mechanism" })?;
+    let mechanism = Mechanism::of_number(body.mechanism)
+        .ok_or(RecordError::OutOfRange { what: "SCRAM mechanism" })?;
     let keys = |keys: CredentialKeys| {
-        let iterations = u32::try_from(keys.iterations).map_err(|_| RecordError::OutOfRange { what: "SCRAM iteration count" })?;
-        let [salt, stored_key, server_key] = [keys.salt, keys.stored_key, keys.server_key].map(Vec::from);
+        let iterations = u32::try_from(keys.iterations)
+            .map_err(|_| RecordError::OutOfRange { what: "SCRAM iteration count" })?;
+        let [salt, stored_key, server_key] =
+            [keys.salt, keys.stored_key, keys.server_key].map(Vec::from);
         Ok(Credential { salt, stored_key, server_key, iterations })
     };
-    Ok(Record::Credential { user: body.user, mechanism, credential: body.credential.map(keys).transpose()? })
+    Ok(Record::Credential {
+        user: body.user,
+        mechanism,
+        credential: body.credential.map(keys).transpose()?,
+    })
 }
 
 fn quota(body: &QuotaBody) -> Result<Record, RecordError> {
     let parts = body.entity.iter().map(|part| (part.kind.as_str(), part.name.as_deref()));
-    let entity = QuotaEntity::read(parts).map_err(|_| RecordError::OutOfRange { what: "quota entity" })?;
+    let entity =
+        QuotaEntity::read(parts).map_err(|_| RecordError::OutOfRange { what: "quota entity" })?;
     let key = QuotaKey::of_name(&body.key).ok_or(RecordError::OutOfRange { what: "quota key" })?;
     Ok(Record::Quota { entity, key, quota: Quota::new(body.quota) })
 }
@@ -432,7 +507,11 @@ mod tests {
         let id = BrokerId::new(3).expect("positive");
         let topic = Uuid::from_random([7; 16]);
         let value = Some("1".to_owned());
-        let setting = |resource| Record::Setting { resource, name: "log.retention.ms".to_owned(), value: None };
+        let setting = |resource| Record::Setting {
+            resource,
+            name: "log.retention.ms".to_owned(),
+            value: None,
+        };
         check(&Record::Cluster { id: topic });
         let plain = Broker {
             id,
@@ -456,7 +535,11 @@ mod tests {
             in_controlled_shutdown: true,
             served_epoch: BrokerEpoch::new(3),
             advertised: Some(("a.example".to_owned(), 65_535)),
-            listeners: [("IN".to_owned(), ("a.example".to_owned(), 65_535)), ("OUT".to_owned(), ("c".to_owned(), 2))].into(),
+            listeners: [
+                ("IN".to_owned(), ("a.example".to_owned(), 65_535)),
+                ("OUT".to_owned(), ("c".to_owned(), 2)),
+            ]
+            .into(),
             internal: Some(("b.example".to_owned(), 1)),
             rack: Some("r".to_owned()),
             min_in_sync: Some(2),
@@ -470,7 +553,11 @@ mod tests {
             partition_epoch: 9,
             ..Partition::default()
         };
-        let of = |partition| Record::Partition { topic, index: PartitionIndex::new(4).expect("positive"), partition };
+        let of = |partition| Record::Partition {
+            topic,
+            index: PartitionIndex::new(4).expect("positive"),
+            partition,
+        };
         check(&of(partition.clone()));
         let five = [0, 1, 2, 3, 4].map(|id| BrokerId::new(id).expect("not negative"));
         check(&of(Partition {
@@ -492,13 +579,23 @@ mod tests {
         check(&setting(Resource::Cluster));
         check(&setting(Resource::Group("g".to_owned())));
         check(&Record::ProducerIds { next: ProducerId::new(1 << 40).expect("positive") });
-        let credential = Credential::of_salted(Mechanism::Sha512, b"stretched", b"salt".to_vec(), 4096);
+        let credential =
+            Credential::of_salted(Mechanism::Sha512, b"stretched", b"salt".to_vec(), 4096);
         for credential in [Some(credential), None] {
-            check(&Record::Credential { user: "alice".to_owned(), mechanism: Mechanism::Sha512, credential });
+            check(&Record::Credential {
+                user: "alice".to_owned(),
+                mechanism: Mechanism::Sha512,
+                credential,
+            });
         }
-        let entity = QuotaEntity::read([("user", None), ("client-id", Some("c"))]).expect("an entity");
+        let entity =
+            QuotaEntity::read([("user", None), ("client-id", Some("c"))]).expect("an entity");
         for quota in [Quota::new(0.5), None] {
-            check(&Record::Quota { entity: entity.clone(), key: QuotaKey::RequestPercentage, quota });
+            check(&Record::Quota {
+                entity: entity.clone(),
+                key: QuotaKey::RequestPercentage,
+                quota,
+            });
         }
         let rule = AclEntry {
             principal: "User:alice".to_owned(),
@@ -506,7 +603,12 @@ mod tests {
             operation: AclOperation::TwoPhaseCommit,
             permission: Permission::Deny,
         };
-        let acl = Acl { kind: ResourceKind::Group, name: "g".to_owned(), pattern: PatternType::Prefixed, rule };
+        let acl = Acl {
+            kind: ResourceKind::Group,
+            name: "g".to_owned(),
+            pattern: PatternType::Prefixed,
+            rule,
+        };
         for exists in [true, false] {
             check(&Record::Acl { acl: acl.clone(), is_there: exists });
         }
@@ -514,15 +616,22 @@ mod tests {
 
     #[test]
     fn records_without_tagged_fields_still_decode() {
-        let old = |bytes: &'static [u8]| Record::decode(Bytes::from_static(bytes)).expect("a record of the first version");
+        let old = |bytes: &'static [u8]| {
+            Record::decode(Bytes::from_static(bytes)).expect("a record of the first version")
+        };
         // Node 3 at a:80, no rack.
-        let Record::Broker(broker) = old(&[2, 0, 0, 0, 0, 3, 2, b'a', 0, 0, 0, 80, 0, 0]) else { panic!("a broker") };
-        assert_eq!((broker.id.get(), broker.epoch.get(), broker.fenced, broker.is_active()), (3, 0, false, true));
+        let Record::Broker(broker) = old(&[2, 0, 0, 0, 0, 3, 2, b'a', 0, 0, 0, 80, 0, 0]) else {
+            panic!("a broker")
+        };
+        assert_eq!(
+            (broker.id.get(), broker.epoch.get(), broker.fenced, broker.is_active()),
+            (3, 0, false, true)
+        );
         assert_eq!(broker.advertised, Some(("a".to_owned(), 80)));
         // Partition 4, replicas and ISR [3], leader 3, leader epoch 1, partition epoch 9.
         let Record::Partition { partition, .. } = old(&[
-            4, 0, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 0, 0, 0, 4, 2, 0, 0, 0, 3, 2, 0, 0, 0, 3, 0, 0, 0, 3, 0, 0, 0, 1, 0, 0,
-            0, 9, 0,
+            4, 0, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 7, 0, 0, 0, 4, 2, 0, 0, 0, 3, 2, 0,
+            0, 0, 3, 0, 0, 0, 3, 0, 0, 0, 1, 0, 0, 0, 9, 0,
         ]) else {
             panic!("a partition")
         };

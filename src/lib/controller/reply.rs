@@ -9,7 +9,8 @@ use super::command::{Resource, TopicKey};
 use super::error::ControllerError;
 use super::image::Partition;
 
-/// The reply to a command. Lists have one entry per item, in request order. A duplicate topic or resource has only one entry.
+/// The reply to a command. Lists have one entry per item, in request order. A duplicate topic or
+/// resource has only one entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// To RegisterBroker: the epoch of this registration.

@@ -1,6 +1,7 @@
 //! Limits the size of a command before it is queued for the controller.
 //!
-//! Every node stores the resulting records, and fencing and elections have to wait while a command is decided.
+//! Every node stores the resulting records, and fencing and elections have to wait while a command
+//! is decided.
 
 use crate::access::{Acl, EntityName};
 use crate::types::limits::{CHANGES_PER_REQUEST_MAX, CHANGES_TEXT_BYTES_MAX};
@@ -27,7 +28,9 @@ pub fn check_size(command: &Command) -> Result<(), TooLarge> {
     match command {
         Command::CreateTopics { topics, .. } => check(topics, topic_len),
         Command::AlterConfigs { changes, .. } => check(changes, config_len),
-        Command::AlterCredentials { changes, .. } | Command::MakeFirstUser(changes) => check(changes, credential_len),
+        Command::AlterCredentials { changes, .. } | Command::MakeFirstUser(changes) => {
+            check(changes, credential_len)
+        }
         Command::AlterQuotas { changes, .. } => check(changes, quota_len),
         Command::CreateAcls(acls) => check(acls, acl_len),
         // These are bounded by the existing metadata or have their own limit.
@@ -53,7 +56,11 @@ fn check<T>(changes: &[T], text_len: fn(&T) -> usize) -> Result<(), TooLarge> {
     if changes.len() > CHANGES_PER_REQUEST_MAX {
         return Err(TooLarge::Count { limit: CHANGES_PER_REQUEST_MAX });
     }
-    if changes.iter().map(text_len).sum::<usize>() <= CHANGES_TEXT_BYTES_MAX { Ok(()) } else { Err(TooLarge::Text) }
+    if changes.iter().map(text_len).sum::<usize>() <= CHANGES_TEXT_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(TooLarge::Text)
+    }
 }
 
 fn settings_len(settings: &[(String, Option<String>)]) -> usize {
@@ -70,22 +77,32 @@ fn config_len(ConfigChange { resource, change }: &ConfigChange) -> usize {
         Resource::Broker(_) | Resource::Cluster => 0,
     };
     let value_len = |operation: &Operation| match operation {
-        Operation::Set(value) | Operation::Append(value) | Operation::Subtract(value) => value.as_ref().map_or(0, String::len),
+        Operation::Set(value) | Operation::Append(value) | Operation::Subtract(value) => {
+            value.as_ref().map_or(0, String::len)
+        }
         Operation::Delete => 0,
     };
     let change_len = match change {
-        ConfigUpdate::Each(keys) => keys.iter().map(|(key, operation)| key.len() + value_len(operation)).sum(),
+        ConfigUpdate::Each(keys) => {
+            keys.iter().map(|(key, operation)| key.len() + value_len(operation)).sum()
+        }
         ConfigUpdate::All(settings) => settings_len(settings),
     };
     name_len + change_len
 }
 
 fn credential_len(change: &CredentialChange) -> usize {
-    change.user.len() + change.password.as_ref().map_or(0, |password| password.salt.len() + password.salted.len())
+    change.user.len()
+        + change.password.as_ref().map_or(0, |password| password.salt.len() + password.salted.len())
 }
 
 fn quota_len(QuotaChange { entity, .. }: &QuotaChange) -> usize {
-    [&entity.user, &entity.client_id, &entity.ip].into_iter().flatten().filter_map(EntityName::name).map(str::len).sum()
+    [&entity.user, &entity.client_id, &entity.ip]
+        .into_iter()
+        .flatten()
+        .filter_map(EntityName::name)
+        .map(str::len)
+        .sum()
 }
 
 fn acl_len(acl: &Acl) -> usize {

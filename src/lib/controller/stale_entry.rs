@@ -1,8 +1,9 @@
 //! Resolves a committed entry that contradicts an earlier one.
 //!
-//! A controller of klog 0.1.2 or earlier could decide an entry against an image that lacked earlier entries. If both created the same topic,
-//! for example, every node of those versions stops at the second one. No node has therefore published it, and no client has its results.
-//! The resolution depends only on the image and the entry, so all nodes get the same image.
+//! A controller of klog 0.1.2 or earlier could decide an entry against an image that lacked earlier
+//! entries. If both created the same topic, for example, every node of those versions stops at the
+//! second one. No node has therefore published it, and no client has its results. The resolution
+//! depends only on the image and the entry, so all nodes get the same image.
 //!
 //! | The stale entry's decision | Result |
 //! |---|---|
@@ -18,7 +19,8 @@ use crate::types::{BrokerId, TopicId, Uuid};
 use super::image::{ClusterImage, Partition};
 use super::record::Record;
 
-/// Returns the records to apply in place of a stale entry, or `None` if the entry does not contradict the image in that way.
+/// Returns the records to apply in place of a stale entry, or `None` if the entry does not
+/// contradict the image in that way.
 pub(crate) fn resolve(image: &ClusterImage, records: &[Record]) -> Option<Vec<Record>> {
     if !is_stale(image, records) {
         return None;
@@ -44,14 +46,21 @@ pub(crate) fn resolve(image: &ClusterImage, records: &[Record]) -> Option<Vec<Re
     Some(resolved)
 }
 
-/// Whether the entry creates a cluster or topic that exists, or refers to a topic that an earlier entry deleted.
+/// Whether the entry creates a cluster or topic that exists, or refers to a topic that an earlier
+/// entry deleted.
 fn is_stale(image: &ClusterImage, records: &[Record]) -> bool {
     let mut created = BTreeSet::new();
     let mut removed = BTreeSet::new();
     for record in records {
         match record {
-            Record::Cluster { id } if ![Uuid::ZERO, *id].contains(&image.cluster_id()) => return true,
-            Record::Topic { name, .. } if image.topic(name.as_str()).is_some_and(|topic| !removed.contains(&topic.id)) => return true,
+            Record::Cluster { id } if ![Uuid::ZERO, *id].contains(&image.cluster_id()) => {
+                return true;
+            }
+            Record::Topic { name, .. }
+                if image.topic(name.as_str()).is_some_and(|topic| !removed.contains(&topic.id)) =>
+            {
+                return true;
+            }
             Record::Topic { id, .. } => _ = created.insert(*id),
             Record::RemoveTopic { id } => _ = removed.insert(*id),
             _ => (),
@@ -85,7 +94,9 @@ fn topic_of(record: &Record) -> Option<TopicId> {
 fn resolve_record(image: &ClusterImage, record: &Record) -> Option<Record> {
     match record {
         Record::Cluster { .. } | Record::Broker(_) | Record::RemoveBroker { .. } => None,
-        Record::ProducerIds { next } => Some(Record::ProducerIds { next: image.producer_id_next().max(*next) }),
+        Record::ProducerIds { next } => {
+            Some(Record::ProducerIds { next: image.producer_id_next().max(*next) })
+        }
         Record::Partition { topic, index, partition: stale } => {
             let partition = match image.topic_by_id(*topic)?.partition(*index) {
                 Some(current) => with_epochs_after(current, stale),
@@ -110,7 +121,8 @@ fn with_epochs_after(current: &Partition, stale: &Partition) -> Partition {
     Partition { leader_epoch, partition_epoch, ..current.clone() }
 }
 
-/// Returns a new partition that does not wait for a broker which is already fenced. Without a leader, the first broker to return leads.
+/// Returns a new partition that does not wait for a broker which is already fenced. Without a
+/// leader, the first broker to return leads.
 fn without_fenced_brokers(image: &ClusterImage, new: &Partition) -> Partition {
     let is_active = |id: &BrokerId| image.broker(*id).is_some_and(|broker| broker.is_active());
     let active: Vec<BrokerId> = new.isr.iter().copied().filter(is_active).collect();
@@ -131,7 +143,10 @@ mod tests {
     }
 
     fn broker(id: i32, fenced: bool) -> Record {
-        Record::Broker(Broker { fenced, ..Broker::for_test(BrokerId::new(id).unwrap(), BrokerEpoch::new(1).unwrap()) })
+        Record::Broker(Broker {
+            fenced,
+            ..Broker::for_test(BrokerId::new(id).unwrap(), BrokerEpoch::new(1).unwrap())
+        })
     }
 
     fn id(number: u8) -> TopicId {
@@ -154,11 +169,19 @@ mod tests {
     }
 
     fn partition(topic: u8, index: i32, partition: Partition) -> Record {
-        Record::Partition { topic: id(topic), index: PartitionIndex::new(index).unwrap(), partition }
+        Record::Partition {
+            topic: id(topic),
+            index: PartitionIndex::new(index).unwrap(),
+            partition,
+        }
     }
 
     fn setting(topic: u8) -> Record {
-        Record::TopicSetting { topic: id(topic), name: "retention.ms".to_owned(), value: Some("1".to_owned()) }
+        Record::TopicSetting {
+            topic: id(topic),
+            name: "retention.ms".to_owned(),
+            value: Some("1".to_owned()),
+        }
     }
 
     fn producer_ids(next: i64) -> Record {
@@ -167,8 +190,19 @@ mod tests {
 
     /// Broker 3 is fenced, `t` has the id 1, and the topic with the id 9 is deleted.
     fn image() -> ClusterImage {
-        let cluster = [Record::Cluster { id: id(100) }, producer_ids(2000), broker(1, false), broker(2, false), broker(3, true)];
-        let topics = [topic("t", 1), partition(1, 0, state(&[1, 2], 4)), topic("gone", 9), Record::RemoveTopic { id: id(9) }];
+        let cluster = [
+            Record::Cluster { id: id(100) },
+            producer_ids(2000),
+            broker(1, false),
+            broker(2, false),
+            broker(3, true),
+        ];
+        let topics = [
+            topic("t", 1),
+            partition(1, 0, state(&[1, 2], 4)),
+            topic("gone", 9),
+            Record::RemoveTopic { id: id(9) },
+        ];
         let mut image = ClusterImage::default();
         for record in cluster.iter().chain(&topics) {
             image.apply(record);
@@ -180,7 +214,12 @@ mod tests {
     fn an_entry_that_earlier_versions_apply_is_left_alone() {
         for records in [
             vec![producer_ids(1000), partition(1, 0, state(&[3], 1)), broker(3, false)],
-            vec![Record::RemoveTopic { id: id(1) }, topic("t", 2), partition(2, 0, state(&[1], 0)), setting(2)],
+            vec![
+                Record::RemoveTopic { id: id(1) },
+                topic("t", 2),
+                partition(2, 0, state(&[1], 0)),
+                setting(2),
+            ],
             vec![topic("gone", 9), partition(9, 0, state(&[1], 0))],
             vec![Record::Cluster { id: id(100) }],
         ] {
@@ -212,15 +251,25 @@ mod tests {
 
     #[test]
     fn no_producer_id_or_epoch_is_reused_and_no_stale_isr_is_applied() {
-        let records = [producer_ids(1000), broker(3, false), partition(1, 0, state(&[3, 1, 2], 6)), topic("t", 2), producer_ids(3000)];
+        let records = [
+            producer_ids(1000),
+            broker(3, false),
+            partition(1, 0, state(&[3, 1, 2], 6)),
+            topic("t", 2),
+            producer_ids(3000),
+        ];
         let expected = [producer_ids(2000), partition(1, 0, state(&[1, 2], 7)), producer_ids(3000)];
         assert_eq!(resolve(&image(), &records).unwrap(), expected);
     }
 
     #[test]
     fn a_new_partition_is_not_led_by_a_fenced_broker() {
-        let records = [topic("t", 2), partition(1, 1, state(&[3, 2], 0)), partition(1, 2, state(&[3], 0))];
-        let expected = [partition(1, 1, state(&[2], 0)), partition(1, 2, Partition { leader: None, ..state(&[3], 0) })];
+        let records =
+            [topic("t", 2), partition(1, 1, state(&[3, 2], 0)), partition(1, 2, state(&[3], 0))];
+        let expected = [
+            partition(1, 1, state(&[2], 0)),
+            partition(1, 2, Partition { leader: None, ..state(&[3], 0) }),
+        ];
         assert_eq!(resolve(&image(), &records).unwrap(), expected);
     }
 }

@@ -1,4 +1,5 @@
-//! Runs the scripts in `tests/scripts/controller/`. Each block has a command, `----`, and the expected reply and records.
+//! Runs the scripts in `tests/scripts/controller/`. Each block has a command, `----`, and the
+//! expected reply and records.
 //!
 //! `UPDATE_EXPECT=1` rewrites the expectations with the actual output.
 
@@ -26,7 +27,10 @@ fn repeated_acl_filters_are_limited() {
     let filters = vec![acl_filter(&["topic"]); 2 * crate::types::limits::ACLS_REPEATED_MAX];
     let mut records = Vec::new();
     let results = access::delete_acls(&harness.image, &filters, &mut records);
-    assert_eq!((results.len(), results.last(), records.len()), (filters.len(), Some(&Err(ControllerError::TooManyMatches)), 1));
+    assert_eq!(
+        (results.len(), results.last(), records.len()),
+        (filters.len(), Some(&Err(ControllerError::TooManyMatches)), 1)
+    );
 }
 
 /// The state of the cluster during one script.
@@ -47,7 +51,8 @@ fn run(script: &str) -> String {
     for block in script.split_terminator("\n\n") {
         let (head, _) = block.split_once("\n----").unwrap_or((block, ""));
         out += head.trim_end();
-        let command = head.lines().filter(|line| !line.starts_with("//")).collect::<Vec<_>>().join(" ");
+        let command =
+            head.lines().filter(|line| !line.starts_with("//")).collect::<Vec<_>>().join(" ");
         if !command.is_empty() {
             out += "\n----\n";
             out += &harness.step(&command);
@@ -70,13 +75,14 @@ impl Harness {
                 crate::config::set(&mut settings, text).expect("a setting of the node");
             }
         }
-        self.coming_count = match words.last().copied().and_then(|word| word.strip_prefix("coming=")) {
-            Some(count) => {
-                words.pop();
-                number(count)
-            }
-            None => 0,
-        };
+        self.coming_count =
+            match words.last().copied().and_then(|word| word.strip_prefix("coming=")) {
+                Some(count) => {
+                    words.pop();
+                    number(count)
+                }
+                None => 0,
+            };
         if words[0] == "list" {
             return self.reassignments();
         }
@@ -85,7 +91,11 @@ impl Harness {
         }
         let config = {
             let none = Settings::new();
-            BrokerConfig::read(&crate::config::Layers { node: &none, cluster: &none, fixed: &settings })
+            BrokerConfig::read(&crate::config::Layers {
+                node: &none,
+                cluster: &none,
+                fixed: &settings,
+            })
         };
         // `broker` is shorthand for `register` followed by `unfence`.
         let steps = if words[0] == "broker" { vec!["register", "unfence"] } else { vec![words[0]] };
@@ -107,7 +117,13 @@ impl Harness {
         replies + &recorded
     }
 
-    fn decide(&mut self, words: &[&str], validate_only: bool, config: &BrokerConfig, fixed: &Settings) -> Decision {
+    fn decide(
+        &mut self,
+        words: &[&str],
+        validate_only: bool,
+        config: &BrokerConfig,
+        fixed: &Settings,
+    ) -> Decision {
         let mut id_count = self.id_count;
         let mut new_id = || {
             id_count += 1;
@@ -123,7 +139,12 @@ impl Harness {
         };
         let decision = match self.parse_internal(words) {
             Some(command) => command.decide(&self.image, &cx),
-            None => decide_with_contacts(&self.image, &self.parse(words, validate_only), &mut cx, &self.contacts()),
+            None => decide_with_contacts(
+                &self.image,
+                &self.parse(words, validate_only),
+                &mut cx,
+                &self.contacts(),
+            ),
         };
         self.id_count = id_count;
         self.next_index += u64::from(!decision.records.is_empty());
@@ -132,21 +153,34 @@ impl Harness {
 
     fn reassignments(&self) -> String {
         let lines = self.image.reassignments().map(|(topic, index, partition)| {
-            let [replicas, adding, removing] = [&partition.replicas, &partition.adding, &partition.removing].map(|ids| format_ids(ids));
-            format!("{}-{index} replicas {replicas} adding {adding} removing {removing}\n", topic.name)
+            let [replicas, adding, removing] =
+                [&partition.replicas, &partition.adding, &partition.removing]
+                    .map(|ids| format_ids(ids));
+            format!(
+                "{}-{index} replicas {replicas} adding {adding} removing {removing}\n",
+                topic.name
+            )
         });
         lines.collect()
     }
 
     fn name(&self, id: Uuid) -> String {
-        self.image.topic_by_id(id).map_or_else(|| format!("#{}", id.to_bytes()[0]), |topic| topic.name.to_string())
+        self.image
+            .topic_by_id(id)
+            .map_or_else(|| format!("#{}", id.to_bytes()[0]), |topic| topic.name.to_string())
     }
 
     fn record(&self, record: &Record) -> String {
-        let text = |value: &Option<String>| value.clone().map_or("default".to_owned(), |value| format!("'{value}'"));
+        let text = |value: &Option<String>| {
+            value.clone().map_or("default".to_owned(), |value| format!("'{value}'"))
+        };
         match Annotation::of_record(record) {
-            Some(Annotation::UncleanEpoch(id, index, epoch)) => return format!("{}-{index} unclean epoch {epoch}", self.name(id)),
-            Some(Annotation::HeldMinIsr(id, held)) => return format!("{} holds {held:?}", self.name(id)),
+            Some(Annotation::UncleanEpoch(id, index, epoch)) => {
+                return format!("{}-{index} unclean epoch {epoch}", self.name(id));
+            }
+            Some(Annotation::HeldMinIsr(id, held)) => {
+                return format!("{} holds {held:?}", self.name(id));
+            }
             _ => (),
         }
         match record {
@@ -158,32 +192,54 @@ impl Harness {
                     (false, true) => "shutting down",
                     (true, true) => "fenced, shutting down",
                 };
-                format!("broker {} epoch {} {state} rack {}", broker.id, broker.epoch, broker.rack.as_deref().unwrap_or("none"))
+                format!(
+                    "broker {} epoch {} {state} rack {}",
+                    broker.id,
+                    broker.epoch,
+                    broker.rack.as_deref().unwrap_or("none")
+                )
             }
             Record::RemoveBroker { id } => format!("no broker {id}"),
             Record::Topic { name, id } => format!("topic {name} #{}", id.to_bytes()[0]),
             Record::Partition { topic, index, partition } => {
                 format!("{}-{index} {}", self.name(*topic), format_partition(partition))
             }
-            Record::RemoveTopic { id } => format!("no topic {} #{}", self.name(*id), id.to_bytes()[0]),
-            Record::TopicSetting { topic, name, value } => format!("{} {name} {}", self.name(*topic), text(value)),
-            Record::Setting { resource, name, value } => format!("{resource:?} {name} {}", text(value)),
+            Record::RemoveTopic { id } => {
+                format!("no topic {} #{}", self.name(*id), id.to_bytes()[0])
+            }
+            Record::TopicSetting { topic, name, value } => {
+                format!("{} {name} {}", self.name(*topic), text(value))
+            }
+            Record::Setting { resource, name, value } => {
+                format!("{resource:?} {name} {}", text(value))
+            }
             Record::ProducerIds { next } => format!("producer ids below {next}"),
             Record::Credential { user, mechanism, credential } => {
-                let credential =
-                    credential.as_ref().map_or("gone".to_owned(), |credential| format!("{} iterations", credential.iterations));
+                let credential = credential.as_ref().map_or("gone".to_owned(), |credential| {
+                    format!("{} iterations", credential.iterations)
+                });
                 format!("user '{user}' {mechanism} {credential}")
             }
             Record::Quota { entity, key, quota } => {
-                format!("{entity}: {} {}", key.name(), quota.map_or("none".to_owned(), |quota| quota.get().to_string()))
+                format!(
+                    "{entity}: {} {}",
+                    key.name(),
+                    quota.map_or("none".to_owned(), |quota| quota.get().to_string())
+                )
             }
-            Record::Acl { acl, is_there: exists } => format!("{}{acl}", if *exists { "" } else { "no more: " }),
+            Record::Acl { acl, is_there: exists } => {
+                format!("{}{acl}", if *exists { "" } else { "no more: " })
+            }
         }
     }
 }
 
 fn format_ids(ids: &[BrokerId]) -> String {
-    if ids.is_empty() { "none".to_owned() } else { ids.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(",") }
+    if ids.is_empty() {
+        "none".to_owned()
+    } else {
+        ids.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(",")
+    }
 }
 
 /// Formats a partition. `epoch 1/2` means leader epoch 1 and partition epoch 2.
@@ -191,7 +247,10 @@ fn format_partition(partition: &Partition) -> String {
     let leader = partition.leader.map_or("nobody".to_owned(), |id| id.to_string());
     let replicas = format_ids(&partition.replicas);
     let isr = format_ids(&partition.isr);
-    let mut out = format!("replicas {replicas} isr {isr} leader {leader} epoch {}/{}", partition.leader_epoch, partition.partition_epoch);
+    let mut out = format!(
+        "replicas {replicas} isr {isr} leader {leader} epoch {}/{}",
+        partition.leader_epoch, partition.partition_epoch
+    );
     let new_partitions = [
         ("elr", &partition.elr),
         ("last", &partition.last_known_elr),
@@ -208,7 +267,11 @@ fn format_partition(partition: &Partition) -> String {
 
 impl Harness {
     fn format_reply(&self, reply: &Reply) -> String {
-        fn lines<K, T>(entries: &[(K, Result<T, ControllerError>)], key: impl Fn(&K) -> String, done: impl Fn(&T) -> String) -> String {
+        fn lines<K, T>(
+            entries: &[(K, Result<T, ControllerError>)],
+            key: impl Fn(&K) -> String,
+            done: impl Fn(&T) -> String,
+        ) -> String {
             let line = |(k, result): &(K, Result<T, ControllerError>)| match result {
                 Ok(value) => format!("{}: {}\n", key(k), done(value)),
                 Err(error) => format!("{}: refused. {error}\n", key(k)),
@@ -228,13 +291,24 @@ impl Harness {
                 };
                 results.iter().map(line).collect()
             }
-            Reply::Registered(Err(error)) | Reply::Broker(Err(error)) | Reply::IsrAnswered(Err(error)) => {
+            Reply::Registered(Err(error))
+            | Reply::Broker(Err(error))
+            | Reply::IsrAnswered(Err(error)) => {
                 format!("refused. {error}\n")
             }
-            Reply::Reassigned(entries) => lines(entries, |(topic, n)| format!("{topic}-{n}"), |_: &Reassigned| "accepted".to_owned()),
+            Reply::Reassigned(entries) => lines(
+                entries,
+                |(topic, n)| format!("{topic}-{n}"),
+                |_: &Reassigned| "accepted".to_owned(),
+            ),
             Reply::Balanced { moved_count } => format!("{moved_count} moved\n"),
             Reply::Created(entries) => lines(entries, String::clone, |created| {
-                format!("made #{} {} x {}", created.id.to_bytes()[0], created.partitions_count, created.replicas_count)
+                format!(
+                    "made #{} {} x {}",
+                    created.id.to_bytes()[0],
+                    created.partitions_count,
+                    created.replicas_count
+                )
             }),
             Reply::Deleted(entries) => lines(
                 entries,
@@ -244,9 +318,19 @@ impl Harness {
                 },
                 |deleted| format!("gone {}", deleted.name),
             ),
-            Reply::Grown(entries) => lines(entries, String::clone, |grown| format!("has {}", grown.partitions_count)),
-            Reply::Altered(entries) => lines(entries, |resource| format!("{resource:?}"), |_: &Altered| "changed".to_owned()),
-            Reply::Elected(entries) => lines(entries, |(topic, n)| format!("{topic}-{n}"), |_: &Elected| "elected".to_owned()),
+            Reply::Grown(entries) => {
+                lines(entries, String::clone, |grown| format!("has {}", grown.partitions_count))
+            }
+            Reply::Altered(entries) => lines(
+                entries,
+                |resource| format!("{resource:?}"),
+                |_: &Altered| "changed".to_owned(),
+            ),
+            Reply::Elected(entries) => lines(
+                entries,
+                |(topic, n)| format!("{topic}-{n}"),
+                |_: &Elected| "elected".to_owned(),
+            ),
             Reply::ProducerIds { first } => format!("producer ids from {first}\n"),
             Reply::CredentialsAltered(entries) => {
                 let line = |(user, outcome): &(String, Result<(), CredentialError>)| match outcome {
@@ -256,7 +340,11 @@ impl Harness {
                 entries.iter().map(line).collect()
             }
             Reply::QuotasAltered | Reply::AclsCreated => "done\n".to_owned(),
-            Reply::AclsDeleted(deleted) => deleted.iter().flatten().map(|deleted| format!("{} gone\n", deleted.len())).collect(),
+            Reply::AclsDeleted(deleted) => deleted
+                .iter()
+                .flatten()
+                .map(|deleted| format!("{} gone\n", deleted.len()))
+                .collect(),
         }
     }
 
@@ -275,39 +363,66 @@ impl Harness {
             }
             "reassign" => {
                 let same_count = rest[0] == "same-count";
-                let partitions = items(&rest[usize::from(same_count)..]).map(reassignment).collect();
+                let partitions =
+                    items(&rest[usize::from(same_count)..]).map(reassignment).collect();
                 Command::Reassign { partitions, replication_may_change: !same_count }
             }
             "balance" => Command::BalanceLeaders,
-            "create" => Command::CreateTopics { topics: items(rest).map(new_topic).collect(), validate_only },
+            "create" => Command::CreateTopics {
+                topics: items(rest).map(new_topic).collect(),
+                validate_only,
+            },
             "demand" => {
                 let topics = rest
                     .iter()
-                    .map(|name| NewTopic::on_demand(name, &BrokerConfig { offsets_topic_partitions: 2, ..BrokerConfig::default() }))
+                    .map(|name| {
+                        NewTopic::on_demand(
+                            name,
+                            &BrokerConfig {
+                                offsets_topic_partitions: 2,
+                                ..BrokerConfig::default()
+                            },
+                        )
+                    })
                     .collect();
                 Command::CreateTopics { topics, validate_only }
             }
-            "delete" | "operator-deletes" => {
-                Command::DeleteTopics { topics: rest.iter().map(|word| topic_key(word)).collect(), by_operator: *verb != "delete" }
-            }
-            "grow" => Command::CreatePartitions { topics: items(rest).map(new_partitions).collect(), validate_only },
+            "delete" | "operator-deletes" => Command::DeleteTopics {
+                topics: rest.iter().map(|word| topic_key(word)).collect(),
+                by_operator: *verb != "delete",
+            },
+            "grow" => Command::CreatePartitions {
+                topics: items(rest).map(new_partitions).collect(),
+                validate_only,
+            },
             "alter" | "replace" => {
                 let changes = items(rest).map(|words| change(words, *verb == "replace")).collect();
                 Command::AlterConfigs { changes, validate_only }
             }
             "elect" => {
-                let election = if rest[0] == "unclean" { Election::Unclean } else { Election::Preferred };
-                let named = rest[1..].iter().map(|word| word.rsplit_once('-').expect("topic-partition"));
-                let named: Vec<_> = named.map(|(topic, partition)| (topic.to_owned(), number(partition))).collect();
-                Command::ElectLeaders { election, partitions: Some(named).filter(|named| !named.is_empty()) }
+                let election =
+                    if rest[0] == "unclean" { Election::Unclean } else { Election::Preferred };
+                let named =
+                    rest[1..].iter().map(|word| word.rsplit_once('-').expect("topic-partition"));
+                let named: Vec<_> =
+                    named.map(|(topic, partition)| (topic.to_owned(), number(partition))).collect();
+                Command::ElectLeaders {
+                    election,
+                    partitions: Some(named).filter(|named| !named.is_empty()),
+                }
             }
             "producer-ids" => Command::AllocateProducerIds,
-            verb @ ("credentials" | "credentials-again") => {
-                Command::AlterCredentials { changes: items(rest).map(credential).collect(), is_sent_again: verb != "credentials" }
-            }
+            verb @ ("credentials" | "credentials-again") => Command::AlterCredentials {
+                changes: items(rest).map(credential).collect(),
+                is_sent_again: verb != "credentials",
+            },
             "first-user" => Command::MakeFirstUser(items(rest).map(credential).collect()),
-            "quotas" => Command::AlterQuotas { changes: items(rest).map(quotas).collect(), validate_only },
-            "acls" => Command::CreateAcls(items(rest).map(|words| Acl::parse_for_test(&words.join(" "))).collect()),
+            "quotas" => {
+                Command::AlterQuotas { changes: items(rest).map(quotas).collect(), validate_only }
+            }
+            "acls" => Command::CreateAcls(
+                items(rest).map(|words| Acl::parse_for_test(&words.join(" "))).collect(),
+            ),
             "no-acls" => Command::DeleteAcls(items(rest).map(acl_filter).collect()),
             other => panic!("no such command: {other}"),
         }
@@ -315,7 +430,8 @@ impl Harness {
 
     /// Parses `3` (broker 3 with its current epoch) or `3@7` (with epoch 7).
     fn broker_ref(&self, word: &str) -> BrokerRef {
-        let (id, epoch) = word.split_once('@').map_or((word, None), |(id, epoch)| (id, Some(number(epoch))));
+        let (id, epoch) =
+            word.split_once('@').map_or((word, None), |(id, epoch)| (id, Some(number(epoch))));
         let broker = BrokerId::new(number(id)).expect("an id");
         let now = || self.image.broker(broker).map_or(0, |broker| broker.epoch.get());
         BrokerRef { broker, epoch: BrokerEpoch::new(epoch.unwrap_or_else(now)).expect("an epoch") }
@@ -323,17 +439,23 @@ impl Harness {
 
     /// Parses a registration such as `1 inc=2 clean rack=east`.
     ///
-    /// - `clean`: the logs are intact. `empty`: the disk is new. `of=4`: the logs are from broker epoch 4.
+    /// - `clean`: the logs are intact. `empty`: the disk is new. `of=4`: the logs are from broker
+    ///   epoch 4.
     /// - `short=t`, `bare=t`: partition 0 of topic `t` lacks records, or is empty.
     /// - `alone`: there is no internal listener. `min=2`: the static `min.insync.replicas`.
     /// - Any other second word is the rack.
     fn registration(&self, words: &[&str]) -> Registration {
         let named = |name: &str| words[1..].iter().find_map(|word| word.strip_prefix(name));
         let broker = BrokerId::new(number(words[0])).expect("an id");
-        let rack =
-            named("rack=").or(words.get(1).copied().filter(|word| !word.contains('=') && !["alone", "clean", "empty"].contains(word)));
+        let rack = named("rack=").or(words
+            .get(1)
+            .copied()
+            .filter(|word| !word.contains('=') && !["alone", "clean", "empty"].contains(word)));
         let first_of = |topic: Option<&str>| {
-            vec![(topic.and_then(|topic| self.image.topic(topic)).expect("a topic").id, PartitionIndex::new(0).expect("a number"))]
+            vec![(
+                topic.and_then(|topic| self.image.topic(topic)).expect("a topic").id,
+                PartitionIndex::new(0).expect("a number"),
+            )]
         };
         Registration {
             broker,
@@ -342,7 +464,9 @@ impl Harness {
                 _ if words.contains(&"empty") => LogCondition::Gone,
                 _ if named("short=").is_some() => LogCondition::Short(first_of(named("short="))),
                 _ if named("bare=").is_some() => LogCondition::Bare(first_of(named("bare="))),
-                _ if named("of=").is_some() => LogCondition::Whole(BrokerEpoch::new(named("of=").map_or(0, number)).expect("an epoch")),
+                _ if named("of=").is_some() => LogCondition::Whole(
+                    BrokerEpoch::new(named("of=").map_or(0, number)).expect("an epoch"),
+                ),
                 Some(now) if words.contains(&"clean") => LogCondition::Whole(now.epoch),
                 Some(_) | None => LogCondition::Unsure,
             },
@@ -360,13 +484,19 @@ impl Harness {
         let index = PartitionIndex::new(number(index)).expect("a number");
         let found = self.image.topic(topic);
         let now = found.and_then(|topic| topic.partition(index)).cloned().unwrap_or_default();
-        let named = |name: &str| words[2..].iter().find_map(|word| word.strip_prefix(name)).map(number);
+        let named =
+            |name: &str| words[2..].iter().find_map(|word| word.strip_prefix(name)).map(number);
         IsrChange {
             topic: found.map_or(Uuid::from_bytes([99; 16]), |topic| topic.id),
             index,
-            leader_epoch: named("le=").map_or(now.leader_epoch, |epoch| LeaderEpoch::new(epoch).expect("an epoch")),
+            leader_epoch: named("le=")
+                .map_or(now.leader_epoch, |epoch| LeaderEpoch::new(epoch).expect("an epoch")),
             partition_epoch: named("pe=").unwrap_or(now.partition_epoch),
-            isr: words[1].split(',').filter(|word| *word != "resigns").map(|word| self.broker_ref(word)).collect(),
+            isr: words[1]
+                .split(',')
+                .filter(|word| *word != "resigns")
+                .map(|word| self.broker_ref(word))
+                .collect(),
         }
     }
 }
@@ -409,24 +539,42 @@ fn setting(word: &str) -> (String, Option<String>) {
 
 fn new_topic(words: &[&str]) -> NewTopic {
     let (name, rest) = words.split_first().expect("a name");
-    let name = if *name == "''" { String::new() } else { name.replace('~', " ").replace("LONG", &"x".repeat(250)) };
-    let mut topic =
-        NewTopic { name, partitions: None, replication: Replication::Default, assignments: vec![], settings: vec![], sending: None };
+    let name = if *name == "''" {
+        String::new()
+    } else {
+        name.replace('~', " ").replace("LONG", &"x".repeat(250))
+    };
+    let mut topic = NewTopic {
+        name,
+        partitions: None,
+        replication: Replication::Default,
+        assignments: vec![],
+        settings: vec![],
+        sending: None,
+    };
     for word in rest {
         match word.split_once('=') {
             Some(("partitions", count)) => topic.partitions = Some(number(count)),
             Some(("replicas", count)) => {
-                topic.replication =
-                    count.strip_prefix('<').map_or_else(|| Replication::Exactly(number(count)), |n| Replication::AtMost(number(n)));
+                topic.replication = count.strip_prefix('<').map_or_else(
+                    || Replication::Exactly(number(count)),
+                    |n| Replication::AtMost(number(n)),
+                );
             }
             Some(("assign", rows)) => {
                 let rows = rows.split(';').map(|row| row.split_once(':').expect("partition:ids"));
-                topic.assignments = rows.map(|(n, replicas)| Assignment { partition: number(n), replicas: ids(replicas) }).collect();
+                topic.assignments = rows
+                    .map(|(n, replicas)| Assignment {
+                        partition: number(n),
+                        replicas: ids(replicas),
+                    })
+                    .collect();
             }
             Some(("sending", which)) => {
                 let (request, earlier) = which.split_once('.').expect("request.sending");
                 let request = Uuid::from_random([number(request); 16]);
-                topic.sending = Some(RequestAttempt { request, earlier_count: number(earlier), item: 0 });
+                topic.sending =
+                    Some(RequestAttempt { request, earlier_count: number(earlier), item: 0 });
             }
             _ => topic.settings.push(setting(word)),
         }
@@ -447,23 +595,34 @@ fn credential(words: &[&str]) -> CredentialChange {
 
 /// Parses a resource type and an optional name, such as `topic orders`.
 fn acl_filter(words: &[&str]) -> AclFilter {
-    AclFilter { kind: ResourceKind::of_name(words[0]), name: words.get(1).map(|name| (*name).to_owned()), ..AclFilter::default() }
+    AclFilter {
+        kind: ResourceKind::of_name(words[0]),
+        name: words.get(1).map(|name| (*name).to_owned()),
+        ..AclFilter::default()
+    }
 }
 
-/// Parses `user:alice client-id:* producer_byte_rate=5 request_percentage`. A key without a value is deleted.
+/// Parses `user:alice client-id:* producer_byte_rate=5 request_percentage`. A key without a value
+/// is deleted.
 fn quotas(words: &[&str]) -> QuotaChange {
     let named = words.iter().filter_map(|word| word.split_once(':'));
-    let entity = QuotaEntity::read(named.map(|(kind, name)| (kind, Some(name).filter(|name| *name != "*")))).expect("an entity");
+    let entity =
+        QuotaEntity::read(named.map(|(kind, name)| (kind, Some(name).filter(|name| *name != "*"))))
+            .expect("an entity");
     let limit = |word: &&str| {
         let (name, value) = setting(word);
         let key = QuotaKey::of_name(&name).expect("a key");
         (key, value.map(|value| Quota::new(number(&value)).expect("a quota")))
     };
-    QuotaChange { limits: words.iter().filter(|word| !word.contains(':')).map(limit).collect(), entity }
+    QuotaChange {
+        limits: words.iter().filter(|word| !word.contains(':')).map(limit).collect(),
+        entity,
+    }
 }
 
 fn new_partitions(words: &[&str]) -> NewPartitions {
-    let assignments = words.get(2).map(|rows| rows.split(';').filter(|row| *row != "none").map(ids).collect());
+    let assignments =
+        words.get(2).map(|rows| rows.split(';').filter(|row| *row != "none").map(ids).collect());
     NewPartitions { topic: words[0].to_owned(), count: number(words[1]), assignments }
 }
 
@@ -479,7 +638,9 @@ fn change(words: &[&str], all: bool) -> ConfigChange {
         let (name, value) = setting(word);
         match name.as_bytes().last() {
             Some(b'+') => (name[..name.len() - 1].to_owned(), Operation::Append(value)),
-            Some(b'-') if value.is_some() => (name[..name.len() - 1].to_owned(), Operation::Subtract(value)),
+            Some(b'-') if value.is_some() => {
+                (name[..name.len() - 1].to_owned(), Operation::Subtract(value))
+            }
             Some(b'-') => (name[..name.len() - 1].to_owned(), Operation::Delete),
             _ => (name, Operation::Set(value)),
         }

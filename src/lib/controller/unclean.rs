@@ -1,7 +1,8 @@
 //! Decides unclean leader elections from the replicas' reports about their logs.
 //!
-//! The metadata does not say how long a log is, so no other command elects uncleanly. A partition goes offline first, which also stops its
-//! logs from changing. The controller's node then surveys the active replicas, and submits an [`UncleanElection`] with their reports.
+//! The metadata does not say how long a log is, so no other command elects uncleanly. A partition
+//! goes offline first, which also stops its logs from changing. The controller's node then surveys
+//! the active replicas, and submits an [`UncleanElection`] with their reports.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +44,8 @@ pub(crate) struct OfflinePartition {
     pub candidates: Vec<BrokerRef>,
 }
 
-/// The reports of a partition's candidates. They are valid only while the partition stays as it was.
+/// The reports of a partition's candidates. They are valid only while the partition stays as it
+/// was.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Survey {
     pub partition: OfflinePartition,
@@ -68,19 +70,33 @@ pub(crate) enum LogReport {
 }
 
 impl UncleanElection {
-    /// Only a request that was carried out gets [`Reply::Elected`]. Nothing happens if a partition that it selects has no valid survey, and
-    /// the caller must survey again.
+    /// Only a request that was carried out gets [`Reply::Elected`]. Nothing happens if a partition
+    /// that it selects has no valid survey, and the caller must survey again.
     pub(super) fn decide(&self, image: &ClusterImage, cx: &DecisionContext<'_>) -> Decision {
-        let surveys: BTreeMap<_, _> = self.surveys.iter().map(|survey| (survey.partition.key(), survey)).collect();
+        let surveys: BTreeMap<_, _> =
+            self.surveys.iter().map(|survey| (survey.partition.key(), survey)).collect();
         let reports_of = |offline: &OfflinePartition| {
-            surveys.get(&offline.key()).filter(|survey| survey.partition == *offline).map(|survey| &survey.reports)
+            surveys
+                .get(&offline.key())
+                .filter(|survey| survey.partition == *offline)
+                .map(|survey| &survey.reports)
         };
         let selected = self.trigger.select(image);
-        let reports: BTreeMap<_, _> = selected.iter().filter_map(|offline| Some((offline.key(), reports_of(offline)?))).collect();
+        let reports: BTreeMap<_, _> = selected
+            .iter()
+            .filter_map(|offline| Some((offline.key(), reports_of(offline)?)))
+            .collect();
         let mut records = Vec::new();
         let reply = match &self.trigger {
             Trigger::Request(named) if reports.len() == selected.len() => {
-                Reply::Elected(elect::leaders(image, Election::Unclean, named.as_deref(), &reports, cx, &mut records))
+                Reply::Elected(elect::leaders(
+                    image,
+                    Election::Unclean,
+                    named.as_deref(),
+                    &reports,
+                    cx,
+                    &mut records,
+                ))
             }
             Trigger::Request(_) => Reply::Broker(Ok(())),
             Trigger::Config => {
@@ -91,38 +107,74 @@ impl UncleanElection {
         Decision { records, reply }
     }
 
-    /// Returns the records of the elections that the configs allow, judging the replicas by the metadata alone.
+    /// Returns the records of the elections that the configs allow, judging the replicas by the
+    /// metadata alone.
     pub(super) fn without_reports(image: &ClusterImage, cx: &DecisionContext<'_>) -> Vec<Record> {
         let offline = Trigger::Config.select(image);
-        let surveys = offline.into_iter().map(|partition| Survey { partition, reports: LogReports::new() }).collect();
+        let surveys = offline
+            .into_iter()
+            .map(|partition| Survey { partition, reports: LogReports::new() })
+            .collect();
         UncleanElection { trigger: Trigger::Config, surveys }.decide(image, cx).records
     }
 }
 
-fn elect_where_enabled(image: &ClusterImage, reports: &elect::ReportsByPartition<'_>, cx: &DecisionContext<'_>, records: &mut Vec<Record>) {
+fn elect_where_enabled(
+    image: &ClusterImage,
+    reports: &elect::ReportsByPartition<'_>,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
     let elector = Elector::new(image, cx);
     let is_enabled = |topic: &&std::sync::Arc<Topic>| elector.config_of(topic).is_unclean();
-    let named = reports.keys().filter_map(|(id, index)| Some((image.topic_by_id(*id).filter(is_enabled)?.name.to_string(), index.get())));
-    elect::leaders(image, Election::Unclean, Some(&named.collect::<Vec<_>>()), reports, cx, records);
+    let named = reports.keys().filter_map(|(id, index)| {
+        Some((image.topic_by_id(*id).filter(is_enabled)?.name.to_string(), index.get()))
+    });
+    elect::leaders(
+        image,
+        Election::Unclean,
+        Some(&named.collect::<Vec<_>>()),
+        reports,
+        cx,
+        records,
+    );
 }
 
 impl Trigger {
-    /// Returns the offline partitions to which the trigger may apply. The topics' configs are not checked.
+    /// Returns the offline partitions to which the trigger may apply. The topics' configs are not
+    /// checked.
     pub(crate) fn select(&self, image: &ClusterImage) -> Vec<OfflinePartition> {
         let named: Option<BTreeSet<(&str, i32)>> = match self {
-            Trigger::Request(Some(named)) => Some(named.iter().map(|(topic, index)| (topic.as_str(), *index)).collect()),
+            Trigger::Request(Some(named)) => {
+                Some(named.iter().map(|(topic, index)| (topic.as_str(), *index)).collect())
+            }
             Trigger::Request(None) | Trigger::Config => None,
         };
         let mut selected = Vec::new();
         for topic in image.topics() {
             for (index, partition) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
-                if partition.leader.is_some() || named.as_ref().is_some_and(|named| !named.contains(&(topic.name.as_str(), index.get()))) {
+                if partition.leader.is_some()
+                    || named
+                        .as_ref()
+                        .is_some_and(|named| !named.contains(&(topic.name.as_str(), index.get())))
+                {
                     continue;
                 }
-                let active = partition.replicas.iter().filter_map(|id| image.broker(*id)).filter(|broker| broker.is_active());
-                let candidates: Vec<BrokerRef> = active.map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch }).collect();
+                let active = partition
+                    .replicas
+                    .iter()
+                    .filter_map(|id| image.broker(*id))
+                    .filter(|broker| broker.is_active());
+                let candidates: Vec<BrokerRef> = active
+                    .map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch })
+                    .collect();
                 if !candidates.is_empty() {
-                    selected.push(OfflinePartition { topic: topic.id, index, leader_epoch: partition.leader_epoch, candidates });
+                    selected.push(OfflinePartition {
+                        topic: topic.id,
+                        index,
+                        leader_epoch: partition.leader_epoch,
+                        candidates,
+                    });
                 }
             }
         }
@@ -148,23 +200,37 @@ impl OfflinePartition {
 }
 
 impl Survey {
-    /// Whether waiting is unlikely to change the result: no replica may be starting, and the candidates can be compared.
+    /// Whether waiting is unlikely to change the result: no replica may be starting, and the
+    /// candidates can be compared.
     pub(crate) fn is_complete(&self, image: &ClusterImage, contacts: &Contacts) -> bool {
         let Some(state) = self.partition.state(image) else { return false };
         let brokers = || state.replicas.iter().filter_map(|id| image.broker(*id));
         let needs_reports = self.partition.candidates.len() > 1;
         let is_starting = brokers().any(|broker| contacts.may_be_starting(broker));
-        let is_silent = brokers().any(|broker| broker.is_active() && contacts.liveness(broker) != Liveness::Serving);
-        let lacks_report = self.partition.candidates.iter().any(|candidate| !self.reports.contains_key(&candidate.broker));
+        let is_silent = brokers()
+            .any(|broker| broker.is_active() && contacts.liveness(broker) != Liveness::Serving);
+        let lacks_report = self
+            .partition
+            .candidates
+            .iter()
+            .any(|candidate| !self.reports.contains_key(&candidate.broker));
         !(is_starting || is_silent || (needs_reports && lacks_report))
     }
 }
 
-/// Returns the candidate with the most complete intact log. `candidates` is ordered by what the metadata suggests, best first.
+/// Returns the candidate with the most complete intact log. `candidates` is ordered by what the
+/// metadata suggests, best first.
 ///
-/// That order breaks ties. It also decides between a candidate that has not reported and those that have reported records.
-pub(super) fn choose_leader(partition: &Partition, candidates: &[BrokerId], reports: &LogReports) -> Option<BrokerId> {
-    let rank_of = |id: &BrokerId| reports.get(id).map(|report| Rank::of(*report, partition.bare.contains(id)));
+/// That order breaks ties. It also decides between a candidate that has not reported and those that
+/// have reported records.
+pub(super) fn choose_leader(
+    partition: &Partition,
+    candidates: &[BrokerId],
+    reports: &LogReports,
+) -> Option<BrokerId> {
+    let rank_of = |id: &BrokerId| {
+        reports.get(id).map(|report| Rank::of(*report, partition.bare.contains(id)))
+    };
     let likeliest = candidates.iter().find(|id| rank_of(id).is_none_or(|rank| rank.has_records));
     if let Some(unreported) = likeliest.filter(|id| !reports.contains_key(id)) {
         return Some(*unreported);
@@ -177,7 +243,8 @@ pub(super) fn choose_leader(partition: &Partition, candidates: &[BrokerId], repo
 struct Rank {
     is_open: bool,
     has_records: bool,
-    /// The epochs of a log that was written under discarded metadata say nothing about this history.
+    /// The epochs of a log that was written under discarded metadata say nothing about this
+    /// history.
     is_from_this_history: bool,
     is_intact: bool,
     last_epoch: Option<LeaderEpoch>,

@@ -1,4 +1,5 @@
-//! One row for each API that clients call: the names in its request, and the fields of its response in which Kafka reports an error.
+//! One row for each API that clients call: the names in its request, and the fields of its response
+//! in which Kafka reports an error.
 
 use super::walk::{Layout, Target, Walk};
 use crate::types::Uuid;
@@ -17,7 +18,8 @@ pub fn layout_of(api: Api) -> Option<&'static Layout> {
     LAYOUTS.iter().find(|layout| layout.api == api)
 }
 
-/// A row is `Request, …: keys => statement;`. The statement visits each target, and moves failing ones from the request to the response.
+/// A row is `Request, …: keys => statement;`. The statement visits each target, and moves failing
+/// ones from the request to the response.
 macro_rules! layouts {
     (|$request:ident, $response:ident, $walk:ident| $($($module:ident::$name:ident),+: $keys:expr => $body:expr;)*) => {
         #[allow(unused_variables)]
@@ -29,7 +31,8 @@ macro_rules! layouts {
     };
 }
 
-/// Visits a list whose entries each have one result. `$enter` names the entry, and the remaining arguments fill its result.
+/// Visits a list whose entries each have one result. `$enter` names the entry, and the remaining
+/// arguments fill its result.
 macro_rules! entries {
     ($walk:ident, $entries:expr => $results:expr, |$entry:pat_param| $enter:expr $(, $field:ident: $value:expr)*) => {
         $entries.retain(|$entry| {
@@ -44,8 +47,9 @@ macro_rules! entries {
     };
 }
 
-/// Visits a list of topics with partitions. Each `=>` pairs a field of the request with its counterpart in the response: the list of
-/// topics, a topic's name and id, and its list of partitions with their index. Then come the error field and other fields to set.
+/// Visits a list of topics with partitions. Each `=>` pairs a field of the request with its
+/// counterpart in the response: the list of topics, a topic's name and id, and its list of
+/// partitions with their index. Then come the error field and other fields to set.
 macro_rules! partitions {
     ($walk:ident, $topics:expr => $results:expr, [$($name:ident => $result_name:ident)?; $($id:ident)?],
         $partitions:ident $(.$index:ident)? => $result_partitions:ident.$result_index:ident,
@@ -313,7 +317,8 @@ layouts! { |request, response, walk|
     k26_end_txn::EndTxnRequest: TXN => walk.txn(Some(&request.transactional_id)).fail(&mut response.error_code);
     k18_api_versions::ApiVersionsRequest: NOTHING =>
         if walk.fail(&mut response.error_code) && response.error_code == ErrorCode::UnsupportedVersion.code() {
-            // This error comes in version 0, with the range that the client may retry with (KIP-511).
+            // This error comes in version 0, with the range that the client may retry with
+            // (KIP-511).
             let range = add(&mut response.api_keys);
             (range.api_key, range.max_version, walk.version) = (Api::ApiVersions.number(), (walk.version - 1).max(0), 0);
         };
@@ -330,24 +335,56 @@ layouts! { |request, response, walk|
     k81_remove_raft_voter::RemoveRaftVoterRequest: NOTHING => walk.fail(&mut response.error_code);
 }
 
-const NO_LEADER: api::k78_share_fetch::CurrentLeader = api::k78_share_fetch::CurrentLeader { leader_id: -1, leader_epoch: -1 };
+const NO_LEADER: api::k78_share_fetch::CurrentLeader =
+    api::k78_share_fetch::CurrentLeader { leader_id: -1, leader_epoch: -1 };
 
 fn concerns_session(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch | ErrorCode::FetchSessionTopicIdError)
+    matches!(
+        code,
+        ErrorCode::FetchSessionIdNotFound
+            | ErrorCode::InvalidFetchSessionEpoch
+            | ErrorCode::FetchSessionTopicIdError
+    )
 }
 
 fn concerns_share_session(code: ErrorCode) -> bool {
-    use ErrorCode::{GroupAuthorizationFailed, InvalidShareSessionEpoch, ShareSessionLimitReached, ShareSessionNotFound, UnknownMemberId};
-    matches!(code, ShareSessionNotFound | InvalidShareSessionEpoch | ShareSessionLimitReached | GroupAuthorizationFailed | UnknownMemberId)
+    use ErrorCode::{
+        GroupAuthorizationFailed, InvalidShareSessionEpoch, ShareSessionLimitReached,
+        ShareSessionNotFound, UnknownMemberId,
+    };
+    matches!(
+        code,
+        ShareSessionNotFound
+            | InvalidShareSessionEpoch
+            | ShareSessionLimitReached
+            | GroupAuthorizationFailed
+            | UnknownMemberId
+    )
 }
 
-/// Whether the group and admin APIs that have both kinds of field report this error for the request or group instead of per partition.
+/// Whether the group and admin APIs that have both kinds of field report this error for the request
+/// or group instead of per partition.
 fn concerns_request(code: ErrorCode) -> bool {
     use ErrorCode::*;
-    let of_topic = matches!(code, UnknownTopicOrPartition | UnknownTopicId | InvalidTopicException | TopicAuthorizationFailed);
+    let of_topic = matches!(
+        code,
+        UnknownTopicOrPartition | UnknownTopicId | InvalidTopicException | TopicAuthorizationFailed
+    );
     let of_offset = matches!(code, UnstableOffsetCommit | GroupSubscribedToTopic);
-    let of_leader = matches!(code, PreferredLeaderNotAvailable | EligibleLeadersNotAvailable | ElectionNotNeeded | LeaderNotAvailable);
-    let of_replicas = matches!(code, InvalidReplicaAssignment | InvalidReplicationFactor | NoReassignmentInProgress | NotLeaderOrFollower);
+    let of_leader = matches!(
+        code,
+        PreferredLeaderNotAvailable
+            | EligibleLeadersNotAvailable
+            | ElectionNotNeeded
+            | LeaderNotAvailable
+    );
+    let of_replicas = matches!(
+        code,
+        InvalidReplicaAssignment
+            | InvalidReplicationFactor
+            | NoReassignmentInProgress
+            | NotLeaderOrFollower
+    );
     !(of_topic || of_offset || of_leader || of_replicas)
 }
 
@@ -366,8 +403,13 @@ fn enter_resource(walk: &mut Walk<'_>, resource_type: i8, name: &str) {
     }
 }
 
-fn quota_entity(entity: &api::k49_alter_client_quotas::RequestEntity) -> api::k49_alter_client_quotas::ResponseEntity {
-    api::k49_alter_client_quotas::ResponseEntity { entity_type: entity.entity_type.clone(), entity_name: entity.entity_name.clone() }
+fn quota_entity(
+    entity: &api::k49_alter_client_quotas::RequestEntity,
+) -> api::k49_alter_client_quotas::ResponseEntity {
+    api::k49_alter_client_quotas::ResponseEntity {
+        entity_type: entity.entity_type.clone(),
+        entity_name: entity.entity_name.clone(),
+    }
 }
 
 fn add<T: Default>(list: &mut Vec<T>) -> &mut T {

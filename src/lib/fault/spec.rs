@@ -14,9 +14,11 @@ const DURATION_MAX: Duration = Duration::from_secs(3600);
 /// Error codes are looked up by name among the numbers below this.
 const ERROR_CODES_END: i16 = 256;
 /// The APIs whose responses have no throttle time.
-const UNTHROTTLED: [Api; 4] = [Api::SaslHandshake, Api::SaslAuthenticate, Api::WriteTxnMarkers, Api::DescribeQuorum];
+const UNTHROTTLED: [Api; 4] =
+    [Api::SaslHandshake, Api::SaslAuthenticate, Api::WriteTxnMarkers, Api::DescribeQuorum];
 
-/// A fault as a user wrote it. The fields are the flags of `klog cluster fault add`, and the keys of a fault in `cluster.yaml`.
+/// A fault as a user wrote it. The fields are the flags of `klog cluster fault add`, and the keys
+/// of a fault in `cluster.yaml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[allow(missing_docs)]
@@ -89,10 +91,15 @@ impl FaultSpec {
         ];
         let mut actions = actions.into_iter().flatten();
         let (Some(action), None) = (actions.next(), actions.next()) else {
-            return Err("a fault needs exactly one action: error, delay, throttle, disconnect or drop-response".to_owned());
+            return Err("a fault needs exactly one action: error, delay, throttle, disconnect or \
+                 drop-response"
+                .to_owned());
         };
         if let Some(api) = filter.api.filter(|api| !action.applies_to(*api)) {
-            return Err(format!("{} responses have no throttle time; use a delay instead", api.name()));
+            return Err(format!(
+                "{} responses have no throttle time; use a delay instead",
+                api.name()
+            ));
         }
         if self.times == Some(0) || self.every == Some(0) {
             return Err("'times' and 'every' must be at least 1".to_owned());
@@ -110,12 +117,19 @@ impl FaultSpec {
             (TXN, "transactional id", self.txn_id.is_some()),
         ];
         if let Some(layout) = api.and_then(layout_of)
-            && let Some((_, name, _)) = keys.into_iter().find(|(key, _, is_set)| *is_set && layout.keys & key == 0)
+            && let Some((_, name, _)) =
+                keys.into_iter().find(|(key, _, is_set)| *is_set && layout.keys & key == 0)
         {
-            return Err(format!("{} requests cannot be matched by {name}; match the client id instead", layout.api.name()));
+            return Err(format!(
+                "{} requests cannot be matched by {name}; match the client id instead",
+                layout.api.name()
+            ));
         }
         if self.client_id.as_deref() == Some(LAUNCHER_CLIENT_ID) {
-            return Err(format!("client id '{LAUNCHER_CLIENT_ID}' belongs to the launcher, whose requests never match"));
+            return Err(format!(
+                "client id '{LAUNCHER_CLIENT_ID}' belongs to the launcher, whose requests never \
+                 match"
+            ));
         }
         let FaultSpec { topic, partition, group, txn_id, client_id, node, .. } = self.clone();
         Ok(Filter { api, topic, partition, group, txn_id, client_id, node })
@@ -160,7 +174,9 @@ impl fmt::Display for Action {
 impl Filter {
     /// Checks the fields that need no decoding of the request's body.
     pub(crate) fn matches_header(&self, node: i32, api: Api, client_id: &str) -> bool {
-        allows_number(self.node, Some(node)) && self.api.is_none_or(|own| own == api) && allows(&self.client_id, Some(client_id))
+        allows_number(self.node, Some(node))
+            && self.api.is_none_or(|own| own == api)
+            && allows(&self.client_id, Some(client_id))
     }
 
     /// Checks the remaining fields.
@@ -183,7 +199,10 @@ impl fmt::Display for Filter {
             ("client-id", self.client_id.clone()),
             ("node", self.node.map(|id| id.to_string())),
         ];
-        let set: Vec<String> = fields.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?))).collect();
+        let set: Vec<String> = fields
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("{name}={}", value?)))
+            .collect();
         if set.is_empty() { f.write_str("all requests") } else { f.write_str(&set.join(" ")) }
     }
 }
@@ -203,9 +222,13 @@ fn parse_api(text: &str) -> Result<Api, String> {
 
 /// Accepts a name or a number.
 fn parse_error(text: &str) -> Result<ErrorCode, String> {
-    let known = |number: i16| Some(ErrorCode::from(number)).filter(|code| code.code() == number && code.is_error());
+    let known = |number: i16| {
+        Some(ErrorCode::from(number)).filter(|code| code.code() == number && code.is_error())
+    };
     if let Ok(number) = text.parse() {
-        return known(number).ok_or_else(|| format!("unknown error code {number}; use a name such as NOT_ENOUGH_REPLICAS"));
+        return known(number).ok_or_else(|| {
+            format!("unknown error code {number}; use a name such as NOT_ENOUGH_REPLICAS")
+        });
     }
     if text.eq_ignore_ascii_case(ErrorCode::None.name()) {
         return Err("NONE is not an error; use a name such as NOT_ENOUGH_REPLICAS".to_owned());
@@ -216,12 +239,18 @@ fn parse_error(text: &str) -> Result<ErrorCode, String> {
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    let parsed = text.parse::<jiff::SignedDuration>().ok().and_then(|time| Duration::try_from(time).ok());
-    let valid = parsed.filter(|time| (Duration::from_millis(1)..=DURATION_MAX).contains(time) && !text.contains(','));
-    valid.ok_or_else(|| format!("invalid duration '{text}': expected 1ms to 1h with a unit, such as 500ms or 2s"))
+    let parsed =
+        text.parse::<jiff::SignedDuration>().ok().and_then(|time| Duration::try_from(time).ok());
+    let valid = parsed.filter(|time| {
+        (Duration::from_millis(1)..=DURATION_MAX).contains(time) && !text.contains(',')
+    });
+    valid.ok_or_else(|| {
+        format!("invalid duration '{text}': expected 1ms to 1h with a unit, such as 500ms or 2s")
+    })
 }
 
-/// Returns the position of a name, ignoring case, `_` and `-`. The error suggests the most similar name.
+/// Returns the position of a name, ignoring case, `_` and `-`. The error suggests the most similar
+/// name.
 fn find_name(kind: &str, text: &str, names: &[&str]) -> Result<usize, String> {
     let letters = |name: &str| name.replace(['_', '-'], "").to_ascii_lowercase();
     let wanted = letters(text);

@@ -1,4 +1,5 @@
-//! The files of request faults in a cluster's directory. `fault-ID` has the definition on its first line, followed by one byte per match.
+//! The files of request faults in a cluster's directory. `fault-ID` has the definition on its first
+//! line, followed by one byte per match.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Seek, Write};
@@ -36,18 +37,29 @@ impl StoredFault {
         let definition_len = BufReader::new(&file).read_line(&mut line)? as u64;
         let (is_declared, spec): (bool, FaultSpec) = serde_json::from_str(&line)?;
         let matches_count = AtomicU64::new(file.metadata()?.len().saturating_sub(definition_len));
-        Ok(StoredFault { id, fault: spec.parse().map_err(io::Error::other)?, is_declared, path, definition_len, matches_count })
+        Ok(StoredFault {
+            id,
+            fault: spec.parse().map_err(io::Error::other)?,
+            is_declared,
+            path,
+            definition_len,
+            matches_count,
+        })
     }
 
-    /// Counts a matching request, and returns whether the fault fires. It does not if it has been removed or the count cannot be written.
+    /// Counts a matching request, and returns whether the fault fires. It does not if it has been
+    /// removed or the count cannot be written.
     pub(crate) fn fire(&self) -> bool {
         let count = || {
-            // The file is opened for each match, because threads that shared a descriptor would also share its position.
+            // The file is opened for each match, because threads that shared a descriptor would
+            // also share its position.
             let mut file = OpenOptions::new().append(true).open(&self.path)?;
             file.write_all(b".")?;
             file.stream_position()
         };
-        let Some(number) = count().ok().and_then(|end| end.checked_sub(self.definition_len)) else { return false };
+        let Some(number) = count().ok().and_then(|end| end.checked_sub(self.definition_len)) else {
+            return false;
+        };
         self.matches_count.fetch_max(number, Ordering::Relaxed);
         self.fault.hits(number) > self.fault.hits(number.saturating_sub(1))
     }
@@ -75,7 +87,8 @@ impl StoredFault {
             Action::Throttle(time) => (None, None, Some(time.as_millis() as u64)),
             Action::Disconnect | Action::DropResponse => (None, None, None),
         };
-        let effect = if *every == 1 { action.to_string() } else { format!("{action} every {every}") };
+        let effect =
+            if *every == 1 { action.to_string() } else { format!("{action} every {every}") };
         json!({
             "id": self.id, "api": filter.api.map(|api| api.name()), "topic": filter.topic, "partition": filter.partition,
             "group": filter.group, "txn_id": filter.txn_id, "client_id": filter.client_id, "node": filter.node,
@@ -100,7 +113,10 @@ pub fn add(dir: &Path, spec: &FaultSpec, is_declared: bool) -> io::Result<u64> {
     let last = fs::read_to_string(dir.join(LAST_ID)).ok().and_then(|text| text.parse::<u64>().ok());
     let id = last.max(ids(dir)?.pop()).unwrap_or(0).saturating_add(1);
     let temporary = dir.join(LAST_ID).with_extension("tmp");
-    for (path, text) in [(dir.join(LAST_ID), id.to_string()), (path_of(dir, id), format!("{}\n", json!([is_declared, spec])))] {
+    for (path, text) in [
+        (dir.join(LAST_ID), id.to_string()),
+        (path_of(dir, id), format!("{}\n", json!([is_declared, spec]))),
+    ] {
         fs::write(&temporary, text)?;
         fs::rename(&temporary, path)?;
     }
@@ -109,7 +125,8 @@ pub fn add(dir: &Path, spec: &FaultSpec, is_declared: bool) -> io::Result<u64> {
 
 /// Deletes a fault if it exists. No node can fire it afterwards.
 pub fn remove(dir: &Path, id: u64) -> io::Result<()> {
-    fs::remove_file(path_of(dir, id)).or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    fs::remove_file(path_of(dir, id))
+        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 /// Returns whether this module writes a file of that name.

@@ -1,4 +1,5 @@
-//! Walks a request with its API's [`Layout`]: lists its targets, removes those that fail, and adds their errors to a response.
+//! Walks a request with its API's [`Layout`]: lists its targets, removes those that fail, and adds
+//! their errors to a response.
 
 use std::sync::Arc;
 
@@ -17,7 +18,8 @@ pub struct Layout {
     pub(super) run: fn(&mut Walk<'_>) -> Result<(), DecodeError>,
 }
 
-/// The smallest part of a request that can fail: a partition, a topic, a group, a transactional id or the whole request.
+/// The smallest part of a request that can fail: a partition, a topic, a group, a transactional id
+/// or the whole request.
 #[derive(Clone, Default)]
 pub struct Target {
     pub partition: Option<i32>,
@@ -40,9 +42,13 @@ impl Target {
 pub struct InjectedErrors(pub Vec<(Target, ErrorCode)>);
 
 impl InjectedErrors {
-    /// Returns the error of a partition. The topic's name and id must be as in the request, which has only one of them.
+    /// Returns the error of a partition. The topic's name and id must be as in the request, which
+    /// has only one of them.
     pub fn of_partition(&self, name: &str, id: Uuid, index: i32) -> Option<ErrorCode> {
-        self.0.iter().find(|(target, _)| target.partition == Some(index) && target.is_topic(Some(name), id)).map(|(_, code)| *code)
+        self.0
+            .iter()
+            .find(|(target, _)| target.partition == Some(index) && target.is_topic(Some(name), id))
+            .map(|(_, code)| *code)
     }
 }
 
@@ -100,13 +106,20 @@ pub struct Walk<'a> {
     pub has_rest: bool,
     /// The request's body without the failed targets. Empty unless `has_failed`.
     pub rest: Writer,
-    /// The response with the errors. Empty unless `has_failed`, or the handler's response was given.
+    /// The response with the errors. Empty unless `has_failed`, or the handler's response was
+    /// given.
     pub response: Encoded,
 }
 
 impl<'a> Walk<'a> {
     /// Prepares a pass over the body of a request.
-    pub fn new(node: &'a dyn NodeView, version: i16, request: Bytes, errors: &'a InjectedErrors, throttle_ms: i32) -> Walk<'a> {
+    pub fn new(
+        node: &'a dyn NodeView,
+        version: i16,
+        request: Bytes,
+        errors: &'a InjectedErrors,
+        throttle_ms: i32,
+    ) -> Walk<'a> {
         let (scope, targets, rest, response) = Default::default();
         Walk {
             node,
@@ -124,13 +137,17 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Makes the pass. The errors are added to `handled`, the body of the handler's response, or else to an empty response.
+    /// Makes the pass. The errors are added to `handled`, the body of the handler's response, or
+    /// else to an empty response.
     pub fn run(mut self, layout: &Layout, handled: Option<Bytes>) -> Result<Walk<'a>, DecodeError> {
         self.handled = handled;
         (layout.run)(&mut self).map(|()| self)
     }
 
-    pub(super) fn apply<R: ApiRequest>(&mut self, edit: fn(&mut R, &mut R::Response, &mut Walk<'_>)) -> Result<(), DecodeError> {
+    pub(super) fn apply<R: ApiRequest>(
+        &mut self,
+        edit: fn(&mut R, &mut R::Response, &mut Walk<'_>),
+    ) -> Result<(), DecodeError> {
         let version = R::API.version(self.version);
         let mut request = R::get(version, &mut Reader::of_client(self.request.clone()))?;
         let mut response = match &self.handled {
@@ -166,7 +183,11 @@ impl<'a> Walk<'a> {
 
     /// Enters a topic that is identified by its name or, if that is not zero, by its id.
     pub(super) fn topic(&mut self, name: &str, id: Uuid) -> &mut Self {
-        let name = if id == Uuid::ZERO { name.into() } else { self.node.topic_name(id).unwrap_or_else(|| id.to_string().into()) };
+        let name = if id == Uuid::ZERO {
+            name.into()
+        } else {
+            self.node.topic_name(id).unwrap_or_else(|| id.to_string().into())
+        };
         self.scope.topic = Some(name);
         self.scope.topic_id = id;
         self
@@ -180,7 +201,8 @@ impl<'a> Walk<'a> {
                 && target.is_topic(here.topic.as_deref(), here.topic_id)
                 && (&target.group, &target.txn_id) == (&here.group, &here.txn_id)
         };
-        let code = self.errors.0.iter().find(|(target, _)| is_here(target)).map(|(_, code)| code.code());
+        let code =
+            self.errors.0.iter().find(|(target, _)| is_here(target)).map(|(_, code)| code.code());
         self.targets.push(here);
         self.has_failed |= code.is_some();
         self.has_rest |= code.is_none();
@@ -198,15 +220,25 @@ impl<'a> Walk<'a> {
         self.visit(None).map(|code| *field = code).is_some()
     }
 
-    /// Visits the error field of a request or group whose topics have error fields too. It gets the errors for which `is_top_level` is
-    /// true, or any error if there are no topics. Returns whether it failed.
-    pub(super) fn fail_above(&mut self, field: &mut i16, has_topics: bool, is_top_level: fn(ErrorCode) -> bool) -> bool {
+    /// Visits the error field of a request or group whose topics have error fields too. It gets the
+    /// errors for which `is_top_level` is true, or any error if there are no topics. Returns
+    /// whether it failed.
+    pub(super) fn fail_above(
+        &mut self,
+        field: &mut i16,
+        has_topics: bool,
+        is_top_level: fn(ErrorCode) -> bool,
+    ) -> bool {
         self.scope.topic = None;
         self.scope.topic_id = Uuid::ZERO;
         if !has_topics {
             return self.fail(field);
         }
-        let found = self.errors.0.iter().find(|(target, code)| target.group == self.scope.group && is_top_level(*code));
+        let found = self
+            .errors
+            .0
+            .iter()
+            .find(|(target, code)| target.group == self.scope.group && is_top_level(*code));
         self.has_failed |= found.is_some();
         found.map(|(_, code)| *field = code.code()).is_some()
     }

@@ -1,4 +1,5 @@
-//! Tracks the coordinator's in-flight appends, and the replies and state changes that wait for them.
+//! Tracks the coordinator's in-flight appends, and the replies and state changes that wait for
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -38,14 +39,20 @@ pub(super) struct InFlightAppend {
 }
 
 impl InFlightAppend {
-    /// Moves the waiting replies and the completion into a new append without records. A marker's completion stays.
+    /// Moves the waiting replies and the completion into a new append without records. A marker's
+    /// completion stays.
     pub(super) fn take_waiters(&mut self) -> InFlightAppend {
         let completion = if matches!(self.completion, Completion::End(_)) {
             Completion::Nothing
         } else {
             std::mem::replace(&mut self.completion, Completion::Nothing)
         };
-        InFlightAppend { records: Vec::new(), completion, after: std::mem::take(&mut self.after), ..*self }
+        InFlightAppend {
+            records: Vec::new(),
+            completion,
+            after: std::mem::take(&mut self.after),
+            ..*self
+        }
     }
 }
 
@@ -57,9 +64,20 @@ pub(super) struct Appends {
 }
 
 impl Appends {
-    pub(super) fn push(&mut self, records: Vec<Record>, completion: Completion, producer_id: Option<i64>) -> AppendId {
+    pub(super) fn push(
+        &mut self,
+        records: Vec<Record>,
+        completion: Completion,
+        producer_id: Option<i64>,
+    ) -> AppendId {
         let id = self.next();
-        self.in_flight.push_back(InFlightAppend { id, records, completion, producer_id, after: Vec::new() });
+        self.in_flight.push_back(InFlightAppend {
+            id,
+            records,
+            completion,
+            producer_id,
+            after: Vec::new(),
+        });
         id
     }
 

@@ -1,4 +1,5 @@
-//! The part of the cluster metadata that the group coordinator uses: topics, group configs and ACLs.
+//! The part of the cluster metadata that the group coordinator uses: topics, group configs and
+//! ACLs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,27 +32,36 @@ pub struct Authorization {
     pub acls: Arc<Acls>,
 }
 
-/// A group's `consumer.*` configs, which apply to the consumer protocol (KIP-848). All values are in milliseconds.
+/// A group's `consumer.*` configs, which apply to the consumer protocol (KIP-848). All values are
+/// in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConsumerGroupConfig {
     /// `consumer.session.timeout.ms`: how long a member may go without a heartbeat.
     pub session_timeout_ms: u64,
     /// `consumer.heartbeat.interval.ms`: how often members send heartbeats.
     pub heartbeat_interval_ms: u64,
-    /// `consumer.assignment.interval.ms`: the minimum time between two target assignments (KIP-1263).
+    /// `consumer.assignment.interval.ms`: the minimum time between two target assignments
+    /// (KIP-1263).
     pub assignment_interval_ms: u64,
 }
 
 impl Default for ConsumerGroupConfig {
     /// Kafka's defaults.
     fn default() -> ConsumerGroupConfig {
-        ConsumerGroupConfig { session_timeout_ms: 45_000, heartbeat_interval_ms: 5_000, assignment_interval_ms: 1_000 }
+        ConsumerGroupConfig {
+            session_timeout_ms: 45_000,
+            heartbeat_interval_ms: 5_000,
+            assignment_interval_ms: 1_000,
+        }
     }
 }
 
 impl ClusterView {
     /// Returns a view without topics.
-    pub fn new(config: ConsumerGroupConfig, own_rules: BTreeMap<GroupId, ConsumerGroupConfig>) -> ClusterView {
+    pub fn new(
+        config: ConsumerGroupConfig,
+        own_rules: BTreeMap<GroupId, ConsumerGroupConfig>,
+    ) -> ClusterView {
         ClusterView { rules: config, own_rules, ..ClusterView::default() }
     }
 
@@ -82,8 +92,14 @@ impl ClusterView {
         // Merge the two sorted maps.
         let mut known = before.topics.iter().peekable();
         for (name, topic) in &self.topics {
-            changed.extend(std::iter::from_fn(|| known.next_if(|(known, _)| *known < name)).map(|(removed, _)| removed.clone()));
-            if known.next_if(|(known, _)| *known == name).is_none_or(|(_, previous)| previous != topic) {
+            changed.extend(
+                std::iter::from_fn(|| known.next_if(|(known, _)| *known < name))
+                    .map(|(removed, _)| removed.clone()),
+            );
+            if known
+                .next_if(|(known, _)| *known == name)
+                .is_none_or(|(_, previous)| previous != topic)
+            {
                 changed.push(name.clone());
             }
         }
@@ -92,15 +108,26 @@ impl ClusterView {
     }
 
     /// Resolves a topic name and index to a partition, if it exists.
-    pub(super) fn resolve(&self, name: &str, partition: PartitionIndex) -> Option<TopicIdPartition> {
+    pub(super) fn resolve(
+        &self,
+        name: &str,
+        partition: PartitionIndex,
+    ) -> Option<TopicIdPartition> {
         let (id, count) = self.topic(name)?;
         (partition.get() < count).then_some((id, partition))
     }
 
     /// Whether a principal is authorized to describe a topic.
     pub(super) fn may_describe(&self, topic: &str, principal: Requester<'_>) -> bool {
-        let allows =
-            |rights: &Authorization| rights.authorizer.allows(&rights.acls, principal, AclOperation::Describe, ResourceKind::Topic, topic);
+        let allows = |rights: &Authorization| {
+            rights.authorizer.allows(
+                &rights.acls,
+                principal,
+                AclOperation::Describe,
+                ResourceKind::Topic,
+                topic,
+            )
+        };
         self.rights.as_ref().is_none_or(allows)
     }
 

@@ -1,7 +1,7 @@
 //! Converts records to and from Kafka's keys and values in `__consumer_offsets`.
 //!
-//! This file converts offsets and classic groups, whose formats are in `wire/group_records.rs`. The records of KIP-848 consumer groups are
-//! converted in `consumer/record.rs`.
+//! This file converts offsets and classic groups, whose formats are in `wire/group_records.rs`. The
+//! records of KIP-848 consumer groups are converted in `consumer/record.rs`.
 
 use std::sync::Arc;
 
@@ -14,14 +14,19 @@ use super::record::{GroupRecord, MemberRecord, Record};
 use crate::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid, WallMs};
 use crate::wire::codec::DecodeError;
 use crate::wire::group_records::{
-    GroupMetadataKey, GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitKey, OffsetCommitValue,
+    GroupMetadataKey, GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitKey,
+    OffsetCommitValue,
 };
 
 impl Record {
     /// Encodes the key and the value. A tombstone has no value.
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
         match self {
-            Record::Consumers(..) | Record::Consumer(..) | Record::Targets(..) | Record::Target(..) | Record::Current(..) => {
+            Record::Consumers(..)
+            | Record::Consumer(..)
+            | Record::Targets(..)
+            | Record::Target(..)
+            | Record::Current(..) => {
                 consumer::encode(self).expect("these are the kinds that it knows")
             }
             Record::Group(group, record) => {
@@ -29,13 +34,21 @@ impl Record {
                 (key.encode(), record.as_ref().map(|record| group_value(record).encode()))
             }
             Record::Offset(group, at, committed) => {
-                let key = OffsetCommitKey { group: group.to_string(), topic: at.topic.as_str().to_owned(), partition: at.partition.get() };
-                (GroupRecordKey::Offset(key).encode(), committed.as_ref().map(|committed| offset_value(committed).encode()))
+                let key = OffsetCommitKey {
+                    group: group.to_string(),
+                    topic: at.topic.as_str().to_owned(),
+                    partition: at.partition.get(),
+                };
+                (
+                    GroupRecordKey::Offset(key).encode(),
+                    committed.as_ref().map(|committed| offset_value(committed).encode()),
+                )
             }
         }
     }
 
-    /// Decodes a record. Returns `None` for an unknown record type, or an offset with an invalid topic name or partition index.
+    /// Decodes a record. Returns `None` for an unknown record type, or an offset with an invalid
+    /// topic name or partition index.
     pub fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, DecodeError> {
         match GroupRecordKey::decode(key)? {
             None => consumer::decode(key, value),
@@ -45,10 +58,16 @@ impl Record {
             }
             Some(GroupRecordKey::Offset(key)) => {
                 let value = value.map(OffsetCommitValue::decode).transpose()?;
-                let (Ok(topic), Some(partition)) = (TopicName::new(&key.topic), PartitionIndex::new(key.partition)) else {
+                let (Ok(topic), Some(partition)) =
+                    (TopicName::new(&key.topic), PartitionIndex::new(key.partition))
+                else {
                     return Ok(None);
                 };
-                Ok(Some(Record::Offset(key.group.into(), TopicPartition { topic, partition }, value.map(committed))))
+                Ok(Some(Record::Offset(
+                    key.group.into(),
+                    TopicPartition { topic, partition },
+                    value.map(committed),
+                )))
             }
         }
     }
@@ -134,10 +153,14 @@ mod tests {
     use super::*;
     use crate::wire::records::split_batches;
 
-    /// Decodes a log that Apache Kafka wrote, compares it with the output of Kafka's dump tool, and re-encodes it to the same bytes.
+    /// Decodes a log that Apache Kafka wrote, compares it with the output of Kafka's dump tool, and
+    /// re-encodes it to the same bytes.
     #[test]
     fn records_written_by_kafka_round_trip() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/kafka-data/__consumer_offsets-0/00000000000000000000.log");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/golden/kafka-data/__consumer_offsets-0/00000000000000000000.log"
+        );
         let log = std::fs::read(path).expect("the golden log");
         let mut read = Vec::new();
         for batch in split_batches(&log) {
@@ -146,7 +169,8 @@ mod tests {
                 let record = record.expect("a record");
                 let key = Bytes::copy_from_slice(record.key.expect("a key"));
                 let value = record.value.map(Bytes::copy_from_slice);
-                let ours = Record::decode(&key, value.as_ref()).expect("well-formed").expect("known");
+                let ours =
+                    Record::decode(&key, value.as_ref()).expect("well-formed").expect("known");
                 assert_eq!(ours.encode(), (key, value));
                 read.push(ours);
             }
@@ -155,15 +179,33 @@ mod tests {
             Record::Group(group, Some(record)) if &**group == "readers" => record.clone(),
             other => panic!("{other:?}"),
         };
-        assert_eq!(group(0), GroupRecord { state_since: Some(WallMs(1796074301372)), ..GroupRecord::default() });
+        assert_eq!(
+            group(0),
+            GroupRecord { state_since: Some(WallMs(1796074301372)), ..GroupRecord::default() }
+        );
         let with_member = group(1);
-        assert_eq!((with_member.generation.get(), with_member.protocol.as_deref()), (1, Some("range")));
+        assert_eq!(
+            (with_member.generation.get(), with_member.protocol.as_deref()),
+            (1, Some("range"))
+        );
         assert_eq!(with_member.members[0].client_host.as_ref(), "/127.0.0.1");
-        assert_eq!((with_member.members[0].rebalance_timeout_ms, with_member.members[0].session_timeout_ms), (300_000, 45_000));
+        assert_eq!(
+            (
+                with_member.members[0].rebalance_timeout_ms,
+                with_member.members[0].session_timeout_ms
+            ),
+            (300_000, 45_000)
+        );
         assert_eq!(Some(&with_member.members[0].id), with_member.leader.as_ref());
         let Record::Offset(_, at, Some(stored)) = &read[2] else { panic!("{:?}", read[2]) };
-        assert_eq!((at.to_string().as_str(), stored.offset, &*stored.metadata), ("mixed-0", 20, "half way\0"));
-        assert_eq!(stored.topic_id.map(|id| id.to_string()).as_deref(), Some("Dsk8dXk_RomMwXWcl7rXEg"));
+        assert_eq!(
+            (at.to_string().as_str(), stored.offset, &*stored.metadata),
+            ("mixed-0", 20, "half way\0")
+        );
+        assert_eq!(
+            stored.topic_id.map(|id| id.to_string()).as_deref(),
+            Some("Dsk8dXk_RomMwXWcl7rXEg")
+        );
         assert_eq!((group(3).generation.get(), group(3).members.len()), (2, 0));
         assert_eq!(read.len(), 4);
     }
@@ -172,26 +214,45 @@ mod tests {
     fn old_versions_are_read_and_unknown_kinds_are_skipped() {
         let key = Bytes::from_static(b"\0\0\0\x01g\0\x01t\0\0\0\x02");
         // Version 1: offset, metadata, commit timestamp, expiry timestamp.
-        let v1 = Bytes::from_static(b"\0\x01\0\0\0\0\0\0\0\x07\0\x01m\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x09");
-        let Some(Record::Offset(_, _, Some(stored))) = Record::decode(&key, Some(&v1)).expect("well-formed") else { panic!("an offset") };
-        assert_eq!((stored.offset, stored.committed_at, stored.expires_at), (7, WallMs(5), Some(WallMs(9))));
+        let v1 = Bytes::from_static(
+            b"\0\x01\0\0\0\0\0\0\0\x07\0\x01m\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x09",
+        );
+        let Some(Record::Offset(_, _, Some(stored))) =
+            Record::decode(&key, Some(&v1)).expect("well-formed")
+        else {
+            panic!("an offset")
+        };
+        assert_eq!(
+            (stored.offset, stored.committed_at, stored.expires_at),
+            (7, WallMs(5), Some(WallMs(9)))
+        );
         let again = Record::Offset(
             "g".into(),
-            TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(2).expect("positive") },
+            TopicPartition {
+                topic: TopicName::new("t").expect("a name"),
+                partition: PartitionIndex::new(2).expect("positive"),
+            },
             Some(stored),
         );
         assert_eq!(again.encode().1.as_ref(), Some(&v1));
         // Version 0 of a group has no timestamp, rebalance timeouts or instance ids.
         let group = Bytes::from_static(b"\0\0\0\x01c\0\0\0\x03\xff\xff\xff\xff\0\0\0\x01\0\x01m\0\x01c\0\x01h\0\0\0\x09\0\0\0\0\0\0\0\0");
         let Some(Record::Group(_, Some(record))) =
-            Record::decode(&Bytes::from_static(b"\0\x02\0\x01g"), Some(&group)).expect("well-formed")
+            Record::decode(&Bytes::from_static(b"\0\x02\0\x01g"), Some(&group))
+                .expect("well-formed")
         else {
             panic!("a group")
         };
-        assert_eq!((record.generation.get(), record.state_since, record.members[0].rebalance_timeout_ms), (3, None, 9));
+        assert_eq!(
+            (record.generation.get(), record.state_since, record.members[0].rebalance_timeout_ms),
+            (3, None, 9)
+        );
 
         assert_eq!(Record::decode(&Bytes::from_static(b"\0\x09whatever"), Some(&v1)), Ok(None));
-        assert_eq!(Record::decode(&Bytes::from_static(b"\0\x02\0\x01g"), None), Ok(Some(Record::Group("g".into(), None))));
+        assert_eq!(
+            Record::decode(&Bytes::from_static(b"\0\x02\0\x01g"), None),
+            Ok(Some(Record::Group("g".into(), None)))
+        );
         assert!(Record::decode(&Bytes::from_static(b"\0"), None).is_err());
         assert!(Record::decode(&key, Some(&Bytes::from_static(b"\0\x05"))).is_err());
     }

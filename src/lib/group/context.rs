@@ -1,8 +1,12 @@
-//! The context that a group's handlers use during one step to send replies, append records and arm timers.
+//! The context that a group's handlers use during one step to send replies, append records and arm
+//! timers.
 
 use super::appends::{Appends, Completion};
 use super::cluster::ClusterView;
-use super::event::{AppendId, Effect, EndTransaction, Expulsion, GroupCoordinatorConfig, MemberId, Now, Reply, Ticket};
+use super::event::{
+    AppendId, Effect, EndTransaction, Expulsion, GroupCoordinatorConfig, MemberId, Now, Reply,
+    Ticket,
+};
 use super::record::Record;
 use super::timers::Timers;
 use crate::types::{GroupId, limits};
@@ -33,7 +37,8 @@ impl StepContext<'_> {
         self.append_with_id(records, completion);
     }
 
-    /// Appends records that need not be atomic, in as many batches as needed. `records` may be empty.
+    /// Appends records that need not be atomic, in as many batches as needed. `records` may be
+    /// empty.
     pub(super) fn append_in_chunks(&mut self, records: &[Record]) {
         for part in records.chunks(limits::TOMBSTONES_PER_APPEND_MAX) {
             self.append(part.to_vec(), Completion::Nothing);
@@ -41,7 +46,11 @@ impl StepContext<'_> {
     }
 
     /// Like [`StepContext::append`], but returns the id of the append.
-    pub(super) fn append_with_id(&mut self, records: Vec<Record>, completion: Completion) -> AppendId {
+    pub(super) fn append_with_id(
+        &mut self,
+        records: Vec<Record>,
+        completion: Completion,
+    ) -> AppendId {
         assert!(!records.is_empty(), "an append holds something");
         let id = self.appends.push(records.clone(), completion, None);
         self.out.push(Effect::Append(id, records));
@@ -49,7 +58,12 @@ impl StepContext<'_> {
     }
 
     /// Appends records that take effect when the producer's transaction commits.
-    pub(super) fn append_in_transaction(&mut self, records: Vec<Record>, completion: Completion, producer_id: i64) -> AppendId {
+    pub(super) fn append_in_transaction(
+        &mut self,
+        records: Vec<Record>,
+        completion: Completion,
+        producer_id: i64,
+    ) -> AppendId {
         assert!(!records.is_empty(), "an append holds something");
         let id = self.appends.push(records.clone(), completion, Some(producer_id));
         self.out.push(Effect::AppendInTransaction(id, records));
@@ -63,7 +77,8 @@ impl StepContext<'_> {
         self.out.push(Effect::AppendMarker(id));
     }
 
-    /// Replies once `append` commits or fails, so that clients never see state that could be lost. Replies now if it is not in flight.
+    /// Replies once `append` commits or fails, so that clients never see state that could be lost.
+    /// Replies now if it is not in flight.
     pub(super) fn reply_after(&mut self, append: Option<AppendId>, ticket: Ticket, reply: Reply) {
         match append.and_then(|id| self.appends.get_mut(id)) {
             Some(append) => append.after.push((ticket, reply)),

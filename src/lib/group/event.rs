@@ -7,7 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cluster::ClusterView;
-use super::consumer::{Assignor, ConsumerHeartbeat, ConsumerHeartbeatReply, InvalidHeartbeat, MigrationPolicy};
+use super::consumer::{
+    Assignor, ConsumerHeartbeat, ConsumerHeartbeatReply, InvalidHeartbeat, MigrationPolicy,
+};
 use super::offsets::Committed;
 use super::record::Record;
 use crate::types::{GroupId, Tick, TopicId, TopicName, TopicPartition, WallMs};
@@ -43,7 +45,8 @@ text! {
     MemberId
 }
 text! {
-    /// The id that a static member is configured with (`group.instance.id`, KIP-345). It is not validated.
+    /// The id that a static member is configured with (`group.instance.id`, KIP-345). It is not
+    /// validated.
     InstanceId
 }
 
@@ -91,11 +94,13 @@ pub struct GroupCoordinatorConfig {
     pub session_timeout_ms_min: u64,
     /// `group.max.session.timeout.ms`
     pub session_timeout_ms_max: u64,
-    /// `group.initial.rebalance.delay.ms`: how long the first rebalance of a group waits for more members.
+    /// `group.initial.rebalance.delay.ms`: how long the first rebalance of a group waits for more
+    /// members.
     pub initial_rebalance_delay_ms: u64,
     /// `group.max.size`
     pub members_max: usize,
-    /// How long a new member's JoinGroup may wait before the member is removed (Kafka's `NewMemberJoinTimeoutMs`).
+    /// How long a new member's JoinGroup may wait before the member is removed (Kafka's
+    /// `NewMemberJoinTimeoutMs`).
     pub new_member_join_timeout_ms: u64,
     /// `group.consumer.max.size`
     pub consumers_max: usize,
@@ -150,7 +155,8 @@ pub enum Event {
     Delete(Ticket, GroupId),
     /// An OffsetDelete request.
     DeleteOffsets(Ticket, GroupId, Vec<TopicPartition>),
-    /// These topics were deleted, so their offsets must be deleted too. Topics with the same names may exist again.
+    /// These topics were deleted, so their offsets must be deleted too. Topics with the same names
+    /// may exist again.
     TopicsGone(Vec<(TopicName, TopicId)>),
     /// The clients that sent these requests have disconnected.
     HungUp(BTreeSet<Ticket>),
@@ -160,8 +166,9 @@ pub enum Event {
     ExpireOffsets,
     /// This append and all before it are committed.
     Committed(AppendId),
-    /// This append is in the log, but the wait for its replication has failed. [`Event::Committed`] still follows if it commits under this
-    /// coordinator, which is possible even after the node was isolated.
+    /// This append is in the log, but the wait for its replication has failed. [`Event::Committed`]
+    /// still follows if it commits under this coordinator, which is possible even after the node
+    /// was isolated.
     Late(AppendId, AppendFailure),
     /// This append was not written.
     Refused(AppendId, AppendFailure),
@@ -170,11 +177,13 @@ pub enum Event {
 /// An action for the caller. Actions must be carried out in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Append these records as one batch, then report [`Event::Committed`] or [`Event::Refused`]. [`Event::Late`] may come first.
+    /// Append these records as one batch, then report [`Event::Committed`] or [`Event::Refused`].
+    /// [`Event::Late`] may come first.
     Append(AppendId, Vec<Record>),
     /// Like `Append`, but as part of the transaction that the current event refers to.
     AppendInTransaction(AppendId, Vec<Record>),
-    /// Like `Append`, but for the marker that ends the transaction that the current event refers to.
+    /// Like `Append`, but for the marker that ends the transaction that the current event refers
+    /// to.
     AppendMarker(AppendId),
     /// Respond to the request with this ticket.
     Reply(Ticket, Reply),
@@ -200,12 +209,14 @@ pub struct EndTransaction {
     pub commits: bool,
 }
 
-/// An embedded protocol that a classic member supports. For consumers, this is an assignor and a subscription.
+/// An embedded protocol that a classic member supports. For consumers, this is an assignor and a
+/// subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Protocol {
     /// The protocol's name, such as `range`.
     pub name: Arc<str>,
-    /// Metadata for the group leader. The coordinator reads it only if it is a consumer's subscription.
+    /// Metadata for the group leader. The coordinator reads it only if it is a consumer's
+    /// subscription.
     pub metadata: Bytes,
 }
 
@@ -230,7 +241,8 @@ pub struct Join {
     pub protocol_type: Arc<str>,
     /// The supported protocols, in order of preference.
     pub protocols: Vec<Protocol>,
-    /// Whether a member without an id is only given one, and must then join again (KIP-394, from version 4).
+    /// Whether a member without an id is only given one, and must then join again (KIP-394, from
+    /// version 4).
     pub id_first: bool,
     /// Whether the member understands the `SkipAssignment` flag (KIP-814, from version 9).
     pub may_skip_assignment: bool,
@@ -291,7 +303,8 @@ pub struct CommitOffsets {
     pub knows_missing_groups: bool,
     /// The requested retention time (up to version 4).
     pub retention_ms: Option<u64>,
-    /// The producer, for a transactional commit. The caller has verified the transaction with its coordinator.
+    /// The producer, for a transactional commit. The caller has verified the transaction with its
+    /// coordinator.
     pub producer_id: Option<i64>,
     /// The offsets.
     pub offsets: Vec<OffsetToCommit>,

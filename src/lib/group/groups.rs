@@ -1,4 +1,5 @@
-//! The group coordinator's entry point. Dispatches events to groups, and applies appends once they commit or fail.
+//! The group coordinator's entry point. Dispatches events to groups, and applies appends once they
+//! commit or fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -9,8 +10,9 @@ use super::cluster::ClusterView;
 use super::consumer::{ConsumerGroupDescription, ConsumerHeartbeat};
 use super::context::StepContext;
 use super::event::{
-    AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, Effect, EndTransaction, Event, GroupCoordinatorConfig, GroupError,
-    GroupListing, Join, LeavingMember, MemberId, MemberRef, Now, Reply, Sync, Ticket,
+    AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, Effect, EndTransaction, Event,
+    GroupCoordinatorConfig, GroupError, GroupListing, Join, LeavingMember, MemberId, MemberRef,
+    Now, Reply, Sync, Ticket,
 };
 use super::join::reject_join;
 use super::offsets::Committed;
@@ -21,8 +23,9 @@ use crate::types::{GroupId, PartitionIndex, Tick, TopicId, TopicName, TopicParti
 
 /// The groups of one coordinator, which serves one partition of `__consumer_offsets`.
 ///
-/// For a durable change, [`Groups::step`] requests an append, and holds the reply until [`Event::Committed`] arrives. Clients therefore
-/// never see state that could be lost. Classic membership is only in memory until the assignment is committed, so members rejoin after a
+/// For a durable change, [`Groups::step`] requests an append, and holds the reply until
+/// [`Event::Committed`] arrives. Clients therefore never see state that could be lost. Classic
+/// membership is only in memory until the assignment is committed, so members rejoin after a
 /// failover.
 #[derive(Debug)]
 pub struct Groups {
@@ -50,12 +53,17 @@ impl Groups {
         }
     }
 
-    /// Replays one record. Records must be replayed in log order before the first step. `written` is the timestamp of the batch.
+    /// Replays one record. Records must be replayed in log order before the first step. `written`
+    /// is the timestamp of the batch.
     pub fn replay(&mut self, record: Record, written: WallMs) {
         match record {
             Record::Group(id, Some(record)) => self.entry(id).restore(record),
             // This tombstone marks the upgrade to a consumer group, not a deletion.
-            Record::Group(id, None) if self.groups.get(&id).is_some_and(|group| group.consumers.is_some()) => (),
+            Record::Group(id, None)
+                if self.groups.get(&id).is_some_and(|group| group.consumers.is_some()) =>
+            {
+                ()
+            }
             Record::Group(id, None) | Record::Consumers(id, None) => self.remove_group(&id),
             Record::Offset(..) => {
                 let append = self.appends.next();
@@ -65,7 +73,9 @@ impl Groups {
             | Record::Targets(ref id, None)
             | Record::Target(ref id, _, None)
             | Record::Current(ref id, _, None) => {
-                if let Some(group) = self.groups.get_mut(id).filter(|group| group.consumers.is_some()) {
+                if let Some(group) =
+                    self.groups.get_mut(id).filter(|group| group.consumers.is_some())
+                {
                     group.replay_consumers(record, written);
                 }
             }
@@ -97,20 +107,23 @@ impl Groups {
         self.end_transaction(end, append);
     }
 
-    /// Finishes the replay and starts the members' session timers. Topic changes since the log was written are handled by the next
-    /// [`Event::Cluster`].
+    /// Finishes the replay and starts the members' session timers. Topic changes since the log was
+    /// written are handled by the next [`Event::Cluster`].
     pub fn replayed(&mut self, now: Now, cluster: Arc<ClusterView>, out: &mut Vec<Effect>) {
         self.cluster = cluster;
         let (groups, mut cx) = self.split(now, out);
         for group in groups.values_mut() {
             group.finish_consumer_replay(&mut cx);
-            // The log does not record which topics existed at the assignment, so treat every unassigned topic as missing.
+            // The log does not record which topics existed at the assignment, so treat every
+            // unassigned topic as missing.
             group.watch_topics(|_| true);
             group.unwatch_assigned_topics();
             for member in group.members.ids(|_| true) {
                 group.expect_heartbeat(&mut cx, &member);
             }
-            if group.members.count() > cx.config.members_max || (group.members.count() != 0 && group.leader.is_none()) {
+            if group.members.count() > cx.config.members_max
+                || (group.members.count() != 0 && group.leader.is_none())
+            {
                 group.prepare_rebalance(&mut cx);
             }
         }
@@ -129,25 +142,34 @@ impl Groups {
                 let before = self.appends.newest();
                 let result = self.leave(now, &group, leaving, out);
                 self.remove_if_unused(&group);
-                // Hold the reply until the records are committed, because a new coordinator would restore the members until then.
+                // Hold the reply until the records are committed, because a new coordinator would
+                // restore the members until then.
                 let written = self.appends.newest().filter(|newest| before != Some(*newest));
                 self.split(now, out).1.reply_after(written, ticket, Reply::Leave(result));
             }
-            Event::Beat(ticket, heartbeat_request) => self.consumer_heartbeat(now, ticket, *heartbeat_request, out),
+            Event::Beat(ticket, heartbeat_request) => {
+                self.consumer_heartbeat(now, ticket, *heartbeat_request, out)
+            }
             Event::Cluster(cluster) => {
                 let acls_changed = self.cluster.rights != cluster.rights;
                 let changed = cluster.changed_since(&self.cluster);
                 let before = std::mem::replace(&mut self.cluster, cluster);
                 let (groups, mut cx) = self.split(now, out);
-                groups.values_mut().for_each(|group| group.cluster_changed(&mut cx, &before, &changed, acls_changed));
+                groups.values_mut().for_each(|group| {
+                    group.cluster_changed(&mut cx, &before, &changed, acls_changed)
+                });
             }
             Event::Commit(ticket, commit) => self.commit(now, ticket, commit, out),
             Event::EndTransaction(ticket, end) => self.split(now, out).1.append_marker(ticket, end),
             Event::Delete(ticket, group) => match self.split_group(now, &group, out) {
                 Some((group, mut cx)) => group.delete(&mut cx, ticket),
-                None => out.push(Effect::Reply(ticket, Reply::Delete(Err(GroupError::GroupNotFound)))),
+                None => {
+                    out.push(Effect::Reply(ticket, Reply::Delete(Err(GroupError::GroupNotFound))))
+                }
             },
-            Event::DeleteOffsets(ticket, group, partitions) => self.delete_offsets(now, ticket, &group, partitions, out),
+            Event::DeleteOffsets(ticket, group, partitions) => {
+                self.delete_offsets(now, ticket, &group, partitions, out)
+            }
             Event::TopicsGone(topics) => self.delete_topic_offsets(now, &topics, out),
             Event::HungUp(tickets) => {
                 let (groups, mut cx) = self.split(now, out);
@@ -175,10 +197,18 @@ impl Groups {
         self.timers.next()
     }
 
-    /// Returns a group's committed offset for a partition. With `topic_id`, ignores an offset for another topic of the same name.
-    pub fn committed(&self, group: &str, topic: &TopicName, topic_id: Option<TopicId>, partition: PartitionIndex) -> Option<&Committed> {
+    /// Returns a group's committed offset for a partition. With `topic_id`, ignores an offset for
+    /// another topic of the same name.
+    pub fn committed(
+        &self,
+        group: &str,
+        topic: &TopicName,
+        topic_id: Option<TopicId>,
+        partition: PartitionIndex,
+    ) -> Option<&Committed> {
         let stored = self.groups.get(group)?.offsets.get(topic, partition)?;
-        let is_other_topic = stored.topic_id.zip(topic_id).is_some_and(|(stored, requested)| stored != requested);
+        let is_other_topic =
+            stored.topic_id.zip(topic_id).is_some_and(|(stored, requested)| stored != requested);
         (!is_other_topic).then_some(stored)
     }
 
@@ -188,14 +218,22 @@ impl Groups {
     }
 
     /// Returns all committed offsets of a group, ordered by topic and partition.
-    pub fn all_committed(&self, group: &str) -> impl Iterator<Item = (&TopicName, PartitionIndex, &Committed)> {
+    pub fn all_committed(
+        &self,
+        group: &str,
+    ) -> impl Iterator<Item = (&TopicName, PartitionIndex, &Committed)> {
         self.groups.get(group).into_iter().flat_map(|group| group.offsets.iter())
     }
 
     /// Returns the topics for which any group has offsets with a known topic id.
     pub fn topics_committed(&self) -> BTreeSet<(&TopicName, TopicId)> {
         let mut topics = BTreeSet::new();
-        topics.extend(self.groups.values().flat_map(|group| group.offsets.topics()).filter_map(|(topic, id)| Some((topic, id?))));
+        topics.extend(
+            self.groups
+                .values()
+                .flat_map(|group| group.offsets.topics())
+                .filter_map(|(topic, id)| Some((topic, id?))),
+        );
         topics
     }
 
@@ -212,19 +250,24 @@ impl Groups {
 
     /// Validates an offset fetch. A member of a consumer group must use its current epoch.
     pub fn may_fetch(&self, member_ref: &MemberRef) -> Result<(), GroupError> {
-        let consumers = self.groups.get(&member_ref.group).and_then(|group| group.consumers.as_ref());
-        consumers.map_or(Ok(()), |consumers| consumers.check_fetch(member_ref.member.as_ref(), member_ref.generation))
+        let consumers =
+            self.groups.get(&member_ref.group).and_then(|group| group.consumers.as_ref());
+        consumers.map_or(Ok(()), |consumers| {
+            consumers.check_fetch(member_ref.member.as_ref(), member_ref.generation)
+        })
     }
 
-    /// Whether the coordinator needs [`Event::Cluster`] after every metadata change, which is so once it has seen a consumer group.
+    /// Whether the coordinator needs [`Event::Cluster`] after every metadata change, which is so
+    /// once it has seen a consumer group.
     pub fn follows_cluster(&self) -> bool {
         self.follows_cluster
     }
 
     /// Whether the outcome of `event` depends on an up-to-date [`Event::Cluster`].
     pub(crate) fn needs_cluster(&self, event: &Event) -> bool {
-        let awaits_topic =
-            |member_ref: &MemberRef| self.groups.get(&member_ref.group).is_some_and(|group| !group.missing_topics.is_empty());
+        let awaits_topic = |member_ref: &MemberRef| {
+            self.groups.get(&member_ref.group).is_some_and(|group| !group.missing_topics.is_empty())
+        };
         self.follows_cluster
             || matches!(event, Event::Beat(..) | Event::Join(..))
             || matches!(event, Event::Heartbeat(_, member_ref) if awaits_topic(member_ref))
@@ -242,18 +285,36 @@ impl Groups {
             is_assigned_to: group.consumers.is_some(),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
             state: group.state(),
-            members_count: group.consumers.as_ref().map_or(group.members.count(), |consumers| consumers.count()),
+            members_count: group
+                .consumers
+                .as_ref()
+                .map_or(group.members.count(), |consumers| consumers.count()),
         })
     }
 
     /// Borrows the groups and the step context separately.
-    fn split<'a>(&'a mut self, now: Now, out: &'a mut Vec<Effect>) -> (&'a mut BTreeMap<GroupId, Group>, StepContext<'a>) {
-        let cx =
-            StepContext { now, config: &self.config, cluster: &self.cluster, timers: &mut self.timers, appends: &mut self.appends, out };
+    fn split<'a>(
+        &'a mut self,
+        now: Now,
+        out: &'a mut Vec<Effect>,
+    ) -> (&'a mut BTreeMap<GroupId, Group>, StepContext<'a>) {
+        let cx = StepContext {
+            now,
+            config: &self.config,
+            cluster: &self.cluster,
+            timers: &mut self.timers,
+            appends: &mut self.appends,
+            out,
+        };
         (&mut self.groups, cx)
     }
 
-    fn split_group<'a>(&'a mut self, now: Now, group: &str, out: &'a mut Vec<Effect>) -> Option<(&'a mut Group, StepContext<'a>)> {
+    fn split_group<'a>(
+        &'a mut self,
+        now: Now,
+        group: &str,
+        out: &'a mut Vec<Effect>,
+    ) -> Option<(&'a mut Group, StepContext<'a>)> {
         let (groups, cx) = self.split(now, out);
         Some((groups.get_mut(group)?, cx))
     }
@@ -266,7 +327,9 @@ impl Groups {
         let session = u64::try_from(join.session_timeout_ms).unwrap_or(0);
         let rejection = if join.group.is_empty() {
             Some(GroupError::InvalidGroupId)
-        } else if session < self.config.session_timeout_ms_min || session > self.config.session_timeout_ms_max {
+        } else if session < self.config.session_timeout_ms_min
+            || session > self.config.session_timeout_ms_max
+        {
             Some(GroupError::InvalidSessionTimeout)
         } else if join.member.is_some() && !self.groups.contains_key(&join.group) {
             Some(GroupError::UnknownMember)
@@ -278,13 +341,18 @@ impl Groups {
         if let Some(error) = rejection {
             return reject_join(&mut cx, ticket, join.member, error);
         }
-        groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone())).join(&mut cx, ticket, join);
+        groups
+            .entry(id.clone())
+            .or_insert_with(|| Group::new(id.clone()))
+            .join(&mut cx, ticket, join);
         self.remove_if_unused(&id);
     }
 
     fn sync(&mut self, now: Now, ticket: Ticket, sync: Sync, out: &mut Vec<Effect>) {
         let id = sync.whom.group.clone();
-        let rejection = if sync.must_name_protocol && (sync.protocol_type.is_none() || sync.protocol.is_none()) {
+        let rejection = if sync.must_name_protocol
+            && (sync.protocol_type.is_none() || sync.protocol.is_none())
+        {
             Some(GroupError::InconsistentProtocol)
         } else if id.is_empty() {
             Some(GroupError::InvalidGroupId)
@@ -293,15 +361,24 @@ impl Groups {
         };
         match (rejection, self.split_group(now, &id, out)) {
             (None, Some((group, mut cx))) => group.sync(&mut cx, ticket, sync),
-            (error, _) => out.push(Effect::Reply(ticket, Reply::Sync(Err(error.unwrap_or(GroupError::UnknownMember))))),
+            (error, _) => out.push(Effect::Reply(
+                ticket,
+                Reply::Sync(Err(error.unwrap_or(GroupError::UnknownMember))),
+            )),
         }
     }
 
-    fn heartbeat(&mut self, now: Now, member_ref: &MemberRef, out: &mut Vec<Effect>) -> Result<(), GroupError> {
+    fn heartbeat(
+        &mut self,
+        now: Now,
+        member_ref: &MemberRef,
+        out: &mut Vec<Effect>,
+    ) -> Result<(), GroupError> {
         if member_ref.group.is_empty() {
             return Err(GroupError::InvalidGroupId);
         }
-        let (group, mut cx) = self.split_group(now, &member_ref.group, out).ok_or(GroupError::UnknownMember)?;
+        let (group, mut cx) =
+            self.split_group(now, &member_ref.group, out).ok_or(GroupError::UnknownMember)?;
         group.heartbeat(&mut cx, member_ref)
     }
 
@@ -321,7 +398,13 @@ impl Groups {
         }
     }
 
-    fn consumer_heartbeat(&mut self, now: Now, ticket: Ticket, heartbeat_request: ConsumerHeartbeat, out: &mut Vec<Effect>) {
+    fn consumer_heartbeat(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        heartbeat_request: ConsumerHeartbeat,
+        out: &mut Vec<Effect>,
+    ) {
         let id = heartbeat_request.group.clone();
         self.follows_cluster = true;
         let (groups, mut cx) = self.split(now, out);
@@ -338,13 +421,20 @@ impl Groups {
     fn commit(&mut self, now: Now, ticket: Ticket, commit: CommitOffsets, out: &mut Vec<Effect>) {
         let id = commit.whom.group.clone();
         if !self.groups.contains_key(&id) && commit.whom.generation.is_some() {
-            let error = if commit.knows_missing_groups { GroupError::GroupNotFound } else { GroupError::IllegalGeneration };
+            let error = if commit.knows_missing_groups {
+                GroupError::GroupNotFound
+            } else {
+                GroupError::IllegalGeneration
+            };
             return out.push(Effect::Reply(ticket, Reply::Commit(Err(error))));
         }
         if let Some(producer_id) = commit.producer_id {
             self.in_transactions.entry(producer_id).or_default().insert(id.clone());
             let (groups, mut cx) = self.split(now, out);
-            groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone())).commit(&mut cx, ticket, commit);
+            groups
+                .entry(id.clone())
+                .or_insert_with(|| Group::new(id.clone()))
+                .commit(&mut cx, ticket, commit);
             return self.remove_if_unused(&id);
         }
         let (groups, mut cx) = self.split(now, out);
@@ -355,33 +445,58 @@ impl Groups {
         }
     }
 
-    fn delete_offsets(&mut self, now: Now, ticket: Ticket, group: &str, partitions: Vec<TopicPartition>, out: &mut Vec<Effect>) {
-        let rejection = if group.is_empty() { GroupError::InvalidGroupId } else { GroupError::GroupNotFound };
+    fn delete_offsets(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        group: &str,
+        partitions: Vec<TopicPartition>,
+        out: &mut Vec<Effect>,
+    ) {
+        let rejection =
+            if group.is_empty() { GroupError::InvalidGroupId } else { GroupError::GroupNotFound };
         match self.split_group(now, group, out) {
-            Some((group, mut cx)) if !group.id.is_empty() => group.delete_offsets(&mut cx, ticket, partitions),
+            Some((group, mut cx)) if !group.id.is_empty() => {
+                group.delete_offsets(&mut cx, ticket, partitions)
+            }
             Some(_) | None => out.push(Effect::Reply(ticket, Reply::DeleteOffsets(Err(rejection)))),
         }
     }
 
-    fn delete_topic_offsets(&mut self, now: Now, topics: &[(TopicName, TopicId)], out: &mut Vec<Effect>) {
+    fn delete_topic_offsets(
+        &mut self,
+        now: Now,
+        topics: &[(TopicName, TopicId)],
+        out: &mut Vec<Effect>,
+    ) {
         let (groups, mut cx) = self.split(now, out);
         let mut ids_by_name: BTreeMap<&TopicName, Vec<TopicId>> = BTreeMap::new();
         topics.iter().for_each(|(topic, id)| ids_by_name.entry(topic).or_default().push(*id));
         let in_flight = cx.appends.offsets();
         let mut records = Vec::new();
         for group in groups.values() {
-            let held: BTreeSet<&TopicName> = group.offsets.topics().map(|(topic, _)| topic).collect();
-            for (topic, id) in held.into_iter().filter_map(|topic| Some(iter::repeat(topic).zip(ids_by_name.get(topic)?))).flatten() {
+            let held: BTreeSet<&TopicName> =
+                group.offsets.topics().map(|(topic, _)| topic).collect();
+            for (topic, id) in held
+                .into_iter()
+                .filter_map(|topic| Some(iter::repeat(topic).zip(ids_by_name.get(topic)?)))
+                .flatten()
+            {
                 let needs_tombstone = |partition: &PartitionIndex| {
-                    match in_flight.get(&(&group.id, &TopicPartition { topic: topic.clone(), partition: *partition })) {
+                    match in_flight.get(&(
+                        &group.id,
+                        &TopicPartition { topic: topic.clone(), partition: *partition },
+                    )) {
                         None => true,
                         // Its tombstone is already in flight.
                         Some(None) => false,
-                        // An in-flight offset for a recreated topic overwrites the old one, and a tombstone would delete it.
+                        // An in-flight offset for a recreated topic overwrites the old one, and a
+                        // tombstone would delete it.
                         Some(Some(committed)) => committed.topic_id.is_none_or(|of| of == *id),
                     }
                 };
-                let removed = group.offsets.in_topic(topic, *id).into_iter().filter(needs_tombstone);
+                let removed =
+                    group.offsets.in_topic(topic, *id).into_iter().filter(needs_tombstone);
                 records.extend(removed.map(|partition| group.tombstone(topic, partition)));
             }
         }
@@ -393,7 +508,8 @@ impl Groups {
         let in_flight = cx.appends.groups();
         let mut records = Vec::new();
         for group in groups.values_mut() {
-            // Leave a group with in-flight records for the next check, because they may be newer than its state here.
+            // Leave a group with in-flight records for the next check, because they may be newer
+            // than its state here.
             if !in_flight.contains(&group.id) {
                 records.extend(group.expire(now.wall, cx.config.offsets_retention_ms));
             }
@@ -403,7 +519,9 @@ impl Groups {
 
     fn fire_timers(&mut self, now: Now, out: &mut Vec<Effect>) {
         while let Some((id, timer)) = self.timers.pop(now.tick) {
-            let (group, mut cx) = self.split_group(now, &id, out).expect("timers are cancelled when their group is removed");
+            let (group, mut cx) = self
+                .split_group(now, &id, out)
+                .expect("timers are cancelled when their group is removed");
             match timer {
                 Timer::Join => group.on_join_timeout(&mut cx),
                 Timer::Sync => group.on_sync_timeout(&mut cx),
@@ -444,11 +562,13 @@ impl Groups {
         out.extend(append.after.into_iter().map(|(ticket, reply)| Effect::Reply(ticket, reply)));
     }
 
-    /// Applies a committed record. Membership records have no effect, because the in-memory group is already ahead of them.
+    /// Applies a committed record. Membership records have no effect, because the in-memory group
+    /// is already ahead of them.
     fn apply_record(&mut self, record: Record, append: AppendId) {
         match record {
             Record::Group(id, None) | Record::Consumers(id, None) => {
-                // A migration between protocols also writes such a tombstone, but the group remains.
+                // A migration between protocols also writes such a tombstone, but the group
+                // remains.
                 if self.groups.get(&id).is_some_and(|group| group.phase == Phase::Dead) {
                     self.remove_group(&id);
                 }
@@ -488,27 +608,35 @@ impl Groups {
         self.timers.cancel_all(id);
         // Offsets without tombstones in the log outlive the group record.
         if !group.offsets.is_empty() {
-            let offsets_only = Group { offsets: group.offsets, is_written: true, ..Group::new(id.clone()) };
+            let offsets_only =
+                Group { offsets: group.offsets, is_written: true, ..Group::new(id.clone()) };
             self.groups.insert(id.clone(), offsets_only);
         }
     }
 
     /// Fails the requests that wait for an append whose replication has timed out.
     ///
-    /// Offsets, group deletions and transaction markers stay in flight and apply if they commit later. Nothing rewrites them, so this
-    /// coordinator would otherwise disagree with the log.
+    /// Offsets, group deletions and transaction markers stay in flight and apply if they commit
+    /// later. Nothing rewrites them, so this coordinator would otherwise disagree with the log.
     fn on_late(&mut self, now: Now, append: AppendId, cause: AppendFailure, out: &mut Vec<Effect>) {
         let Some(late) = self.appends.get_mut(append) else { return };
-        let is_for_dead_group = |record: &Record| self.groups.get(record.group()).is_some_and(|group| group.phase == Phase::Dead);
+        let is_for_dead_group = |record: &Record| {
+            self.groups.get(record.group()).is_some_and(|group| group.phase == Phase::Dead)
+        };
         let stays_in_flight = late.producer_id.is_none()
-            && late.records.iter().all(|record| matches!(record, Record::Offset(..)) || is_for_dead_group(record));
-        let failed = if stays_in_flight { Some(late.take_waiters()) } else { self.appends.take(append) };
+            && late
+                .records
+                .iter()
+                .all(|record| matches!(record, Record::Offset(..)) || is_for_dead_group(record));
+        let failed =
+            if stays_in_flight { Some(late.take_waiters()) } else { self.appends.take(append) };
         if let Some(failed) = failed {
             self.on_failed(now, failed, cause, out);
         }
     }
 
-    /// Drops the staged offsets of a rejected append. A late append keeps them, because its transaction may still commit.
+    /// Drops the staged offsets of a rejected append. A late append keeps them, because its
+    /// transaction may still commit.
     fn unstage(&mut self, failed: &InFlightAppend) {
         if failed.producer_id.is_some()
             && let Some(id) = failed.records.first().map(Record::group)
@@ -519,8 +647,15 @@ impl Groups {
         }
     }
 
-    /// Rolls back or reschedules the changes of a failed append, and fails the replies that waited for it.
-    fn on_failed(&mut self, now: Now, failed: InFlightAppend, cause: AppendFailure, out: &mut Vec<Effect>) {
+    /// Rolls back or reschedules the changes of a failed append, and fails the replies that waited
+    /// for it.
+    fn on_failed(
+        &mut self,
+        now: Now,
+        failed: InFlightAppend,
+        cause: AppendFailure,
+        out: &mut Vec<Effect>,
+    ) {
         let error = GroupError::NotCommitted(cause);
         for record in &failed.records {
             let Some(group) = self.groups.get_mut(record.group()) else { continue };
@@ -529,7 +664,10 @@ impl Groups {
             }
             group.mark_unwritten(record);
         }
-        if matches!(cause, AppendFailure::NotLeader | AppendFailure::NotReplicated | AppendFailure::Storage) {
+        if matches!(
+            cause,
+            AppendFailure::NotLeader | AppendFailure::NotReplicated | AppendFailure::Storage
+        ) {
             for id in BTreeSet::from_iter(failed.records.iter().map(Record::group)) {
                 if let Some((group, mut cx)) = self.split_group(now, id, out) {
                     group.schedule_rewrite(&mut cx);
@@ -538,7 +676,9 @@ impl Groups {
         }
         match failed.completion {
             Completion::Nothing | Completion::End(_) => (),
-            Completion::Reply(ticket, reply) => out.push(Effect::Reply(ticket, reply.failed(error))),
+            Completion::Reply(ticket, reply) => {
+                out.push(Effect::Reply(ticket, reply.failed(error)))
+            }
             Completion::Assign { group, generation, assignments: _ } => {
                 if let Some((group, mut cx)) = self.split_group(now, &group, out) {
                     group.on_assignment_failed(&mut cx, generation, error);
@@ -550,7 +690,12 @@ impl Groups {
                 }
             }
         }
-        out.extend(failed.after.into_iter().map(|(ticket, reply)| Effect::Reply(ticket, reply.failed(error))));
+        out.extend(
+            failed
+                .after
+                .into_iter()
+                .map(|(ticket, reply)| Effect::Reply(ticket, reply.failed(error))),
+        );
     }
 
     /// Removes a group that has no state, so that requests for arbitrary group ids use no memory.
@@ -565,7 +710,9 @@ impl Reply {
     /// Returns a reply of the same kind that carries `error`.
     fn failed(self, error: GroupError) -> Reply {
         match self {
-            Reply::Join(_) => Reply::Join(Err(super::JoinRejection { member: None::<MemberId>, error })),
+            Reply::Join(_) => {
+                Reply::Join(Err(super::JoinRejection { member: None::<MemberId>, error }))
+            }
             Reply::Sync(_) => Reply::Sync(Err(error)),
             Reply::Heartbeat(_) => Reply::Heartbeat(Err(error)),
             Reply::Leave(_) => Reply::Leave(Err(error)),

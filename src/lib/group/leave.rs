@@ -21,17 +21,25 @@ impl Group {
         let count_before = self.members.count();
         let results = leaving.into_iter().map(|one| self.leave_one(cx, one)).collect();
         match self.phase {
-            Phase::Stable | Phase::Completing if self.members.count() < count_before => self.prepare_rebalance(cx),
+            Phase::Stable | Phase::Completing if self.members.count() < count_before => {
+                self.prepare_rebalance(cx)
+            }
             Phase::Preparing { .. } => self.complete_join_if_ready(cx),
             Phase::Stable | Phase::Completing | Phase::Empty | Phase::Dead => (),
         }
         Ok(results)
     }
 
-    fn leave_one(&mut self, cx: &mut StepContext<'_>, leaving: LeavingMember) -> Result<(), GroupError> {
+    fn leave_one(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        leaving: LeavingMember,
+    ) -> Result<(), GroupError> {
         let id = match (leaving.member, leaving.instance) {
             (None, None) => return Err(GroupError::UnknownMember),
-            (None, Some(instance)) => self.members.of_instance(&instance).cloned().ok_or(GroupError::UnknownMember)?,
+            (None, Some(instance)) => {
+                self.members.of_instance(&instance).cloned().ok_or(GroupError::UnknownMember)?
+            }
             (Some(pending), _) if self.pending_members.contains_key(&pending) => pending,
             (Some(member), instance) => self.check_member(Some(&member), instance.as_ref())?,
         };

@@ -24,9 +24,11 @@ pub(super) struct Member {
     joining: Option<Ticket>,
     /// The member's SyncGroup request, parked until the assignment is committed.
     pub(super) syncing: Option<Ticket>,
-    /// Whether it has never been part of a generation. Such a member can time out even while its join is parked, because it may be dead.
+    /// Whether it has never been part of a generation. Such a member can time out even while its
+    /// join is parked, because it may be dead.
     pub(super) is_new: bool,
-    /// When the session expires. The timer may fire earlier, because a heartbeat updates only this field.
+    /// When the session expires. The timer may fire earlier, because a heartbeat updates only this
+    /// field.
     pub(super) deadline: Tick,
     pub(super) timer: Option<Tick>,
 }
@@ -34,7 +36,8 @@ pub(super) struct Member {
 impl Member {
     /// Creates a new member from its JoinGroup request.
     pub(super) fn from_join(id: MemberId, join: Join) -> Member {
-        let session_timeout_ms = u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
+        let session_timeout_ms =
+            u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
         Member {
             id,
             instance: join.instance,
@@ -54,7 +57,8 @@ impl Member {
 
     /// Restores a member from a group record whose selected protocol is `protocol`.
     pub(super) fn from_record(record: MemberRecord, protocol: Option<&Arc<str>>) -> Member {
-        let protocols = protocol.map(|name| Protocol { name: name.clone(), metadata: record.subscription });
+        let protocols =
+            protocol.map(|name| Protocol { name: name.clone(), metadata: record.subscription });
         Member {
             id: record.id,
             instance: record.instance,
@@ -99,12 +103,20 @@ impl Member {
 
     /// Returns its metadata for a protocol.
     pub(super) fn metadata(&self, protocol: &str) -> Bytes {
-        self.protocols.iter().find(|p| &*p.name == protocol).map(|p| p.metadata.clone()).unwrap_or_default()
+        self.protocols
+            .iter()
+            .find(|p| &*p.name == protocol)
+            .map(|p| p.metadata.clone())
+            .unwrap_or_default()
     }
 
     /// Returns its entry in the leader's JoinGroup response.
     pub(super) fn to_joined_member(&self, protocol: &str) -> JoinedMember {
-        JoinedMember { id: self.id.clone(), instance: self.instance.clone(), metadata: self.metadata(protocol) }
+        JoinedMember {
+            id: self.id.clone(),
+            instance: self.instance.clone(),
+            metadata: self.metadata(protocol),
+        }
     }
 
     /// Describes the member. The metadata is included only if the group is stable.
@@ -173,7 +185,8 @@ impl Members {
         self.by_id.values()
     }
 
-    /// Returns the members mutably, in id order. The caller must not change their ids or instance ids.
+    /// Returns the members mutably, in id order. The caller must not change their ids or instance
+    /// ids.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Member> {
         self.by_id.values_mut()
     }
@@ -203,11 +216,19 @@ impl Members {
         Some(member)
     }
 
-    /// Parks a member's join and updates its metadata from the request. Returns the previously parked join.
-    pub(super) fn park_join(&mut self, id: &MemberId, ticket: Ticket, join: &Join) -> Option<Ticket> {
+    /// Parks a member's join and updates its metadata from the request. Returns the previously
+    /// parked join.
+    pub(super) fn park_join(
+        &mut self,
+        id: &MemberId,
+        ticket: Ticket,
+        join: &Join,
+    ) -> Option<Ticket> {
         let member = self.by_id.get_mut(id).expect("the caller has found the member");
-        member.session_timeout_ms = u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
-        member.rebalance_timeout_ms = join.rebalance_timeout_ms.unwrap_or(member.session_timeout_ms);
+        member.session_timeout_ms =
+            u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
+        member.rebalance_timeout_ms =
+            join.rebalance_timeout_ms.unwrap_or(member.session_timeout_ms);
         member.client_id = join.client_id.clone();
         member.client_host = join.client_host.clone();
         let before = member.joining.replace(ticket);
@@ -235,7 +256,8 @@ impl Members {
         protocols.iter().any(|p| self.supported_by_all(&p.name))
     }
 
-    /// Selects, among the protocols that all members support, the one that most prefer. Ties go to the first by name.
+    /// Selects, among the protocols that all members support, the one that most prefer. Ties go to
+    /// the first by name.
     pub(super) fn select_protocol(&self) -> Option<Arc<str>> {
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         for member in self.iter() {

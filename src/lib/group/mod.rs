@@ -1,6 +1,8 @@
-//! *Internal.* The group coordinator: membership, rebalances and committed offsets for one partition of `__consumer_offsets`.
+//! *Internal.* The group coordinator: membership, rebalances and committed offsets for one
+//! partition of `__consumer_offsets`.
 //!
-//! [`Groups`] is a state machine. It takes [`Event`]s and the time, returns [`Effect`]s, and performs no I/O.
+//! [`Groups`] is a state machine. It takes [`Event`]s and the time, returns [`Effect`]s, and
+//! performs no I/O.
 //!
 //! In a *classic* group, one member computes the assignment. Such a group has these states:
 //!
@@ -48,13 +50,15 @@ mod tests;
 pub use cluster::{Authorization, ClusterView, ConsumerGroupConfig, TopicIdPartition};
 pub use compat::*;
 pub use consumer::{
-    Assignor, ClassicRecord, ConsumerDescription, ConsumerGroupDescription, ConsumerGroupRecord, ConsumerHeartbeat, ConsumerHeartbeatReply,
-    ConsumerRecord, CurrentRecord, HeartbeatKind, InvalidHeartbeat, MemberState, MigrationPolicy, TargetsRecord,
+    Assignor, ClassicRecord, ConsumerDescription, ConsumerGroupDescription, ConsumerGroupRecord,
+    ConsumerHeartbeat, ConsumerHeartbeatReply, ConsumerRecord, CurrentRecord, HeartbeatKind,
+    InvalidHeartbeat, MemberState, MigrationPolicy, TargetsRecord,
 };
 pub use event::{
-    AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, DescribedMember, Effect, EndTransaction, Event, Expulsion, Generation,
-    GroupCoordinatorConfig, GroupError, GroupListing, GroupState, InstanceId, Join, JoinRejection, JoinReply, JoinedMember, LeavingMember,
-    MemberId, MemberRef, Now, OffsetToCommit, Protocol, Reply, Sync, SyncReply, Ticket,
+    AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, DescribedMember, Effect,
+    EndTransaction, Event, Expulsion, Generation, GroupCoordinatorConfig, GroupError, GroupListing,
+    GroupState, InstanceId, Join, JoinRejection, JoinReply, JoinedMember, LeavingMember, MemberId,
+    MemberRef, Now, OffsetToCommit, Protocol, Reply, Sync, SyncReply, Ticket,
 };
 pub use groups::Groups;
 pub use offsets::Committed;

@@ -1,4 +1,5 @@
-//! Commits, deletes and expires the offsets of one group. The rules follow Kafka's `OffsetMetadataManager` (KIP-211).
+//! Commits, deletes and expires the offsets of one group. The rules follow Kafka's
+//! `OffsetMetadataManager` (KIP-211).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,7 +7,9 @@ use std::sync::Arc;
 use super::appends::Completion;
 use super::consumer::RecordKey;
 use super::context::StepContext;
-use super::event::{AppendFailure, AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket};
+use super::event::{
+    AppendFailure, AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket,
+};
 use super::record::Record;
 use super::staged::StagedOffsets;
 use super::state::{Group, Phase};
@@ -56,10 +59,18 @@ impl Offsets {
     }
 
     /// Applies an offset record, or a tombstone if `committed` is `None`.
-    pub(super) fn set(&mut self, at: &TopicPartition, committed: Option<Committed>, append: AppendId) {
+    pub(super) fn set(
+        &mut self,
+        at: &TopicPartition,
+        committed: Option<Committed>,
+        append: AppendId,
+    ) {
         match committed {
             Some(committed) => {
-                self.by_topic.entry(at.topic.clone()).or_default().insert(at.partition, (append, committed));
+                self.by_topic
+                    .entry(at.topic.clone())
+                    .or_default()
+                    .insert(at.partition, (append, committed));
             }
             None => {
                 self.staged.drop_before(at, append);
@@ -73,40 +84,70 @@ impl Offsets {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&TopicName, PartitionIndex, &Committed)> {
-        self.by_topic
-            .iter()
-            .flat_map(|(topic, partitions)| partitions.iter().map(move |(partition, (_, stored))| (topic, *partition, stored)))
+        self.by_topic.iter().flat_map(|(topic, partitions)| {
+            partitions.iter().map(move |(partition, (_, stored))| (topic, *partition, stored))
+        })
     }
 
-    /// Returns the topic and topic id of each committed or staged offset, without consecutive duplicates.
+    /// Returns the topic and topic id of each committed or staged offset, without consecutive
+    /// duplicates.
     pub(super) fn topics(&self) -> impl Iterator<Item = (&TopicName, Option<TopicId>)> {
         let staged = self.staged.iter().map(|(at, committed)| (&at.topic, committed.topic_id));
         let mut before = None;
-        let all = self.iter().map(|(topic, _, committed)| (topic, committed.topic_id)).chain(staged);
+        let all =
+            self.iter().map(|(topic, _, committed)| (topic, committed.topic_id)).chain(staged);
         all.filter(move |topic| before.replace(*topic) != Some(*topic))
     }
 
     /// Returns the partitions that have a committed or staged offset.
     pub(super) fn partitions(&self) -> BTreeSet<TopicPartition> {
-        let set = self.iter().map(|(topic, partition, _)| TopicPartition { topic: topic.clone(), partition });
+        let set = self
+            .iter()
+            .map(|(topic, partition, _)| TopicPartition { topic: topic.clone(), partition });
         set.chain(self.staged.partitions().cloned()).collect()
     }
 
     /// Returns the partitions whose offsets belong to the topic with this id, or have no topic id.
     ///
-    /// Skips partitions that also have a committed or staged offset for a recreated topic, because a tombstone would delete that too.
+    /// Skips partitions that also have a committed or staged offset for a recreated topic, because
+    /// a tombstone would delete that too.
     pub(super) fn in_topic(&self, topic: &TopicName, id: TopicId) -> BTreeSet<PartitionIndex> {
-        let is_same_topic = |committed: &Committed| committed.topic_id.is_none_or(|known| known == id);
-        let set = || self.by_topic.get(topic).into_iter().flatten().map(|(partition, (_, committed))| (*partition, committed));
-        let all = || set().chain(self.staged.iter().filter(|(at, _)| at.topic == *topic).map(|(at, committed)| (at.partition, committed)));
-        let superseded: BTreeSet<PartitionIndex> = all().filter(|(_, next)| !is_same_topic(next)).map(|(partition, _)| partition).collect();
-        all().map(|(partition, _)| partition).filter(|partition| !superseded.contains(partition)).collect()
+        let is_same_topic =
+            |committed: &Committed| committed.topic_id.is_none_or(|known| known == id);
+        let set = || {
+            self.by_topic
+                .get(topic)
+                .into_iter()
+                .flatten()
+                .map(|(partition, (_, committed))| (*partition, committed))
+        };
+        let all = || {
+            set().chain(
+                self.staged
+                    .iter()
+                    .filter(|(at, _)| at.topic == *topic)
+                    .map(|(at, committed)| (at.partition, committed)),
+            )
+        };
+        let superseded: BTreeSet<PartitionIndex> = all()
+            .filter(|(_, next)| !is_same_topic(next))
+            .map(|(partition, _)| partition)
+            .collect();
+        all()
+            .map(|(partition, _)| partition)
+            .filter(|partition| !superseded.contains(partition))
+            .collect()
     }
 }
 
 impl Group {
     /// Handles an offset commit. The reply waits until the records are committed.
-    pub(super) fn commit(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, commit: CommitOffsets) {
+    pub(super) fn commit(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        ticket: Ticket,
+        commit: CommitOffsets,
+    ) {
         let allowed = match &self.consumers {
             Some(consumers) if self.phase != Phase::Dead => consumers.check_commit(&commit),
             Some(_) | None => self.check_classic_commit(&commit),
@@ -114,12 +155,19 @@ impl Group {
         if let Err(error) = allowed {
             return cx.reply(ticket, Reply::Commit(Err(error)));
         }
-        if let (Some(member), Phase::Stable | Phase::Preparing { .. }) = (&commit.whom.member, self.phase) {
+        if let (Some(member), Phase::Stable | Phase::Preparing { .. }) =
+            (&commit.whom.member, self.phase)
+        {
             self.expect_heartbeat(cx, member);
         }
-        let bytes_len = |one: &OffsetToCommit| RECORD_BYTES + self.id.len() + one.partition.topic.as_str().len();
+        let bytes_len = |one: &OffsetToCommit| {
+            RECORD_BYTES + self.id.len() + one.partition.topic.as_str().len()
+        };
         if commit.offsets.iter().map(bytes_len).sum::<usize>() > COMMIT_BYTES_MAX {
-            return cx.reply(ticket, Reply::Commit(Err(GroupError::NotCommitted(AppendFailure::TooLarge))));
+            return cx.reply(
+                ticket,
+                Reply::Commit(Err(GroupError::NotCommitted(AppendFailure::TooLarge))),
+            );
         }
         let mut results = Vec::with_capacity(commit.offsets.len());
         let mut records = Vec::with_capacity(commit.offsets.len());
@@ -138,7 +186,11 @@ impl Group {
             (true, _) => cx.reply(ticket, reply),
             (false, None) => cx.append(records, Completion::Reply(ticket, reply)),
             (false, Some(producer_id)) => {
-                let append = cx.append_in_transaction(records.clone(), Completion::Reply(ticket, reply), producer_id);
+                let append = cx.append_in_transaction(
+                    records.clone(),
+                    Completion::Reply(ticket, reply),
+                    producer_id,
+                );
                 self.stage(producer_id, append, &records);
             }
         }
@@ -153,23 +205,37 @@ impl Group {
         if member_ref.generation.is_none() && self.phase == Phase::Empty {
             return Ok(());
         }
-        // A transactional commit need not name a member. It is then fenced only by its producer epoch (KIP-447).
+        // A transactional commit need not name a member. It is then fenced only by its producer
+        // epoch (KIP-447).
         if commit.producer_id.is_some() && member_ref.is_anonymous() {
             return Ok(());
         }
         // While the group has members, only they may commit.
         self.check_current(member_ref)?;
         match self.phase {
-            Phase::Completing if commit.producer_id.is_none() => Err(GroupError::RebalanceInProgress),
-            Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable | Phase::Dead => Ok(()),
+            Phase::Completing if commit.producer_id.is_none() => {
+                Err(GroupError::RebalanceInProgress)
+            }
+            Phase::Empty
+            | Phase::Preparing { .. }
+            | Phase::Completing
+            | Phase::Stable
+            | Phase::Dead => Ok(()),
         }
     }
 
     /// Handles OffsetDelete. Offsets of subscribed topics cannot be deleted.
-    pub(super) fn delete_offsets(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, partitions: Vec<TopicPartition>) {
+    pub(super) fn delete_offsets(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        ticket: Ticket,
+        partitions: Vec<TopicPartition>,
+    ) {
         let rejection = match self.phase {
             Phase::Dead => Some(GroupError::Dead),
-            Phase::Preparing { .. } | Phase::Completing | Phase::Stable if !self.has_consumer_protocol_type() => {
+            Phase::Preparing { .. } | Phase::Completing | Phase::Stable
+                if !self.has_consumer_protocol_type() =>
+            {
                 Some(GroupError::NonEmptyGroup)
             }
             Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable => None,
@@ -186,11 +252,15 @@ impl Group {
                 continue;
             }
             results.push(Ok(()));
-            if self.offsets.get(&at.topic, at.partition).is_some() || self.offsets.staged.contains(&at) || in_flight.contains(&at) {
+            if self.offsets.get(&at.topic, at.partition).is_some()
+                || self.offsets.staged.contains(&at)
+                || in_flight.contains(&at)
+            {
                 removed.insert(at);
             }
         }
-        let records: Vec<Record> = removed.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
+        let records: Vec<Record> =
+            removed.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
         let reply = Reply::DeleteOffsets(Ok(results));
         match records.is_empty() {
             true => cx.reply(ticket, reply),
@@ -202,7 +272,9 @@ impl Group {
     pub(super) fn delete(&mut self, cx: &mut StepContext<'_>, ticket: Ticket) {
         let rejection = match self.phase {
             Phase::Empty => None,
-            Phase::Preparing { .. } | Phase::Completing | Phase::Stable => Some(GroupError::NonEmptyGroup),
+            Phase::Preparing { .. } | Phase::Completing | Phase::Stable => {
+                Some(GroupError::NonEmptyGroup)
+            }
             Phase::Dead => Some(GroupError::Dead),
         };
         if let Some(error) = rejection {
@@ -210,27 +282,37 @@ impl Group {
         }
         let mut partitions = self.offsets.partitions();
         partitions.extend(cx.appends.partitions(&self.id).cloned());
-        let mut records: Vec<Record> = partitions.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
+        let mut records: Vec<Record> =
+            partitions.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
         records.extend(self.mark_dead());
         self.append_tombstones(cx, records, Completion::Reply(ticket, Reply::Delete(Ok(()))));
     }
 
-    /// Appends tombstones. They are atomic if they fit in one batch, which they do unless the group id has thousands of bytes.
-    fn append_tombstones(&self, cx: &mut StepContext<'_>, mut records: Vec<Record>, completion: Completion) {
-        let count_max = COORDINATOR_BATCH_BYTES_MAX / (RECORD_BYTES + self.id.len() + TOPIC_NAME_LEN_MAX);
+    /// Appends tombstones. They are atomic if they fit in one batch, which they do unless the group
+    /// id has thousands of bytes.
+    fn append_tombstones(
+        &self,
+        cx: &mut StepContext<'_>,
+        mut records: Vec<Record>,
+        completion: Completion,
+    ) {
+        let count_max =
+            COORDINATOR_BATCH_BYTES_MAX / (RECORD_BYTES + self.id.len() + TOPIC_NAME_LEN_MAX);
         let last = records.split_off(records.len().saturating_sub(count_max));
         cx.append_in_chunks(&records);
         cx.append(last, completion);
     }
 
-    /// Returns the tombstones for expired offsets, and for the group itself if it is empty and has no offsets left.
+    /// Returns the tombstones for expired offsets, and for the group itself if it is empty and has
+    /// no offsets left.
     pub(super) fn expire(&mut self, now: WallMs, retention_ms: u64) -> Vec<Record> {
         let mut records = Vec::new();
-        // Keep partitions that have staged (pending transactional) offsets. Those cannot expire before they commit, and a tombstone would
-        // delete them too.
+        // Keep partitions that have staged (pending transactional) offsets. Those cannot expire
+        // before they commit, and a tombstone would delete them too.
         let mut has_remaining = !self.offsets.staged.is_empty();
         for (topic, partition, committed) in self.offsets.iter() {
-            let may_change = self.offsets.staged.contains(&TopicPartition { topic: topic.clone(), partition });
+            let may_change =
+                self.offsets.staged.contains(&TopicPartition { topic: topic.clone(), partition });
             if !may_change && self.is_expired(topic, committed, now, retention_ms) {
                 records.push(self.tombstone(topic, partition));
             } else {
@@ -245,18 +327,36 @@ impl Group {
 
     /// Whether a member may be consuming the topic, so that its offsets must be kept.
     fn protects(&self, topic: &str) -> bool {
-        self.consumers.as_ref().map_or_else(|| self.subscribed.protects(topic), |consumers| consumers.subscribes_to(topic))
+        self.consumers.as_ref().map_or_else(
+            || self.subscribed.protects(topic),
+            |consumers| consumers.subscribes_to(topic),
+        )
     }
 
-    fn is_expired(&self, topic: &TopicName, committed: &Committed, now: WallMs, retention_ms: u64) -> bool {
+    fn is_expired(
+        &self,
+        topic: &TopicName,
+        committed: &Committed,
+        now: WallMs,
+        retention_ms: u64,
+    ) -> bool {
         let counts_from = match (&self.protocol_type, self.phase) {
             // A group that only stores offsets: each expires by its own commit time.
             (None, _) => committed.committed_at,
             // An empty group: retention starts when the last member left, or at a later commit.
-            (Some(_), Phase::Empty) => committed.committed_at.max(self.state_since.unwrap_or_default()),
+            (Some(_), Phase::Empty) => {
+                committed.committed_at.max(self.state_since.unwrap_or_default())
+            }
             // An active group that does not subscribe to this topic.
-            (Some(_), Phase::Stable) if self.has_consumer_protocol_type() && !self.protects(topic.as_str()) => committed.committed_at,
-            (Some(_), Phase::Preparing { .. } | Phase::Completing | Phase::Stable | Phase::Dead) => return false,
+            (Some(_), Phase::Stable)
+                if self.has_consumer_protocol_type() && !self.protects(topic.as_str()) =>
+            {
+                committed.committed_at
+            }
+            (
+                Some(_),
+                Phase::Preparing { .. } | Phase::Completing | Phase::Stable | Phase::Dead,
+            ) => return false,
         };
         committed.expires_at.unwrap_or_else(|| after(counts_from, retention_ms)) <= now
     }
@@ -270,7 +370,8 @@ impl Group {
     fn mark_dead(&mut self) -> Vec<Record> {
         assert!(self.phase == Phase::Empty, "only an empty group is deleted");
         self.phase = Phase::Dead;
-        let has_classic_record = self.consumers.is_none() || self.unwritten.contains(&RecordKey::ClassicTombstone);
+        let has_classic_record =
+            self.consumers.is_none() || self.unwritten.contains(&RecordKey::ClassicTombstone);
         if self.consumers.is_some() {
             self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
         }
@@ -291,7 +392,8 @@ fn after(at: WallMs, ms: u64) -> WallMs {
     WallMs(at.0.saturating_add_unsigned(ms))
 }
 
-/// Whether `text` has more than `units_max` UTF-16 code units, which is how Java measures it. The byte length is an upper bound.
+/// Whether `text` has more than `units_max` UTF-16 code units, which is how Java measures it. The
+/// byte length is an upper bound.
 fn is_longer(text: &str, units_max: usize) -> bool {
     text.len() > units_max && text.encode_utf16().count() > units_max
 }

@@ -11,7 +11,8 @@ use super::join::reject_join;
 use super::state::{Group, InitialDelay, Phase};
 use super::timers::Timer;
 
-/// The minimum wait before checking again for absent static members, whose rebalance timeout may be zero.
+/// The minimum wait before checking again for absent static members, whose rebalance timeout may be
+/// zero.
 const STATIC_MEMBER_WAIT_MS_MIN: u64 = 1000;
 
 impl Group {
@@ -34,7 +35,9 @@ impl Group {
         if self.phase == Phase::Empty {
             let delay_ms = cx.config.initial_rebalance_delay_ms;
             let remaining_ms = self.members.rebalance_timeout_ms().saturating_sub(delay_ms);
-            self.phase = Phase::Preparing { initial: Some(InitialDelay { delay_ms, remaining_ms, has_new_members: false }) };
+            self.phase = Phase::Preparing {
+                initial: Some(InitialDelay { delay_ms, remaining_ms, has_new_members: false }),
+            };
             match delay_ms {
                 0 => self.complete_join(cx),
                 _ => self.wait_for_joins(cx, delay_ms),
@@ -57,29 +60,42 @@ impl Group {
         self.members.joining_count() == self.members.count() && self.expected_members.is_empty()
     }
 
-    /// Completes the join phase if all members have joined. An initial rebalance always waits for its delay, because more members may come.
+    /// Completes the join phase if all members have joined. An initial rebalance always waits for
+    /// its delay, because more members may come.
     pub(super) fn complete_join_if_ready(&mut self, cx: &mut StepContext<'_>) {
         if (self.phase == Phase::Preparing { initial: None }) && self.all_joined() {
             self.complete_join(cx);
         }
     }
 
-    /// Handles the end of the initial delay or of the rebalance timeout. The delay is extended if new members have joined during it.
+    /// Handles the end of the initial delay or of the rebalance timeout. The delay is extended if
+    /// new members have joined during it.
     pub(super) fn on_join_timeout(&mut self, cx: &mut StepContext<'_>) {
         self.join_timer = None;
         match self.phase {
-            Phase::Preparing { initial: Some(InitialDelay { delay_ms, remaining_ms, has_new_members: true }) } if remaining_ms > 0 => {
+            Phase::Preparing {
+                initial: Some(InitialDelay { delay_ms, remaining_ms, has_new_members: true }),
+            } if remaining_ms > 0 => {
                 let next_ms = cx.config.initial_rebalance_delay_ms.min(remaining_ms);
                 let remaining_ms = remaining_ms.saturating_sub(delay_ms);
-                self.phase = Phase::Preparing { initial: Some(InitialDelay { delay_ms: next_ms, remaining_ms, has_new_members: false }) };
+                self.phase = Phase::Preparing {
+                    initial: Some(InitialDelay {
+                        delay_ms: next_ms,
+                        remaining_ms,
+                        has_new_members: false,
+                    }),
+                };
                 self.wait_for_joins(cx, next_ms);
             }
             Phase::Preparing { .. } => self.complete_join(cx),
-            Phase::Empty | Phase::Completing | Phase::Stable | Phase::Dead => unreachable!("the join timer is armed only while preparing"),
+            Phase::Empty | Phase::Completing | Phase::Stable | Phase::Dead => {
+                unreachable!("the join timer is armed only while preparing")
+            }
         }
     }
 
-    /// Completes the join phase. Removes the members that did not rejoin, and starts the next generation with the others.
+    /// Completes the join phase. Removes the members that did not rejoin, and starts the next
+    /// generation with the others.
     fn complete_join(&mut self, cx: &mut StepContext<'_>) {
         cx.timers.disarm(&self.id, Timer::Join, &mut self.join_timer);
         // A static member may be restarting, so only its session timeout removes it.
@@ -92,7 +108,10 @@ impl Group {
         }
         if !self.elect_leader() {
             // Only static members are left, and none has rejoined yet.
-            return self.wait_for_joins(cx, self.members.rebalance_timeout_ms().max(STATIC_MEMBER_WAIT_MS_MIN));
+            return self.wait_for_joins(
+                cx,
+                self.members.rebalance_timeout_ms().max(STATIC_MEMBER_WAIT_MS_MIN),
+            );
         }
         self.generation = self.generation.next();
         self.protocol = self.members.select_protocol();
@@ -127,13 +146,15 @@ impl Group {
         cx.append(self.records(&BTreeMap::new()), Completion::Nothing);
     }
 
-    /// Keeps the leader if it has rejoined, and otherwise picks the first member that has. Returns false if none has.
+    /// Keeps the leader if it has rejoined, and otherwise picks the first member that has. Returns
+    /// false if none has.
     fn elect_leader(&mut self) -> bool {
         let leader = self.leader.as_ref().and_then(|id| self.members.get(id));
         if leader.is_some_and(|leader| leader.is_joining()) {
             return true;
         }
-        let first = self.members.iter().find(|member| member.is_joining()).map(|member| member.id.clone());
+        let first =
+            self.members.iter().find(|member| member.is_joining()).map(|member| member.id.clone());
         let found = first.is_some();
         self.leader = first.or(self.leader.take());
         found
@@ -167,7 +188,8 @@ impl Group {
 
     /// Removes new members whose clients disconnected during their first join.
     ///
-    /// Kafka keeps them for five minutes, or waits for them and assigns them partitions, which then go unread.
+    /// Kafka keeps them for five minutes, or waits for them and assigns them partitions, which then
+    /// go unread.
     pub(super) fn on_disconnect(&mut self, cx: &mut StepContext<'_>, tickets: &BTreeSet<Ticket>) {
         let removed = self.members.ids(|member| member.is_first_join_in(tickets));
         for member in &removed {
@@ -178,7 +200,8 @@ impl Group {
         }
     }
 
-    /// Handles the timer of a member or a pending member id. Expires it, unless its deadline has moved or it has a parked request.
+    /// Handles the timer of a member or a pending member id. Expires it, unless its deadline has
+    /// moved or it has a parked request.
     pub(super) fn on_member_timeout(&mut self, cx: &mut StepContext<'_>, id: &MemberId) {
         if self.consumers.is_some() {
             return self.on_consumer_session_timeout(cx, id);
@@ -186,7 +209,12 @@ impl Group {
         if let Some(pending) = self.pending_members.get_mut(id) {
             pending.timer = None;
             if cx.now.tick < pending.expires_at {
-                cx.timers.arm(&self.id, Timer::Member(id.clone()), &mut pending.timer, pending.expires_at);
+                cx.timers.arm(
+                    &self.id,
+                    Timer::Member(id.clone()),
+                    &mut pending.timer,
+                    pending.expires_at,
+                );
             } else {
                 self.pending_members.remove(id);
             }
@@ -196,10 +224,16 @@ impl Group {
         let Some(member) = self.members.get_mut(id) else { return };
         member.timer = None;
         if cx.now.tick < member.deadline {
-            return cx.timers.arm(&self.id, Timer::Member(id.clone()), &mut member.timer, member.deadline);
+            return cx.timers.arm(
+                &self.id,
+                Timer::Member(id.clone()),
+                &mut member.timer,
+                member.deadline,
+            );
         }
-        // A member with a parked request is presumed alive, and the response restarts its timer. A new member is not, because its first
-        // join is all that the coordinator has received from it.
+        // A member with a parked request is presumed alive, and the response restarts its timer. A
+        // new member is not, because its first join is all that the coordinator has received from
+        // it.
         let is_parked = member.is_joining() || member.syncing.is_some();
         if is_parked && !member.is_new {
             return;

@@ -18,7 +18,8 @@ pub enum Record {
     Group(GroupId, Option<GroupRecord>),
     /// A committed offset.
     Offset(GroupId, TopicPartition, Option<Committed>),
-    /// The metadata of a consumer group. It gets a tombstone when the group is deleted or downgraded.
+    /// The metadata of a consumer group. It gets a tombstone when the group is deleted or
+    /// downgraded.
     Consumers(GroupId, Option<ConsumerGroupRecord>),
     /// The metadata and subscription of a member of a consumer group.
     Consumer(GroupId, MemberId, Option<Box<ConsumerRecord>>),
@@ -34,9 +35,13 @@ impl Record {
     /// Returns the id of the group that the record belongs to.
     pub fn group(&self) -> &GroupId {
         match self {
-            Record::Group(group, _) | Record::Consumers(group, _) | Record::Targets(group, _) => group,
+            Record::Group(group, _) | Record::Consumers(group, _) | Record::Targets(group, _) => {
+                group
+            }
             Record::Offset(group, _, _) => group,
-            Record::Consumer(group, _, _) | Record::Target(group, _, _) | Record::Current(group, _, _) => group,
+            Record::Consumer(group, _, _)
+            | Record::Target(group, _, _)
+            | Record::Current(group, _, _) => group,
         }
     }
 }

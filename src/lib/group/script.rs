@@ -1,7 +1,8 @@
 //! Runs the scripts in `tests/scripts/group/` against one coordinator.
 //!
-//! A script consists of blocks that are separated by blank lines. Each block has commands, `----` and the expected output.
-//! `UPDATE_EXPECT=1` rewrites the expectations. In the commands below, `A` labels the request and brackets mark optional arguments.
+//! A script consists of blocks that are separated by blank lines. Each block has commands, `----`
+//! and the expected output. `UPDATE_EXPECT=1` rewrites the expectations. In the commands below, `A`
+//! labels the request and brackets mark optional arguments.
 //!
 //! ```text
 //! rules [delay=MS] [max=N] [retention=MS]       start a new coordinator
@@ -51,7 +52,8 @@ struct Words<'a>(Vec<&'a str>, BTreeMap<&'a str, &'a str>);
 
 impl<'a> Words<'a> {
     fn of(line: &'a str) -> Words<'a> {
-        let is_named = |word: &&str| word.split_once('=').is_some_and(|(key, _)| !key.contains(':'));
+        let is_named =
+            |word: &&str| word.split_once('=').is_some_and(|(key, _)| !key.contains(':'));
         let (named, plain): (Vec<&str>, Vec<&str>) = line.split_whitespace().partition(is_named);
         Words(plain, named.into_iter().filter_map(|w| w.split_once('=')).collect())
     }
@@ -136,13 +138,19 @@ impl Harness {
             }
             "hangup" => {
                 let names = &words.0[1..];
-                let tickets = (0..).zip(&self.names).filter(|(_, name)| names.contains(&name.as_str())).map(|(ticket, _)| ticket);
+                let tickets = (0..)
+                    .zip(&self.names)
+                    .filter(|(_, name)| names.contains(&name.as_str()))
+                    .map(|(ticket, _)| ticket);
                 let tickets = tickets.collect();
                 self.step(Event::HungUp(tickets));
             }
             "sync" => {
                 let ticket = self.ticket(words.at(1));
-                let assignments = pairs(words.text("give", "")).into_iter().map(|(id, data)| (MemberId::new(id), bytes(data))).collect();
+                let assignments = pairs(words.text("give", ""))
+                    .into_iter()
+                    .map(|(id, data)| (MemberId::new(id), bytes(data)))
+                    .collect();
                 let sync = Sync {
                     whom: member_ref(group, words.at(3), words.at(4), &words),
                     protocol_type: words.maybe("type").map(Into::into),
@@ -154,13 +162,19 @@ impl Harness {
             }
             "heartbeat" => {
                 let ticket = self.ticket(words.at(1));
-                self.step(Event::Heartbeat(ticket, member_ref(group, words.at(3), words.at(4), &words)));
+                self.step(Event::Heartbeat(
+                    ticket,
+                    member_ref(group, words.at(3), words.at(4), &words),
+                ));
             }
             "leave" => {
                 let ticket = self.ticket(words.at(1));
                 let leaving = words.0.iter().skip(3).map(|one| {
                     let (member, instance) = one.split_once('/').unwrap_or((one, ""));
-                    LeavingMember { member: member_id(member), instance: (!instance.is_empty()).then(|| InstanceId::new(instance)) }
+                    LeavingMember {
+                        member: member_id(member),
+                        instance: (!instance.is_empty()).then(|| InstanceId::new(instance)),
+                    }
                 });
                 self.step(Event::Leave(ticket, group, leaving.collect()));
             }
@@ -171,14 +185,23 @@ impl Harness {
                     knows_missing_groups: words.number("v", 8) >= 9,
                     retention_ms: words.maybe("keep").and_then(|ms| ms.parse().ok()),
                     producer_id: words.maybe("txn").map(|id| id.parse().expect("a producer's id")),
-                    offsets: words.at(3).split(',').map(|one| offset_to_commit(one, words.text("metadata", ""))).collect(),
+                    offsets: words
+                        .at(3)
+                        .split(',')
+                        .map(|one| offset_to_commit(one, words.text("metadata", "")))
+                        .collect(),
                 };
-                self.transaction = commit.producer_id.map(|producer_id| EndTransaction { producer_id, commits: false });
+                self.transaction = commit
+                    .producer_id
+                    .map(|producer_id| EndTransaction { producer_id, commits: false });
                 self.step(Event::Commit(ticket, commit));
             }
             "end" => {
                 let ticket = self.ticket(words.at(1));
-                let end = EndTransaction { producer_id: words.at(2).parse().expect("a producer's id"), commits: words.at(3) == "commit" };
+                let end = EndTransaction {
+                    producer_id: words.at(2).parse().expect("a producer's id"),
+                    commits: words.at(3) == "commit",
+                };
                 self.transaction = Some(end);
                 self.step(Event::EndTransaction(ticket, end));
             }
@@ -192,7 +215,11 @@ impl Harness {
                 for (name, count) in words.0.iter().skip(1).filter_map(|one| one.split_once(':')) {
                     // A trailing `'` gives the topic a new id, as if it had been recreated.
                     let id = topic_id(name);
-                    cluster.add_topic(topic(name.trim_end_matches('\'')), id, count.parse().expect("a count"));
+                    cluster.add_topic(
+                        topic(name.trim_end_matches('\'')),
+                        id,
+                        count.parse().expect("a count"),
+                    );
                 }
                 cluster.rights = words.maybe("may").map(authorization);
                 self.cluster = Arc::new(cluster);
@@ -210,7 +237,9 @@ impl Harness {
                 let which = words.0.iter().skip(3).map(|at| partition(at)).collect();
                 self.step(Event::DeleteOffsets(ticket, group, which));
             }
-            "gone" => self.step(Event::TopicsGone(vec![(topic(words.at(1)), topic_id(words.at(1)))])),
+            "gone" => {
+                self.step(Event::TopicsGone(vec![(topic(words.at(1)), topic_id(words.at(1)))]))
+            }
             "expire" => self.step(Event::ExpireOffsets),
             "wait" => self.wait(words.at(1).parse().expect("milliseconds")),
             "hold" => self.delays_appends = true,
@@ -218,7 +247,9 @@ impl Harness {
                 self.delays_appends = false;
                 self.commit_appends();
             }
-            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| self.step(Event::Late(append, AppendFailure::NotReplicated))),
+            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| {
+                self.step(Event::Late(append, AppendFailure::NotReplicated))
+            }),
             "refuse" => {
                 let why = match words.at(1) {
                     "leader" => AppendFailure::NotLeader,
@@ -243,10 +274,19 @@ impl Harness {
                 let output = match self.groups.describe(words.at(1)) {
                     None => "no such group\n".to_owned(),
                     Some(d) => {
-                        let mut output = format!("{} {:?} {:?}\n", d.state.name(), d.protocol_type, d.protocol.as_deref());
+                        let mut output = format!(
+                            "{} {:?} {:?}\n",
+                            d.state.name(),
+                            d.protocol_type,
+                            d.protocol.as_deref()
+                        );
                         for m in d.members {
                             let instance = m.instance.map_or(String::new(), |i| format!("/{i}"));
-                            let _ = writeln!(output, "  {}{instance} {:?} {:?}", m.id, m.metadata, m.assignment);
+                            let _ = writeln!(
+                                output,
+                                "  {}{instance} {:?} {:?}",
+                                m.id, m.metadata, m.assignment
+                            );
                         }
                         output
                     }
@@ -258,10 +298,19 @@ impl Harness {
                     self.output.push_str("no such group\n");
                     return;
                 };
-                let _ = writeln!(self.output, "{} epoch {} assigned {}", d.state.name(), d.epoch.get(), d.assigned_epoch.get());
+                let _ = writeln!(
+                    self.output,
+                    "{} epoch {} assigned {}",
+                    d.state.name(),
+                    d.epoch.get(),
+                    d.assigned_epoch.get()
+                );
                 for m in d.members {
                     let text = |topics: &[(crate::types::TopicId, TopicName, Vec<i32>)]| {
-                        topics.iter().map(|(_, name, partitions)| format!("{name}{partitions:?}")).collect::<String>()
+                        topics
+                            .iter()
+                            .map(|(_, name, partitions)| format!("{name}{partitions:?}"))
+                            .collect::<String>()
                     };
                     let kind = if m.says.classic.is_some() { " classic" } else { "" };
                     let _ = writeln!(
@@ -276,22 +325,40 @@ impl Harness {
             }
             "list" => {
                 for one in self.groups.list() {
-                    let _ = writeln!(self.output, "{:?} {:?} {}", one.group, one.protocol_type, one.state.name());
+                    let _ = writeln!(
+                        self.output,
+                        "{:?} {:?} {}",
+                        one.group,
+                        one.protocol_type,
+                        one.state.name()
+                    );
                 }
             }
             "offsets" => {
                 for (topic, partition, value) in self.groups.all_committed(words.at(1)) {
-                    let _ = writeln!(self.output, "{topic}:{partition}={} {:?}", value.offset, value.metadata);
+                    let _ = writeln!(
+                        self.output,
+                        "{topic}:{partition}={} {:?}",
+                        value.offset, value.metadata
+                    );
                 }
             }
             "stable" => {
                 for at in words.0.iter().skip(2) {
-                    let stable = if self.groups.is_unstable(words.at(1), &partition(at)) { "may change" } else { "stable" };
+                    let stable = if self.groups.is_unstable(words.at(1), &partition(at)) {
+                        "may change"
+                    } else {
+                        "stable"
+                    };
                     let _ = writeln!(self.output, "{at} {stable}");
                 }
             }
             "deadline" => {
-                let _ = writeln!(self.output, "deadline {:?}", self.groups.next_deadline().map(Tick::as_ms));
+                let _ = writeln!(
+                    self.output,
+                    "deadline {:?}",
+                    self.groups.next_deadline().map(Tick::as_ms)
+                );
             }
             other => panic!("no command {other}"),
         }
@@ -311,7 +378,10 @@ impl Harness {
             session_timeout_ms: words.number("session", 10_000) as i32,
             rebalance_timeout_ms: Some(words.number("rebalance", 60_000) as u64),
             protocol_type: words.text("type", "consumer").into(),
-            protocols: protocols.into_iter().map(|(name, data)| Protocol { name: name.into(), metadata: bytes(data) }).collect(),
+            protocols: protocols
+                .into_iter()
+                .map(|(name, data)| Protocol { name: name.into(), metadata: bytes(data) })
+                .collect(),
             id_first: version >= 4,
             may_skip_assignment: version >= 9,
             fresh: self.id_counter.to_string().into(),
@@ -342,7 +412,9 @@ impl Harness {
         for logged in self.log.clone() {
             match logged {
                 Logged::Plain(record, written) => self.groups.replay(record, written),
-                Logged::InTransaction(producer_id, record) => self.groups.replay_in_transaction(producer_id, record),
+                Logged::InTransaction(producer_id, record) => {
+                    self.groups.replay_in_transaction(producer_id, record)
+                }
                 Logged::End(end) => self.groups.replay_end(end),
             }
         }
@@ -357,7 +429,12 @@ impl Harness {
     fn heartbeat_request(&self, group: Arc<str>, words: &Words<'_>) -> ConsumerHeartbeat {
         let epoch: i32 = words.at(4).parse().expect("an epoch");
         let joins = epoch == 0;
-        let list = |text: &str| text.split(',').filter(|one| !one.is_empty() && *one != "-").map(str::to_owned).collect::<Vec<_>>();
+        let list = |text: &str| {
+            text.split(',')
+                .filter(|one| !one.is_empty() && *one != "-")
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
+        };
         let tp = |text: &String| {
             let at = partition(text);
             (topic_id(at.topic.as_str()), at.partition)
@@ -371,11 +448,17 @@ impl Harness {
             client_id: "c".into(),
             client_host: words.text("host", "/127.0.0.1").into(),
             user: words.text("user", "u").into(),
-            rebalance_timeout_ms: words.maybe("rebalance").map(|ms| ms.parse().expect("ms")).or(joins.then_some(60_000)),
+            rebalance_timeout_ms: words
+                .maybe("rebalance")
+                .map(|ms| ms.parse().expect("ms"))
+                .or(joins.then_some(60_000)),
             topics: words.maybe("topics").map(list),
             pattern: words.maybe("regex").map(str::to_owned),
             assignor: words.maybe("assignor").map(str::to_owned),
-            holds: words.maybe("holds").or(joins.then_some("")).map(|text| list(text).iter().map(tp).collect()),
+            holds: words
+                .maybe("holds")
+                .or(joins.then_some(""))
+                .map(|text| list(text).iter().map(tp).collect()),
         }
     }
 
@@ -401,50 +484,98 @@ impl Harness {
             match effect {
                 Effect::Append(id, records) => {
                     records.iter().for_each(|record| self.print_record(record));
-                    self.waiting.push((id, records.into_iter().map(|record| Logged::Plain(record, self.now.wall)).collect()));
+                    self.waiting.push((
+                        id,
+                        records
+                            .into_iter()
+                            .map(|record| Logged::Plain(record, self.now.wall))
+                            .collect(),
+                    ));
                 }
                 Effect::AppendInTransaction(id, records) => {
                     let producer = self.transaction.expect("a commit in a transaction").producer_id;
                     let _ = writeln!(self.output, "in the transaction of {producer}:");
                     records.iter().for_each(|record| self.print_record(record));
-                    self.waiting.push((id, records.into_iter().map(|record| Logged::InTransaction(producer, record)).collect()));
+                    self.waiting.push((
+                        id,
+                        records
+                            .into_iter()
+                            .map(|record| Logged::InTransaction(producer, record))
+                            .collect(),
+                    ));
                 }
                 Effect::AppendMarker(id) => {
                     let end = self.transaction.expect("an end");
-                    let _ = writeln!(self.output, "marker: {} of {}", if end.commits { "commit" } else { "abort" }, end.producer_id);
+                    let _ = writeln!(
+                        self.output,
+                        "marker: {} of {}",
+                        if end.commits { "commit" } else { "abort" },
+                        end.producer_id
+                    );
                     self.waiting.push((id, vec![Logged::End(end)]));
                 }
                 Effect::Reply(ticket, reply) => {
                     let name = &self.names[ticket as usize];
                     let _ = writeln!(self.output, "{name}: {}", reply_text(reply));
                 }
-                Effect::Expelled(_, member, why) => _ = writeln!(self.output, "expelled: {member} ({why:?})"),
+                Effect::Expelled(_, member, why) => {
+                    _ = writeln!(self.output, "expelled: {member} ({why:?})")
+                }
             }
         }
     }
 
     fn print_record(&mut self, record: &Record) {
         let _ = match record {
-            Record::Consumers(group, value) => writeln!(self.output, "record: {group} epoch {:?}", value.map(|value| value.epoch.get())),
-            Record::Targets(group, value) => writeln!(self.output, "record: {group} targets of {:?}", value.map(|value| value.epoch.get())),
+            Record::Consumers(group, value) => writeln!(
+                self.output,
+                "record: {group} epoch {:?}",
+                value.map(|value| value.epoch.get())
+            ),
+            Record::Targets(group, value) => writeln!(
+                self.output,
+                "record: {group} targets of {:?}",
+                value.map(|value| value.epoch.get())
+            ),
             Record::Consumer(group, id, value) => {
-                let metadata = value.as_ref().map(|value| format!("{:?} {:?}", value.topics, value.pattern.as_deref().unwrap_or_default()));
-                writeln!(self.output, "record: {group} {id} reads {}", metadata.unwrap_or("nothing, it is gone".into()))
+                let metadata = value.as_ref().map(|value| {
+                    format!("{:?} {:?}", value.topics, value.pattern.as_deref().unwrap_or_default())
+                });
+                writeln!(
+                    self.output,
+                    "record: {group} {id} reads {}",
+                    metadata.unwrap_or("nothing, it is gone".into())
+                )
             }
             Record::Target(group, id, value) => {
-                writeln!(self.output, "record: {group} {id} target {}", value.as_ref().map_or("-".into(), |slots| slots_text(slots.iter())))
+                writeln!(
+                    self.output,
+                    "record: {group} {id} target {}",
+                    value.as_ref().map_or("-".into(), |slots| slots_text(slots.iter()))
+                )
             }
-            Record::Current(group, id, None) => writeln!(self.output, "record: {group} {id} has nothing"),
+            Record::Current(group, id, None) => {
+                writeln!(self.output, "record: {group} {id} has nothing")
+            }
             Record::Current(group, id, Some(value)) => {
-                let revoking =
-                    if value.revoking.is_empty() { String::new() } else { format!(" gives up {}", slots_text(value.revoking.keys())) };
+                let revoking = if value.revoking.is_empty() {
+                    String::new()
+                } else {
+                    format!(" gives up {}", slots_text(value.revoking.keys()))
+                };
                 let away = if value.is_away { " away" } else { "" };
                 let has = slots_text(value.assigned.keys());
-                writeln!(self.output, "record: {group} {id}{away} {:?} epoch {} has {has}{revoking}", value.state, value.epoch.get())
+                writeln!(
+                    self.output,
+                    "record: {group} {id}{away} {:?} epoch {} has {has}{revoking}",
+                    value.state,
+                    value.epoch.get()
+                )
             }
             Record::Group(group, None) => writeln!(self.output, "record: {group} is gone"),
             Record::Group(group, Some(r)) => {
-                let members: Vec<_> = r.members.iter().map(|m| format!("{}={:?}", m.id, m.assignment)).collect();
+                let members: Vec<_> =
+                    r.members.iter().map(|m| format!("{}={:?}", m.id, m.assignment)).collect();
                 writeln!(
                     self.output,
                     "record: {group} generation {} {:?} [{}]",
@@ -453,67 +584,108 @@ impl Harness {
                     members.join(" ")
                 )
             }
-            Record::Offset(group, at, None) => writeln!(self.output, "record: {group} {}:{} is gone", at.topic, at.partition),
-            Record::Offset(group, at, Some(c)) => writeln!(self.output, "record: {group} {}:{}={}", at.topic, at.partition, c.offset),
+            Record::Offset(group, at, None) => {
+                writeln!(self.output, "record: {group} {}:{} is gone", at.topic, at.partition)
+            }
+            Record::Offset(group, at, Some(c)) => {
+                writeln!(self.output, "record: {group} {}:{}={}", at.topic, at.partition, c.offset)
+            }
         };
     }
 }
 
 fn reply_text(reply: Reply) -> String {
     let each = |results: Vec<Result<(), GroupError>>| {
-        results.into_iter().map(|one| one.map_or_else(|e| format!("{e:?}"), |()| "ok".into())).collect::<Vec<_>>().join(", ")
+        results
+            .into_iter()
+            .map(|one| one.map_or_else(|e| format!("{e:?}"), |()| "ok".into()))
+            .collect::<Vec<_>>()
+            .join(", ")
     };
     match reply {
         Reply::Join(Ok(j)) => {
-            let members: Vec<_> = j.members.iter().map(|m| format!("{}:{:?}", m.id, m.metadata)).collect();
+            let members: Vec<_> =
+                j.members.iter().map(|m| format!("{}:{:?}", m.id, m.metadata)).collect();
             let skip = if j.skip_assignment { " skip" } else { "" };
             let protocol = j.protocol.as_deref().unwrap_or("-").to_owned();
             let leader = j.leader.map_or("-".into(), |leader| leader.to_string());
-            format!("joined as {} generation {} {protocol} leader {leader}{skip} [{}]", j.member, j.generation.get(), members.join(" "))
+            format!(
+                "joined as {} generation {} {protocol} leader {leader}{skip} [{}]",
+                j.member,
+                j.generation.get(),
+                members.join(" ")
+            )
         }
-        Reply::Join(Err(JoinRejection { member, error })) => format!("{error:?} {}", member.map_or("-".into(), |m| m.to_string())),
+        Reply::Join(Err(JoinRejection { member, error })) => {
+            format!("{error:?} {}", member.map_or("-".into(), |m| m.to_string()))
+        }
         Reply::Sync(Ok(s)) => format!("gets {:?}", s.assignment),
         Reply::Sync(Err(error)) => format!("{error:?}"),
         Reply::Heartbeat(result) | Reply::Delete(result) | Reply::EndTransaction(result) => {
             result.map_or_else(|e| format!("{e:?}"), |()| "ok".into())
         }
         Reply::Beat(Ok(beaten)) => {
-            let epoch = beaten.epoch.map_or("gone".into(), |epoch| format!("epoch {}", epoch.get()));
-            let slots = |(id, partitions): &(crate::types::TopicId, Vec<i32>)| format!("{}{partitions:?}", id_text(*id));
-            let has = beaten.assignment.map_or(String::new(), |topics| format!(" has {}", topics.iter().map(slots).collect::<String>()));
+            let epoch =
+                beaten.epoch.map_or("gone".into(), |epoch| format!("epoch {}", epoch.get()));
+            let slots = |(id, partitions): &(crate::types::TopicId, Vec<i32>)| {
+                format!("{}{partitions:?}", id_text(*id))
+            };
+            let has = beaten.assignment.map_or(String::new(), |topics| {
+                format!(" has {}", topics.iter().map(slots).collect::<String>())
+            });
             format!("{} {epoch} next {}{has}", beaten.member, beaten.interval_ms)
         }
         Reply::Beat(Err(error)) => format!("{error:?}"),
-        Reply::Leave(result) | Reply::Commit(result) | Reply::DeleteOffsets(result) => result.map_or_else(|e| format!("{e:?}"), each),
+        Reply::Leave(result) | Reply::Commit(result) | Reply::DeleteOffsets(result) => {
+            result.map_or_else(|e| format!("{e:?}"), each)
+        }
     }
 }
 
 fn pairs(text: &str) -> Vec<(&str, &str)> {
-    text.split(',').filter(|one| !one.is_empty()).map(|one| one.split_once(':').unwrap_or((one, ""))).collect()
+    text.split(',')
+        .filter(|one| !one.is_empty())
+        .map(|one| one.split_once(':').unwrap_or((one, "")))
+        .collect()
 }
 
-/// Encodes consumer protocol data. `@TOPIC=TOPIC/0/1` is a subscription with owned partitions, and `=TOPIC/0/1` is an assignment.
+/// Encodes consumer protocol data. `@TOPIC=TOPIC/0/1` is a subscription with owned partitions, and
+/// `=TOPIC/0/1` is an assignment.
 fn consumer_bytes(topics: &str, partitions: &str) -> Bytes {
     let mut parts = partitions.split('/');
     let name = parts.next().unwrap_or_default();
     let owned = parts.map(|index| partition(&format!("{name}:{index}"))).collect();
     // A `!` before the `=` adds user data.
-    let (topics, user_data) = topics.strip_suffix('!').map_or((topics, None), |topics| (topics, Some(Bytes::from_static(b"own"))));
+    let (topics, user_data) = topics
+        .strip_suffix('!')
+        .map_or((topics, None), |topics| (topics, Some(Bytes::from_static(b"own"))));
     match (topics.strip_prefix('@'), user_data) {
         (None, None) => encode_assignment(&owned),
-        (None, Some(_)) => [encode_assignment(&owned).strip_suffix(&[0xff; 4]).unwrap_or_default(), b"\0\0\0\x03own"].concat().into(),
-        (Some(topics), user_data) => {
-            Subscription { topics: topics.split('+').map(str::to_owned).collect(), owned, user_data, ..Subscription::default() }.encode()
+        (None, Some(_)) => [
+            encode_assignment(&owned).strip_suffix(&[0xff; 4]).unwrap_or_default(),
+            b"\0\0\0\x03own",
+        ]
+        .concat()
+        .into(),
+        (Some(topics), user_data) => Subscription {
+            topics: topics.split('+').map(str::to_owned).collect(),
+            owned,
+            user_data,
+            ..Subscription::default()
         }
+        .encode(),
     }
 }
 
-/// Encodes `@a+b` as a subscription to those topics, and text with `=` by [`consumer_bytes`]. Other text is used as is.
+/// Encodes `@a+b` as a subscription to those topics, and text with `=` by [`consumer_bytes`]. Other
+/// text is used as is.
 fn bytes(text: &str) -> Bytes {
     if let Some((topics, partitions)) = text.split_once('=') {
         return consumer_bytes(topics, partitions);
     }
-    let Some(topics) = text.strip_prefix('@') else { return Bytes::copy_from_slice(text.as_bytes()) };
+    let Some(topics) = text.strip_prefix('@') else {
+        return Bytes::copy_from_slice(text.as_bytes());
+    };
     let topics: Vec<_> = topics.split('+').filter(|t| !t.is_empty()).collect();
     let mut out = vec![0, 1];
     out.extend((topics.len() as i32).to_be_bytes());
@@ -549,7 +721,8 @@ fn id_text(id: crate::types::TopicId) -> String {
 }
 
 fn slots_text<'a>(slots: impl Iterator<Item = &'a TopicIdPartition>) -> String {
-    let texts: Vec<String> = slots.map(|(id, partition)| format!("{}:{partition}", id_text(*id))).collect();
+    let texts: Vec<String> =
+        slots.map(|(id, partition)| format!("{}:{partition}", id_text(*id))).collect();
     if texts.is_empty() { "nothing".into() } else { texts.join(",") }
 }
 
@@ -582,7 +755,15 @@ fn offset_to_commit(text: &str, metadata: &str) -> OffsetToCommit {
     };
     let offset = offset.parse().expect("an offset");
     // A commit for a recreated topic carries its topic id.
-    let topic_id = at.split_once(':').map(|(name, _)| name).filter(|name| name.ends_with('\'')).map(topic_id);
-    let committed = Committed { offset, leader_epoch: None, metadata, committed_at: WallMs(0), expires_at: None, topic_id };
+    let topic_id =
+        at.split_once(':').map(|(name, _)| name).filter(|name| name.ends_with('\'')).map(topic_id);
+    let committed = Committed {
+        offset,
+        leader_epoch: None,
+        metadata,
+        committed_at: WallMs(0),
+        expires_at: None,
+        topic_id,
+    };
     OffsetToCommit { partition: partition(at), committed }
 }

@@ -1,6 +1,7 @@
 //! *Staged* offsets: the pending offsets of open transactions (KIP-98, KIP-447).
 //!
-//! They take effect, in log order, when their transaction commits, and are discarded when it aborts.
+//! They take effect, in log order, when their transaction commits, and are discarded when it
+//! aborts.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ use crate::types::TopicPartition;
 /// The offsets of one group that belong to open transactions.
 #[derive(Debug, Default)]
 pub(super) struct StagedOffsets {
-    /// Oldest first. A producer has several entries for a partition only while its latest append is in flight.
+    /// Oldest first. A producer has several entries for a partition only while its latest append is
+    /// in flight.
     waiting: BTreeMap<TopicPartition, Vec<StagedOffset>>,
 }
 
@@ -41,7 +43,9 @@ impl StagedOffsets {
 
     /// Returns all staged offsets.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&TopicPartition, &Committed)> {
-        self.waiting.iter().flat_map(|(at, waiting)| waiting.iter().map(move |one| (at, &one.committed)))
+        self.waiting
+            .iter()
+            .flat_map(|(at, waiting)| waiting.iter().map(move |one| (at, &one.committed)))
     }
 
     /// Drops the offsets of a partition that were staged before its tombstone.
@@ -49,9 +53,16 @@ impl StagedOffsets {
         self.retain(at, |waiting| waiting.append > before);
     }
 
-    fn put(&mut self, at: TopicPartition, producer_id: i64, append: AppendId, committed: Committed) {
+    fn put(
+        &mut self,
+        at: TopicPartition,
+        producer_id: i64,
+        append: AppendId,
+        committed: Committed,
+    ) {
         let waiting = self.waiting.entry(at).or_default();
-        // If one request repeats a partition, the last offset wins, as it does when the log is replayed.
+        // If one request repeats a partition, the last offset wins, as it does when the log is
+        // replayed.
         waiting.pop_if(|last| last.producer_id == producer_id && last.append == append);
         waiting.push(StagedOffset { producer_id, append, committed });
     }
@@ -74,12 +85,19 @@ impl StagedOffsets {
         }
     }
 
-    /// Removes and returns the offsets that a producer staged before its marker. Also returns whether it has staged any after it.
-    fn take(&mut self, producer_id: i64, marker: AppendId) -> (Vec<(TopicPartition, AppendId, Committed)>, bool) {
+    /// Removes and returns the offsets that a producer staged before its marker. Also returns
+    /// whether it has staged any after it.
+    fn take(
+        &mut self,
+        producer_id: i64,
+        marker: AppendId,
+    ) -> (Vec<(TopicPartition, AppendId, Committed)>, bool) {
         let mut taken = Vec::new();
         let mut more = false;
         self.waiting.retain(|at, waiting| {
-            for ended in waiting.extract_if(.., |waiting| waiting.producer_id == producer_id && waiting.append < marker) {
+            for ended in waiting.extract_if(.., |waiting| {
+                waiting.producer_id == producer_id && waiting.append < marker
+            }) {
                 taken.push((at.clone(), ended.append, ended.committed));
             }
             more |= waiting.iter().any(|waiting| waiting.producer_id == producer_id);
@@ -90,7 +108,8 @@ impl StagedOffsets {
 }
 
 impl Group {
-    /// Stages the offsets of an in-flight transactional append. Their partitions count as unstable from now on.
+    /// Stages the offsets of an in-flight transactional append. Their partitions count as unstable
+    /// from now on.
     pub(super) fn stage(&mut self, producer_id: i64, append: AppendId, records: &[Record]) {
         for record in records {
             if let Record::Offset(_, at, Some(committed)) = record {
@@ -100,7 +119,12 @@ impl Group {
     }
 
     /// Handles the commit of a transactional append. Its offsets stay staged until the marker.
-    pub(super) fn on_staged_committed(&mut self, producer_id: i64, append: AppendId, records: &[Record]) {
+    pub(super) fn on_staged_committed(
+        &mut self,
+        producer_id: i64,
+        append: AppendId,
+        records: &[Record],
+    ) {
         for record in records {
             if let Record::Offset(_, at, _) = record {
                 self.offsets.staged.supersede(at, producer_id, append);
@@ -118,7 +142,12 @@ impl Group {
     }
 
     /// Applies a transaction marker. Returns whether the producer has staged more offsets after it.
-    pub(super) fn end_transaction(&mut self, producer_id: i64, commits: bool, marker: AppendId) -> bool {
+    pub(super) fn end_transaction(
+        &mut self,
+        producer_id: i64,
+        commits: bool,
+        marker: AppendId,
+    ) -> bool {
         let (ended, more) = self.offsets.staged.take(producer_id, marker);
         for (at, append, committed) in ended.into_iter().filter(|_| commits) {
             self.is_written |= self.offsets.set_if_newer(&at, committed, append);
@@ -129,7 +158,12 @@ impl Group {
 
 impl Offsets {
     /// Sets an offset unless a later record in the log has already set one. Returns whether it did.
-    fn set_if_newer(&mut self, at: &TopicPartition, committed: Committed, append: AppendId) -> bool {
+    fn set_if_newer(
+        &mut self,
+        at: &TopicPartition,
+        committed: Committed,
+        append: AppendId,
+    ) -> bool {
         let is_newer = self.set_by(at).is_none_or(|known| known < append);
         if is_newer {
             self.set(at, Some(committed), append);

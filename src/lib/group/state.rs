@@ -1,4 +1,5 @@
-//! The state of one group, and the helpers that all request handlers share. The handlers are in `join`, `sync`, `leave` and `offsets`.
+//! The state of one group, and the helpers that all request handlers share. The handlers are in
+//! `join`, `sync`, `leave` and `offsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +8,10 @@ use bytes::Bytes;
 
 use super::consumer::{ConsumerGroup, RecordKey};
 use super::context::StepContext;
-use super::event::{ClassicGroupDescription, Generation, GroupError, GroupState, InstanceId, MemberId, MemberRef, Reply};
+use super::event::{
+    ClassicGroupDescription, Generation, GroupError, GroupState, InstanceId, MemberId, MemberRef,
+    Reply,
+};
 use super::join::StaticRejoin;
 use super::members::{Member, Members};
 use super::offsets::Offsets;
@@ -32,7 +36,8 @@ pub(super) enum Phase {
     Dead,
 }
 
-/// The progress of the initial rebalance delay. It is extended while members keep joining, up to the rebalance timeout.
+/// The progress of the initial rebalance delay. It is extended while members keep joining, up to
+/// the rebalance timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct InitialDelay {
     pub(super) delay_ms: u64,
@@ -64,18 +69,22 @@ pub(super) struct Group {
     pub(super) expected_members: BTreeSet<MemberId>,
     /// The members that have not sent SyncGroup in this generation.
     pub(super) unsynced: BTreeSet<MemberId>,
-    /// `Some` while a record for static rejoins is in flight. Holds the rejoins that have arrived since.
+    /// `Some` while a record for static rejoins is in flight. Holds the rejoins that have arrived
+    /// since.
     pub(super) queued_rejoins: Option<Vec<StaticRejoin>>,
     pub(super) subscribed: Subscribed,
-    /// Subscribed topics that did not exist when this generation started, and that are not assigned to any member.
+    /// Subscribed topics that did not exist when this generation started, and that are not assigned
+    /// to any member.
     pub(super) missing_topics: BTreeSet<String>,
     pub(super) state_since: Option<WallMs>,
     pub(super) join_timer: Option<Tick>,
     pub(super) sync_timer: Option<Tick>,
     pub(super) offsets: Offsets,
-    /// Set for a consumer group (KIP-848), and holds its members. `phase` then only tells whether it is empty, stable or dead.
+    /// Set for a consumer group (KIP-848), and holds its members. `phase` then only tells whether
+    /// it is empty, stable or dead.
     pub(super) consumers: Option<Box<ConsumerGroup>>,
-    /// The keys whose latest records are not in the log yet and must be written. They survive a migration between protocols.
+    /// The keys whose latest records are not in the log yet and must be written. They survive a
+    /// migration between protocols.
     pub(super) unwritten: BTreeSet<RecordKey>,
     pub(super) rewrite_timer: Option<Tick>,
     /// Whether the log may contain a record of this group.
@@ -137,7 +146,8 @@ impl Group {
             return Subscribed::NotConsumers;
         }
         let protocol = self.protocol.as_deref().unwrap_or_default();
-        let metadata: Vec<Bytes> = self.members.iter().map(|member| member.metadata(protocol)).collect();
+        let metadata: Vec<Bytes> =
+            self.members.iter().map(|member| member.metadata(protocol)).collect();
         Subscribed::of(metadata.iter().map(|bytes| &bytes[..]))
     }
 
@@ -148,7 +158,10 @@ impl Group {
 
     /// Whether the group has no state, so that it can be dropped.
     pub(super) fn is_unused(&self) -> bool {
-        self.phase == Phase::Empty && !self.is_written && self.pending_members.is_empty() && self.offsets.is_empty()
+        self.phase == Phase::Empty
+            && !self.is_written
+            && self.pending_members.is_empty()
+            && self.offsets.is_empty()
     }
 
     /// Returns the state as Kafka reports it.
@@ -171,7 +184,11 @@ impl Group {
         ClassicGroupDescription {
             state: self.state(),
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
-            members: self.members.iter().map(|member| member.describe(protocol.as_deref())).collect(),
+            members: self
+                .members
+                .iter()
+                .map(|member| member.describe(protocol.as_deref()))
+                .collect(),
             protocol,
         }
     }
@@ -186,7 +203,11 @@ impl Group {
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
             state_since: self.state_since,
-            members: self.members.iter().map(|member| member.record(protocol, assignment(&member.id))).collect(),
+            members: self
+                .members
+                .iter()
+                .map(|member| member.record(protocol, assignment(&member.id)))
+                .collect(),
         };
         let mut records = self.take_tombstones();
         records.push(Record::Group(self.id.clone(), Some(record)));
@@ -194,7 +215,11 @@ impl Group {
     }
 
     /// Checks that the member exists and, if it is static, still holds its instance id.
-    pub(super) fn check_member(&self, member: Option<&MemberId>, instance: Option<&InstanceId>) -> Result<MemberId, GroupError> {
+    pub(super) fn check_member(
+        &self,
+        member: Option<&MemberId>,
+        instance: Option<&InstanceId>,
+    ) -> Result<MemberId, GroupError> {
         if let Some(instance) = instance {
             let holder = self.members.of_instance(instance).ok_or(GroupError::UnknownMember)?;
             if Some(holder) != member {
@@ -219,7 +244,11 @@ impl Group {
     }
 
     /// Handles a Heartbeat request.
-    pub(super) fn heartbeat(&mut self, cx: &mut StepContext<'_>, member_ref: &MemberRef) -> Result<(), GroupError> {
+    pub(super) fn heartbeat(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        member_ref: &MemberRef,
+    ) -> Result<(), GroupError> {
         if self.consumers.is_some() {
             return self.heartbeat_consumers(cx, member_ref);
         }
@@ -245,9 +274,14 @@ impl Group {
         self.expect_heartbeat_within(cx, id, within_ms);
     }
 
-    /// Sets a member's deadline. A timer that is armed for an earlier time stays and checks again when it fires, so a heartbeat does not
-    /// have to update the timer set.
-    pub(super) fn expect_heartbeat_within(&mut self, cx: &mut StepContext<'_>, id: &MemberId, within_ms: u64) {
+    /// Sets a member's deadline. A timer that is armed for an earlier time stays and checks again
+    /// when it fires, so a heartbeat does not have to update the timer set.
+    pub(super) fn expect_heartbeat_within(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        id: &MemberId,
+        within_ms: u64,
+    ) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.deadline = cx.now.tick.plus_ms(within_ms);
         if member.timer.is_none_or(|timer| member.deadline < timer) {
@@ -263,9 +297,13 @@ impl Group {
         }
     }
 
-    /// Removes a member or a pending member id. Fails its parked SyncGroup. The caller must respond to a parked JoinGroup, if that is
-    /// needed.
-    pub(super) fn remove_member(&mut self, cx: &mut StepContext<'_>, id: &MemberId) -> Option<Member> {
+    /// Removes a member or a pending member id. Fails its parked SyncGroup. The caller must respond
+    /// to a parked JoinGroup, if that is needed.
+    pub(super) fn remove_member(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        id: &MemberId,
+    ) -> Option<Member> {
         self.remove_pending_member(cx, id);
         self.unsynced.remove(id);
         let mut member = self.members.remove(id)?;

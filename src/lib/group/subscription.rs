@@ -1,4 +1,5 @@
-//! Decodes the subscribed topics from the metadata of classic members. Offsets of subscribed topics neither expire nor can be deleted.
+//! Decodes the subscribed topics from the metadata of classic members. Offsets of subscribed topics
+//! neither expire nor can be deleted.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +38,8 @@ impl Subscribed {
     }
 }
 
-/// Decodes the prefix that all versions of `ConsumerProtocolSubscription` share: an i16 version, an i32 count and the topic names.
+/// Decodes the prefix that all versions of `ConsumerProtocolSubscription` share: an i16 version, an
+/// i32 count and the topic names.
 fn topics_in(mut metadata: &[u8]) -> Option<Vec<String>> {
     let version = i16::from_be_bytes(*take::<2>(&mut metadata)?);
     let count = i32::from_be_bytes(*take::<4>(&mut metadata)?);

@@ -1,4 +1,5 @@
-//! Handles SyncGroup for classic groups: stores the leader's assignment, then gives each member its part.
+//! Handles SyncGroup for classic groups: stores the leader's assignment, then gives each member its
+//! part.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,9 +27,16 @@ impl Group {
         }
     }
 
-    fn try_sync(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, sync: Sync) -> Result<Option<SyncReply>, GroupError> {
+    fn try_sync(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        ticket: Ticket,
+        sync: Sync,
+    ) -> Result<Option<SyncReply>, GroupError> {
         let member = self.check_current(&sync.whom)?;
-        if differs(&sync.protocol_type, &self.protocol_type) || differs(&sync.protocol, &self.protocol) {
+        if differs(&sync.protocol_type, &self.protocol_type)
+            || differs(&sync.protocol, &self.protocol)
+        {
             return Err(GroupError::InconsistentProtocol);
         }
         match self.phase {
@@ -69,11 +77,14 @@ impl Group {
         let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect_map();
         self.is_written = true;
         let records = self.records(&assignments);
-        cx.append(records, Completion::Assign { group: self.id.clone(), generation: self.generation, assignments });
+        cx.append(
+            records,
+            Completion::Assign { group: self.id.clone(), generation: self.generation, assignments },
+        );
     }
 
-    /// Makes the group stable once its assignment is committed, and responds to the parked requests. A member that the leader omitted gets
-    /// an empty assignment.
+    /// Makes the group stable once its assignment is committed, and responds to the parked
+    /// requests. A member that the leader omitted gets an empty assignment.
     pub(super) fn on_assignment_committed(
         &mut self,
         cx: &mut StepContext<'_>,
@@ -91,7 +102,11 @@ impl Group {
         }
         self.unwatch_assigned_topics();
         for id in self.members.ids(|member| member.syncing.is_some()) {
-            let ticket = self.members.get_mut(&id).and_then(|member| member.syncing.take()).expect("filtered by it");
+            let ticket = self
+                .members
+                .get_mut(&id)
+                .and_then(|member| member.syncing.take())
+                .expect("filtered by it");
             let synced = self.sync_reply(&id);
             cx.reply(ticket, Reply::Sync(Ok(synced)));
             // The session timer may have fired without effect while the request was parked.
@@ -100,7 +115,12 @@ impl Group {
     }
 
     /// Starts a new rebalance after the assignment failed to be written.
-    pub(super) fn on_assignment_failed(&mut self, cx: &mut StepContext<'_>, generation: Generation, why: GroupError) {
+    pub(super) fn on_assignment_failed(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        generation: Generation,
+        why: GroupError,
+    ) {
         if self.phase == Phase::Completing && self.generation == generation {
             self.drop_assignments(cx, why);
             self.prepare_rebalance(cx);
@@ -111,7 +131,11 @@ impl Group {
         SyncReply {
             protocol_type: self.protocol_type.clone(),
             protocol: self.protocol.clone(),
-            assignment: self.members.get(member).map(|member| member.assignment.clone()).unwrap_or_default(),
+            assignment: self
+                .members
+                .get(member)
+                .map(|member| member.assignment.clone())
+                .unwrap_or_default(),
         }
     }
 }

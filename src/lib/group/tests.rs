@@ -33,9 +33,9 @@ impl Harness {
                 match effect {
                     // Leave the tombstone uncommitted, so that the group stays in the Dead state.
                     Effect::Append(..) if is_delete => (),
-                    Effect::Append(id, _) | Effect::AppendInTransaction(id, _) | Effect::AppendMarker(id) => {
-                        events.push(Event::Committed(id))
-                    }
+                    Effect::Append(id, _)
+                    | Effect::AppendInTransaction(id, _)
+                    | Effect::AppendMarker(id) => events.push(Event::Committed(id)),
                     Effect::Reply(ticket, reply) if ticket == requested => result = Some(reply),
                     Effect::Reply(..) | Effect::Expelled(..) => (),
                 }
@@ -65,9 +65,11 @@ impl Harness {
         self.step(|ticket| Event::Leave(ticket, "g".into(), vec![leaving]));
     }
 
-    /// Returns a coordinator with a group in `state` and generation 2. Its only established member, if any, is `m-1`.
+    /// Returns a coordinator with a group in `state` and generation 2. Its only established member,
+    /// if any, is `m-1`.
     fn in_state(state: GroupState) -> Harness {
-        let mut harness = Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
+        let mut harness =
+            Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
         assert!(matches!(harness.join("1", None), Some(Reply::Join(Ok(_)))));
         match state {
             GroupState::Empty | GroupState::Dead => {
@@ -76,8 +78,12 @@ impl Harness {
                     harness.step(|ticket| Event::Delete(ticket, "g".into()));
                 }
             }
-            GroupState::Assigning | GroupState::Reconciling => unreachable!("no classic group is ever in these"),
-            GroupState::PreparingRebalance | GroupState::CompletingRebalance | GroupState::Stable => {
+            GroupState::Assigning | GroupState::Reconciling => {
+                unreachable!("no classic group is ever in these")
+            }
+            GroupState::PreparingRebalance
+            | GroupState::CompletingRebalance
+            | GroupState::Stable => {
                 // Reach generation 2 by letting another member join and leave.
                 harness.sync(1);
                 harness.join("2", None);
@@ -106,7 +112,10 @@ fn join(id_suffix: &str, member: Option<&str>) -> Join {
         session_timeout_ms: 10_000,
         rebalance_timeout_ms: None,
         protocol_type: "consumer".into(),
-        protocols: vec![Protocol { name: "cooperative-sticky".into(), metadata: Subscription::default().encode() }],
+        protocols: vec![Protocol {
+            name: "cooperative-sticky".into(),
+            metadata: Subscription::default().encode(),
+        }],
         id_first: false,
         may_skip_assignment: false,
         fresh: id_suffix.into(),
@@ -132,9 +141,13 @@ fn member_id_is_short_even_for_a_long_client_id() {
         holds: Some(Default::default()),
     };
     for consumer_request in [None, Some(heartbeat_request)] {
-        let mut harness = Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
+        let mut harness =
+            Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
         if let Some(heartbeat_request) = consumer_request {
-            assert!(matches!(harness.step(|ticket| Event::Beat(ticket, Box::new(heartbeat_request))), Some(Reply::Beat(Ok(_)))));
+            assert!(matches!(
+                harness.step(|ticket| Event::Beat(ticket, Box::new(heartbeat_request))),
+                Some(Reply::Beat(Ok(_)))
+            ));
         }
         let long = Join { client_id: "a".repeat(32_767).into(), ..join("1", None) };
         let result = harness.step(|ticket| Event::Join(ticket, long));
@@ -144,17 +157,29 @@ fn member_id_is_short_even_for_a_long_client_id() {
 }
 
 fn member_ref(member: Option<&str>, generation: i32) -> MemberRef {
-    MemberRef { group: "g".into(), member: member.map(MemberId::new), instance: None, generation: Generation::new(generation) }
+    MemberRef {
+        group: "g".into(),
+        member: member.map(MemberId::new),
+        instance: None,
+        generation: Generation::new(generation),
+    }
 }
 
-/// Mirrors Kafka's `ClassicGroup.validateOffsetCommit`. The ending generation may commit during PreparingRebalance. During
-/// CompletingRebalance, members of the new generation must retry, and the old generation is rejected.
+/// Mirrors Kafka's `ClassicGroup.validateOffsetCommit`. The ending generation may commit during
+/// PreparingRebalance. During CompletingRebalance, members of the new generation must retry, and
+/// the old generation is rejected.
 #[test]
 fn offset_commit_validation_by_group_state() {
     use GroupError::{Dead, IllegalGeneration, RebalanceInProgress, UnknownMember};
     type Outcome = Result<(), GroupError>;
     const OK: Outcome = Ok(());
-    let states = [GroupState::Empty, GroupState::PreparingRebalance, GroupState::CompletingRebalance, GroupState::Stable, GroupState::Dead];
+    let states = [
+        GroupState::Empty,
+        GroupState::PreparingRebalance,
+        GroupState::CompletingRebalance,
+        GroupState::Stable,
+        GroupState::Dead,
+    ];
     #[rustfmt::skip]
     let table: [(&str, Option<&str>, i32, [Outcome; 5]); 7] = [
         ("a member of this generation",  Some("m-1"), 2,  [Err(UnknownMember), OK, Err(RebalanceInProgress), OK, Err(Dead)]),
@@ -168,9 +193,18 @@ fn offset_commit_validation_by_group_state() {
     for (who, member, generation, results) in table {
         for (state, expected) in states.into_iter().zip(results) {
             let mut harness = Harness::in_state(state);
-            let at = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(0).expect("positive") };
-            let committed =
-                Committed { offset: 5, leader_epoch: None, metadata: "".into(), committed_at: WallMs(0), expires_at: None, topic_id: None };
+            let at = TopicPartition {
+                topic: TopicName::new("t").expect("a name"),
+                partition: PartitionIndex::new(0).expect("positive"),
+            };
+            let committed = Committed {
+                offset: 5,
+                leader_epoch: None,
+                metadata: "".into(),
+                committed_at: WallMs(0),
+                expires_at: None,
+                topic_id: None,
+            };
             let commit = CommitOffsets {
                 producer_id: None,
                 whom: member_ref(member, generation),
@@ -179,8 +213,14 @@ fn offset_commit_validation_by_group_state() {
                 offsets: vec![OffsetToCommit { partition: at, committed }],
             };
             let result = harness.step(|ticket| Event::Commit(ticket, commit));
-            let Some(Reply::Commit(result)) = result else { panic!("{who} in {state:?}: {result:?}") };
-            assert_eq!(result.map(|each| assert_eq!(each, [Ok(())])), expected, "{who} in {state:?}");
+            let Some(Reply::Commit(result)) = result else {
+                panic!("{who} in {state:?}: {result:?}")
+            };
+            assert_eq!(
+                result.map(|each| assert_eq!(each, [Ok(())])),
+                expected,
+                "{who} in {state:?}"
+            );
         }
     }
 }
@@ -188,20 +228,47 @@ fn offset_commit_validation_by_group_state() {
 /// Every tombstone repeats the group id.
 #[test]
 fn the_tombstones_of_a_group_with_a_long_name_fit_into_batches() {
-    let mut harness = Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
+    let mut harness =
+        Harness { groups: Groups::new(Arc::new(GroupCoordinatorConfig::default())), ticket: 0 };
     let group = GroupId::from("g".repeat(32_000));
     let topic = TopicName::new("t").expect("a name");
     for partition in (0..5_000).filter_map(PartitionIndex::new) {
-        let committed =
-            Committed { offset: 5, leader_epoch: None, metadata: "".into(), committed_at: WallMs(0), expires_at: None, topic_id: None };
-        let offsets = vec![OffsetToCommit { partition: TopicPartition { topic: topic.clone(), partition }, committed }];
+        let committed = Committed {
+            offset: 5,
+            leader_epoch: None,
+            metadata: "".into(),
+            committed_at: WallMs(0),
+            expires_at: None,
+            topic_id: None,
+        };
+        let offsets = vec![OffsetToCommit {
+            partition: TopicPartition { topic: topic.clone(), partition },
+            committed,
+        }];
         let whom = MemberRef { group: group.clone(), ..member_ref(None, -1) };
-        let commit = CommitOffsets { producer_id: None, whom, knows_missing_groups: true, retention_ms: None, offsets };
-        assert!(matches!(harness.step(|ticket| Event::Commit(ticket, commit)), Some(Reply::Commit(Ok(_)))));
+        let commit = CommitOffsets {
+            producer_id: None,
+            whom,
+            knows_missing_groups: true,
+            retention_ms: None,
+            offsets,
+        };
+        assert!(matches!(
+            harness.step(|ticket| Event::Commit(ticket, commit)),
+            Some(Reply::Commit(Ok(_)))
+        ));
     }
     let mut effects = Vec::new();
     harness.groups.step(Now::default(), Event::Delete(0, group.clone()), &mut effects);
-    let counts: Vec<usize> = effects.iter().map(|effect| if let Effect::Append(_, records) = effect { records.len() } else { 0 }).collect();
+    let counts: Vec<usize> = effects
+        .iter()
+        .map(|effect| if let Effect::Append(_, records) = effect { records.len() } else { 0 })
+        .collect();
     assert!(counts.iter().sum::<usize>() >= 5_000, "{counts:?}");
-    assert!(counts.iter().all(|count| count * group.len() < crate::types::limits::COORDINATOR_BATCH_BYTES_MAX), "{counts:?}");
+    assert!(
+        counts
+            .iter()
+            .all(|count| count * group.len() < crate::types::limits::COORDINATOR_BATCH_BYTES_MAX),
+        "{counts:?}"
+    );
 }

@@ -22,11 +22,13 @@ pub(super) enum Timer {
     Rewrite,
 }
 
-/// All armed timers. The owner of each also stores its deadline in a *slot*, an `Option<Tick>`, in order to cancel it.
+/// All armed timers. The owner of each also stores its deadline in a *slot*, an `Option<Tick>`, in
+/// order to cancel it.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     due: BTreeSet<(Tick, GroupId, Timer)>,
-    /// The number of timers of each group that has any. It saves a scan when a group without timers is removed.
+    /// The number of timers of each group that has any. It saves a scan when a group without timers
+    /// is removed.
     counts: BTreeMap<GroupId, usize>,
 }
 

@@ -1,4 +1,5 @@
-//! Serves an axum router over HTTP/1, with optional TLS, timeouts, a connection limit and a graceful stop.
+//! Serves an axum router over HTTP/1, with optional TLS, timeouts, a connection limit and a
+//! graceful stop.
 
 mod tls;
 
@@ -57,18 +58,36 @@ const LIMITS: Limits = Limits {
 };
 
 /// Serves `router` until `stop` completes, then lets requests in progress finish.
-pub async fn serve(listener: Acceptor, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()> + Send) {
+pub async fn serve(
+    listener: Acceptor,
+    tls: Option<ServerTls>,
+    router: Router,
+    stop: impl Future<Output = ()> + Send,
+) {
     serve_within(LIMITS, listener, tls, router, stop).await;
 }
 
-/// Whether the `Host` header is an IP address or `localhost`. DNS rebinding can point any other name at a loopback server.
+/// Whether the `Host` header is an IP address or `localhost`. DNS rebinding can point any other
+/// name at a loopback server.
 pub fn is_local_host(headers: &HeaderMap) -> bool {
-    let Some(authority) = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok()) else { return false };
+    let Some(authority) =
+        headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok())
+    else {
+        return false;
+    };
     let host = authority.host().to_ascii_lowercase();
-    host == "localhost" || host.ends_with(".localhost") || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    host == "localhost"
+        || host.ends_with(".localhost")
+        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
-async fn serve_within(limits: Limits, mut listener: Acceptor, tls: Option<ServerTls>, router: Router, stop: impl Future<Output = ()>) {
+async fn serve_within(
+    limits: Limits,
+    mut listener: Acceptor,
+    tls: Option<ServerTls>,
+    router: Router,
+    stop: impl Future<Output = ()>,
+) {
     let close = watch::Sender::new(());
     let mut connections = JoinSet::new();
     let mut stop = pin!(stop);
@@ -79,17 +98,34 @@ async fn serve_within(limits: Limits, mut listener: Acceptor, tls: Option<Server
             accepted = listener.accept(), if connections.len() < limits.connections_max => accepted,
         };
         match accepted {
-            Ok((stream, _)) => {
-                drop(connections.spawn(serve_connection(limits, stream, tls.clone(), router.clone(), close.subscribe()).boxed()))
-            }
+            Ok((stream, _)) => drop(
+                connections.spawn(
+                    serve_connection(
+                        limits,
+                        stream,
+                        tls.clone(),
+                        router.clone(),
+                        close.subscribe(),
+                    )
+                    .boxed(),
+                ),
+            ),
             Err(_) => tokio::time::sleep(ACCEPT_BACKOFF).await,
         }
     }
     drop((listener, close));
-    let _ = timeout(limits.drain_timeout, async { while connections.join_next().await.is_some() {} }).await;
+    let _ =
+        timeout(limits.drain_timeout, async { while connections.join_next().await.is_some() {} })
+            .await;
 }
 
-async fn serve_connection(limits: Limits, stream: TcpStream, tls: Option<ServerTls>, router: Router, mut close: watch::Receiver<()>) {
+async fn serve_connection(
+    limits: Limits,
+    stream: TcpStream,
+    tls: Option<ServerTls>,
+    router: Router,
+    mut close: watch::Receiver<()>,
+) {
     // The connection also works without these options.
     let _ = stream.set_nodelay(true);
     let _ = crate::os::sys::set_unacknowledged_timeout(&stream, WRITE_TIMEOUT_MS);
@@ -103,11 +139,17 @@ async fn serve_connection(limits: Limits, stream: TcpStream, tls: Option<ServerT
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |request| {
         let response = timeout(limits.handler_timeout, router.call(request));
-        let timed_out = |_| Ok::<_, Infallible>((StatusCode::SERVICE_UNAVAILABLE, "the request timed out\n").into_response());
+        let timed_out = |_| {
+            Ok::<_, Infallible>(
+                (StatusCode::SERVICE_UNAVAILABLE, "the request timed out\n").into_response(),
+            )
+        };
         async move { response.await.unwrap_or_else(timed_out) }
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(limits.head_timeout).max_buf_size(HEAD_BYTES_MAX);
+    http.timer(TokioTimer::new())
+        .header_read_timeout(limits.head_timeout)
+        .max_buf_size(HEAD_BYTES_MAX);
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
     // An error means that the client has disconnected or does not speak HTTP.
     tokio::select! {
@@ -127,12 +169,26 @@ mod tests {
 
     use super::*;
 
-    const REQUEST: &str = "POST / HTTP/1.1\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n";
+    const REQUEST: &str =
+        "POST / HTTP/1.1\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n";
 
-    async fn echo_server(limits: Limits, stop: impl Future<Output = ()> + Send + 'static) -> SocketAddr {
-        let listener = Acceptor::new(crate::os::bind_listener("127.0.0.1:0").unwrap(), None).unwrap();
+    async fn echo_server(
+        limits: Limits,
+        stop: impl Future<Output = ()> + Send + 'static,
+    ) -> SocketAddr {
+        let listener =
+            Acceptor::new(crate::os::bind_listener("127.0.0.1:0").unwrap(), None).unwrap();
         let address = listener.address();
-        tokio::spawn(serve_within(limits, listener, None, Router::new().fallback(async |body: String| body), stop).boxed());
+        tokio::spawn(
+            serve_within(
+                limits,
+                listener,
+                None,
+                Router::new().fallback(async |body: String| body),
+                stop,
+            )
+            .boxed(),
+        );
         address
     }
 
@@ -152,7 +208,11 @@ mod tests {
     async fn stalled_clients_time_out_and_free_their_connection() {
         let short = Duration::from_millis(100);
         let started = std::time::Instant::now();
-        let address = echo_server(Limits { connections_max: 1, head_timeout: short, handler_timeout: short, ..LIMITS }, pending()).await;
+        let address = echo_server(
+            Limits { connections_max: 1, head_timeout: short, handler_timeout: short, ..LIMITS },
+            pending(),
+        )
+        .await;
         let silent = send(address, "").await;
         let without_body = send(address, REQUEST).await;
         assert!(rest(without_body).await.contains(" 503 "));
@@ -163,7 +223,11 @@ mod tests {
     #[tokio::test]
     async fn a_stop_closes_idle_connections_and_finishes_requests() {
         let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-        let address = echo_server(Limits { drain_timeout: Duration::from_secs(60), ..LIMITS }, async { stopped.await.unwrap() }).await;
+        let address =
+            echo_server(Limits { drain_timeout: Duration::from_secs(60), ..LIMITS }, async {
+                stopped.await.unwrap()
+            })
+            .await;
         let idle = send(address, "").await;
         let mut busy = send(address, REQUEST).await;
         // "100 Continue" shows that the handler has started.
@@ -176,8 +240,16 @@ mod tests {
 
     #[test]
     fn only_addresses_and_localhost_are_local() {
-        let is_local = |host: &str| is_local_host(&HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]));
-        assert_eq!(["LocalHost:1", "a.localhost", "127.0.0.1:1", "[::1]:1"].map(is_local), [true; 4]);
-        assert_eq!(["localhost.example", "127.0.0.1.example:1", "notlocalhost", ""].map(is_local), [false; 4]);
+        let is_local = |host: &str| {
+            is_local_host(&HeaderMap::from_iter([(header::HOST, host.parse().unwrap())]))
+        };
+        assert_eq!(
+            ["LocalHost:1", "a.localhost", "127.0.0.1:1", "[::1]:1"].map(is_local),
+            [true; 4]
+        );
+        assert_eq!(
+            ["localhost.example", "127.0.0.1.example:1", "notlocalhost", ""].map(is_local),
+            [false; 4]
+        );
     }
 }

@@ -18,8 +18,12 @@ impl ServerTls {
     /// Reads a keystore. Fails with the name of the file that cannot be used.
     pub fn load(store: &KeyStore) -> io::Result<ServerTls> {
         let key = store.read()?.ok_or_else(|| io::Error::other("no certificate is configured"))?;
-        let builder = ServerConfig::builder_with_provider(trust::provider()).with_safe_default_protocol_versions();
-        let config = builder.map_err(io::Error::other)?.with_no_client_auth().with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
+        let builder = ServerConfig::builder_with_provider(trust::provider())
+            .with_safe_default_protocol_versions();
+        let config = builder
+            .map_err(io::Error::other)?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
         Ok(ServerTls(TlsAcceptor::from(Arc::new(config))))
     }
 

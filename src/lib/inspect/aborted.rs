@@ -1,4 +1,5 @@
-//! Checks a segment's transaction index against the abort markers in the log. `read_committed` consumers rely on that index alone.
+//! Checks a segment's transaction index against the abort markers in the log. `read_committed`
+//! consumers rely on that index alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,12 +22,13 @@ pub struct Aborted {
 }
 
 impl Aborted {
-    /// Reads a segment's transaction index. An entry has 34 bytes: a 2-byte version, the producer id, and the first, marker and last stable
-    /// offsets.
+    /// Reads a segment's transaction index. An entry has 34 bytes: a 2-byte version, the producer
+    /// id, and the first, marker and last stable offsets.
     pub fn listed(segment: &Segment) -> io::Result<Vec<Aborted>> {
         let read = |entry: [u8; 34]| {
             let (numbers, _) = entry[2..].as_chunks::<8>();
-            let [producer_id, first, marker] = [0, 1, 2].map(|at| numbers.get(at).copied().map_or(-1, i64::from_be_bytes));
+            let [producer_id, first, marker] =
+                [0, 1, 2].map(|at| numbers.get(at).copied().map_or(-1, i64::from_be_bytes));
             Aborted { producer_id, first, marker }
         };
         Ok(entries(&segment.path.with_extension("txnindex"))?.into_iter().map(read).collect())
@@ -34,8 +36,13 @@ impl Aborted {
 
     /// Returns the contents of a segment's transaction index without the entries in `removed`.
     pub fn index_without(segment: &Segment, removed: &[Aborted]) -> io::Result<Vec<u8>> {
-        let listed = entries::<34>(&segment.path.with_extension("txnindex"))?.into_iter().zip(Aborted::listed(segment)?);
-        Ok(listed.filter(|(_, listed)| !removed.contains(listed)).flat_map(|(entry, _)| entry).collect())
+        let listed = entries::<34>(&segment.path.with_extension("txnindex"))?
+            .into_iter()
+            .zip(Aborted::listed(segment)?);
+        Ok(listed
+            .filter(|(_, listed)| !removed.contains(listed))
+            .flat_map(|(entry, _)| entry)
+            .collect())
     }
 
     /// Returns whether a batch belongs to this transaction.
@@ -49,11 +56,12 @@ impl Aborted {
 /// Tracks the transactions of a log while its batches are scanned in order.
 #[derive(Default)]
 pub struct Transactions {
-    /// Maps a producer id to the offset of the last batch of its open transaction. The first offset is uncertain: records may be deleted,
-    /// or the previous marker may have been removed as damaged.
+    /// Maps a producer id to the offset of the last batch of its open transaction. The first offset
+    /// is uncertain: records may be deleted, or the previous marker may have been removed as
+    /// damaged.
     open: BTreeMap<i64, i64>,
-    /// The non-empty transactions that were aborted in this segment. Here `first` is the offset of each one's last batch, as in `open`, so
-    /// a correct index entry starts at or before it.
+    /// The non-empty transactions that were aborted in this segment. Here `first` is the offset of
+    /// each one's last batch, as in `open`, so a correct index entry starts at or before it.
     aborted: Vec<Aborted>,
     /// The producer id and offset of each abort marker in this segment.
     markers: BTreeSet<(i64, i64)>,
@@ -62,7 +70,8 @@ pub struct Transactions {
 impl Transactions {
     /// Processes the next batch.
     pub fn observe(&mut self, batch: &FoundBatch<'_>) {
-        let BatchHeader { attributes, producer_id, base_offset, records_count, .. } = *batch.header();
+        let BatchHeader { attributes, producer_id, base_offset, records_count, .. } =
+            *batch.header();
         if !attributes.is_control() {
             // A transaction that compaction has emptied needs no index entry.
             if attributes.is_transactional() && records_count > 0 {
@@ -79,21 +88,37 @@ impl Transactions {
         });
         if control == Some(ControlType::Abort) {
             self.markers.insert((producer_id, base_offset));
-            self.aborted.extend(first.map(|first| Aborted { producer_id, first, marker: base_offset }));
+            self.aborted.extend(first.map(|first| Aborted {
+                producer_id,
+                first,
+                marker: base_offset,
+            }));
         }
     }
 
-    /// Compares the scanned segment with the entries of its index, and describes the first mismatch. A missing entry counts only with
-    /// `must_be_complete`. Call it after each segment's last batch.
+    /// Compares the scanned segment with the entries of its index, and describes the first
+    /// mismatch. A missing entry counts only with `must_be_complete`. Call it after each segment's
+    /// last batch.
     pub fn check(&mut self, listed: &[Aborted], must_be_complete: bool) -> Option<String> {
         let aborted = std::mem::take(&mut self.aborted);
         let markers = std::mem::take(&mut self.markers);
-        if let Some(stray) = listed.iter().find(|listed| !markers.contains(&(listed.producer_id, listed.marker))) {
-            return Some(format!("no transaction of producer {} was aborted at offset {}", stray.producer_id, stray.marker));
+        if let Some(stray) =
+            listed.iter().find(|listed| !markers.contains(&(listed.producer_id, listed.marker)))
+        {
+            return Some(format!(
+                "no transaction of producer {} was aborted at offset {}",
+                stray.producer_id, stray.marker
+            ));
         }
-        let firsts: BTreeMap<i64, i64> = listed.iter().map(|listed| (listed.marker, listed.first)).collect_map();
-        let missing =
-            aborted.iter().find(|aborted| must_be_complete && firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first))?;
-        Some(format!("missing entry for the transaction at offset {}, aborted at offset {}", missing.first, missing.marker))
+        let firsts: BTreeMap<i64, i64> =
+            listed.iter().map(|listed| (listed.marker, listed.first)).collect_map();
+        let missing = aborted.iter().find(|aborted| {
+            must_be_complete
+                && firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first)
+        })?;
+        Some(format!(
+            "missing entry for the transaction at offset {}, aborted at offset {}",
+            missing.first, missing.marker
+        ))
     }
 }

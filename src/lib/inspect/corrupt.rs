@@ -21,18 +21,25 @@ pub struct Corrupted {
     pub offset: i64,
 }
 
-/// Inverts the last byte of the first valid batch that reaches offset `from` and the log start. Returns `None` if there is none.
+/// Inverts the last byte of the first valid batch that reaches offset `from` and the log start.
+/// Returns `None` if there is none.
 pub fn corrupt(partition: &Partition, from: i64) -> io::Result<Option<Corrupted>> {
     let from = from.max(recorded_start(&partition.folder).get());
-    let first = partition.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
+    let first =
+        partition.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
     for segment in partition.segments.iter().skip(first) {
         let mut found = None;
         scan(&segment.path, |piece| match piece {
             Piece::Batch(batch) if batch.header().last_offset() >= from => {
-                found = Some((batch.position + batch.header().total_len() as u64 - 1, batch.header().last_offset()));
+                found = Some((
+                    batch.position + batch.header().total_len() as u64 - 1,
+                    batch.header().last_offset(),
+                ));
                 ControlFlow::Break(())
             }
-            Piece::Batch(_) | Piece::Damage { .. } | Piece::Room { .. } => ControlFlow::Continue(()),
+            Piece::Batch(_) | Piece::Damage { .. } | Piece::Room { .. } => {
+                ControlFlow::Continue(())
+            }
         })?;
         let Some((position, offset)) = found else { continue };
         let file = File::options().read(true).write(true).open(&segment.path)?;

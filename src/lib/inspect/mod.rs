@@ -1,7 +1,8 @@
 //! *Internal.* Offline inspection of logs that klog or Apache Kafka wrote, including damaged ones.
 //!
-//! [`scan`] reads the batches of a segment and continues past damage. [`verify`] checks a partition's files against each other. [`repair`]
-//! removes damage and keeps the valid batches. No broker may be using the directory.
+//! [`scan`] reads the batches of a segment and continues past damage. [`verify`] checks a
+//! partition's files against each other. [`repair`] removes damage and keeps the valid batches. No
+//! broker may be using the directory.
 
 mod aborted;
 mod corrupt;
@@ -13,7 +14,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::log::{DamageReport, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage, partition_of};
+use crate::log::{
+    DamageReport, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage, partition_of,
+};
 pub use crate::log::{DataFolder, FolderError};
 use crate::types::{OrderBy as _, files};
 pub use crate::wire::records::{BatchHeader, Compression, Headers, RecordError};
@@ -47,30 +50,37 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Returns whether the name has the 20 digits that brokers use. `20261231.log` is more likely an unrelated file.
+    /// Returns whether the name has the 20 digits that brokers use. `20261231.log` is more likely
+    /// an unrelated file.
     fn has_broker_name(&self) -> bool {
         self.path.file_name().and_then(|name| files::of_segment(name.to_str()?)).is_some()
     }
 }
 
-/// Finds the partitions at `path`, which is a data directory, a partition directory or a single `.log` file. A directory that was renamed
-/// as stray, deleted or future is included only if `path` names it directly.
+/// Finds the partitions at `path`, which is a data directory, a partition directory or a single
+/// `.log` file. A directory that was renamed as stray, deleted or future is included only if `path`
+/// names it directly.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     if path.is_file() {
         let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let mut partition_dir = partition(dir)?.unwrap_or_else(|| unnamed_partition(dir));
-        let base = base_of(path).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "not the .log file of a segment"))?;
+        let base = base_of(path).ok_or_else(|| {
+            io::Error::new(io::ErrorKind::InvalidInput, "not the .log file of a segment")
+        })?;
         partition_dir.segments = vec![Segment { base, path: path.to_owned() }];
         return Ok(vec![partition_dir]);
     }
-    if let Some(partition_dir) = partition(path)?.filter(|partition_dir| !partition_dir.segments.is_empty() || path.join(MANIFEST).exists())
+    if let Some(partition_dir) = partition(path)?
+        .filter(|partition_dir| !partition_dir.segments.is_empty() || path.join(MANIFEST).exists())
     {
         return Ok(vec![partition_dir]);
     }
     let mut found = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
-        if entry.path().is_dir() && entry.file_name().to_str().is_some_and(|name| original_name(name) == name) {
+        if entry.path().is_dir()
+            && entry.file_name().to_str().is_some_and(|name| original_name(name) == name)
+        {
             // A directory such as `backup-2024` only looks like a partition.
             let is_of_log = |partition_dir: &Partition| {
                 !partition_dir.segments.is_empty()
@@ -85,7 +95,8 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
 }
 
 impl Partition {
-    /// Returns the damage that a broker would find. Returns nothing if only some of the partition's segments were selected.
+    /// Returns the damage that a broker would find. Returns nothing if only some of the partition's
+    /// segments were selected.
     fn audit(&self) -> io::Result<Vec<DamageReport>> {
         if partition(&self.folder)?.is_none_or(|whole| whole.segments != self.segments) {
             return Ok(Vec::new());
@@ -96,17 +107,25 @@ impl Partition {
     /// Fails if some records exist only in a `.swap` file of an interrupted Kafka compaction.
     pub fn check_whole(&self) -> io::Result<()> {
         let entries = fs::read_dir(&self.folder)?.collect::<io::Result<Vec<_>>>()?;
-        match entries.iter().map(|entry| entry.file_name().to_string_lossy().into_owned()).find(|name| name.ends_with(SWAP_ENDING)) {
-            Some(name) => Err(io::Error::new(io::ErrorKind::Unsupported, format!("{name}: {SWAP_LEFT}"))),
+        match entries
+            .iter()
+            .map(|entry| entry.file_name().to_string_lossy().into_owned())
+            .find(|name| name.ends_with(SWAP_ENDING))
+        {
+            Some(name) => {
+                Err(io::Error::new(io::ErrorKind::Unsupported, format!("{name}: {SWAP_LEFT}")))
+            }
             None => Ok(()),
         }
     }
 }
 
-/// The sorted names of the partitions in a data directory whose broker has found damaged records and not repaired them yet.
+/// The sorted names of the partitions in a data directory whose broker has found damaged records
+/// and not repaired them yet.
 pub fn awaiting_repair(data: &Path) -> Vec<String> {
     let dirs = fs::read_dir(data).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut damaged: Vec<_> = dirs.filter_map(|dir| partition_of(&dir).filter(|_| has_recorded_damage(&dir))).collect();
+    let mut damaged: Vec<_> =
+        dirs.filter_map(|dir| partition_of(&dir).filter(|_| has_recorded_damage(&dir))).collect();
     damaged.sort();
     damaged.iter().map(ToString::to_string).collect()
 }
@@ -116,19 +135,27 @@ pub fn data_folder(path: &Path, partitions: &[Partition]) -> PathBuf {
     match partitions.first() {
         Some(partition_dir) if partition_dir.folder != path && !path.is_file() => path.to_owned(),
         Some(partition_dir) => {
-            // A symlink may point out of a data directory to another disk, or into a data directory from elsewhere.
-            let parents = absolute_paths(&partition_dir.folder).into_iter().filter_map(|dir| Some(dir.parent()?.to_owned()));
+            // A symlink may point out of a data directory to another disk, or into a data directory
+            // from elsewhere.
+            let parents = absolute_paths(&partition_dir.folder)
+                .into_iter()
+                .filter_map(|dir| Some(dir.parent()?.to_owned()));
             parents.min_by_key(|parent| !DataFolder::is_data_dir(parent)).unwrap_or_default()
         }
         None => path.to_owned(),
     }
 }
 
-/// Returns the absolute paths of a directory: that of the symlink, if it is one, and the canonical one.
+/// Returns the absolute paths of a directory: that of the symlink, if it is one, and the canonical
+/// one.
 fn absolute_paths(dir: &Path) -> Vec<PathBuf> {
     // Remove a trailing slash, which would resolve the symlink.
     let dir = dir.components().as_path();
-    std::path::absolute(dir).into_iter().filter(|_| dir.is_symlink()).chain(dir.canonicalize()).collect()
+    std::path::absolute(dir)
+        .into_iter()
+        .filter(|_| dir.is_symlink())
+        .chain(dir.canonicalize())
+        .collect()
 }
 
 fn unnamed_partition(dir: &Path) -> Partition {
@@ -138,24 +165,36 @@ fn unnamed_partition(dir: &Path) -> Partition {
 
 /// Strips the suffix of `NAME.UNIQUE-stray`, `-delete` or `-future`.
 fn original_name(name: &str) -> &str {
-    let renamed = ["-stray", "-delete", "-future"].into_iter().find_map(|suffix| name.strip_suffix(suffix)?.rsplit_once('.'));
+    let renamed = ["-stray", "-delete", "-future"]
+        .into_iter()
+        .find_map(|suffix| name.strip_suffix(suffix)?.rsplit_once('.'));
     renamed.map_or(name, |(before, _)| before)
 }
 
-/// Lists a directory named `TOPIC-N`, with or without such a suffix. Returns `None` for any other name.
+/// Lists a directory named `TOPIC-N`, with or without such a suffix. Returns `None` for any other
+/// name.
 fn partition(dir: &Path) -> io::Result<Option<Partition>> {
     let named = |place: &PathBuf| {
         let name = place.file_name()?.to_str()?;
-        // `TopicPartition::parse` would reject a copied directory whose name is not a valid topic name.
+        // `TopicPartition::parse` would reject a copied directory whose name is not a valid topic
+        // name.
         let (topic, number) = original_name(name).rsplit_once('-')?;
-        Some((name.to_owned(), topic.to_owned(), number.parse().ok().filter(|number| *number >= 0)?))
+        Some((
+            name.to_owned(),
+            topic.to_owned(),
+            number.parse().ok().filter(|number| *number >= 0)?,
+        ))
     };
     // Prefer the symlink's name. The canonical path provides a name for `.`.
-    let Some((name, topic, number)) = absolute_paths(dir).iter().find_map(named) else { return Ok(None) };
+    let Some((name, topic, number)) = absolute_paths(dir).iter().find_map(named) else {
+        return Ok(None);
+    };
     let mut segments = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
-        segments.extend(base_of(&path).map(|base| Segment { base, path }).filter(Segment::has_broker_name));
+        segments.extend(
+            base_of(&path).map(|base| Segment { base, path }).filter(Segment::has_broker_name),
+        );
     }
     segments.order_by_key(|segment| segment.base);
     Ok(Some(Partition { name, topic, number, folder: dir.to_owned(), segments }))

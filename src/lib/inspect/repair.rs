@@ -1,4 +1,5 @@
-//! Offline repair: moves damaged bytes out of segments into separate files, and deletes invalid indexes, which the broker rebuilds.
+//! Offline repair: moves damaged bytes out of segments into separate files, and deletes invalid
+//! indexes, which the broker rebuilds.
 //!
 //! All valid batches are kept, except those of an aborted transaction whose marker is lost.
 
@@ -29,8 +30,9 @@ pub struct Repair {
 pub struct Repaired {
     /// The changes that were made, or would be made in a dry run.
     pub done: Vec<Repair>,
-    /// The problems that remain in the segments, which a dry run does not change. A batch with a valid CRC is kept even if klog cannot
-    /// parse its records, because other clients may be able to.
+    /// The problems that remain in the segments, which a dry run does not change. A batch with a
+    /// valid CRC is kept even if klog cannot parse its records, because other clients may be able
+    /// to.
     pub left: Vec<Problem>,
 }
 
@@ -40,10 +42,14 @@ struct ByteRange {
     bytes_len: u64,
 }
 
-/// Repairs a partition, or with `dry` only reports the changes. The caller must ensure that no broker is using the directory.
+/// Repairs a partition, or with `dry` only reports the changes. The caller must ensure that no
+/// broker is using the directory.
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     if let Some(misnamed) = partition.segments.iter().find(|segment| !segment.has_broker_name()) {
-        let why = format!("invalid segment file name {}: expected a 20-digit base offset", misnamed.path.display());
+        let why = format!(
+            "invalid segment file name {}: expected a 20-digit base offset",
+            misnamed.path.display()
+        );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
     let mut done = Vec::new();
@@ -60,21 +66,36 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         && super::partition(&partition.folder)?.is_some_and(|whole| start_of(&whole) < start)
     {
         let why = format!(
-            "an aborted transaction has lost its marker and has records in earlier segments: repair the whole partition directory {}",
+            "an aborted transaction has lost its marker and has records in earlier segments: \
+             repair the whole partition directory {}",
             partition.folder.display()
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
     for (at, segment) in partition.segments.iter().enumerate() {
         let (mut good, mut bad): (Vec<ByteRange>, Vec<ByteRange>) = (Vec::new(), Vec::new());
-        scan_before(&segment.path, partition.segments.get(at + 1).map(|next| next.base), |piece| match piece {
-            Piece::Batch(batch) => {
-                let ranges = if unmarked.iter().any(|aborted| aborted.contains(batch.header())) { &mut bad } else { &mut good };
-                ranges.push(ByteRange { position: batch.position, bytes_len: batch.header().total_len() as u64 });
-            }
-            Piece::Damage { position, bytes_len, .. } => bad.push(ByteRange { position: *position, bytes_len: *bytes_len }),
-            Piece::Room { .. } => {}
-        })?;
+        scan_before(
+            &segment.path,
+            partition.segments.get(at + 1).map(|next| next.base),
+            |piece| match piece {
+                Piece::Batch(batch) => {
+                    let ranges = if unmarked.iter().any(|aborted| aborted.contains(batch.header()))
+                    {
+                        &mut bad
+                    } else {
+                        &mut good
+                    };
+                    ranges.push(ByteRange {
+                        position: batch.position,
+                        bytes_len: batch.header().total_len() as u64,
+                    });
+                }
+                Piece::Damage { position, bytes_len, .. } => {
+                    bad.push(ByteRange { position: *position, bytes_len: *bytes_len })
+                }
+                Piece::Room { .. } => {}
+            },
+        )?;
         let damage = damaged.iter().find(|damage| damage.file == segment.path);
         if bad.is_empty() {
             let Some(damage) = damage else { continue };
@@ -84,26 +105,35 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         for range in &bad {
             let kept = damage_path(&segment.path, range.position);
             let name = kept.file_name().unwrap_or_default().to_string_lossy();
-            let what = format!("move {} bytes at position {} to {name}", range.bytes_len, range.position);
+            let what =
+                format!("move {} bytes at position {} to {name}", range.bytes_len, range.position);
             done.push(Repair { file: segment.path.clone(), what });
         }
-        let segment_indexes: Vec<PathBuf> =
-            ["index", "timeindex"].map(|kind| segment.path.with_extension(kind)).into_iter().filter(|path| path.exists()).collect();
+        let segment_indexes: Vec<PathBuf> = ["index", "timeindex"]
+            .map(|kind| segment.path.with_extension(kind))
+            .into_iter()
+            .filter(|path| path.exists())
+            .collect();
         if !dry {
-            // Delete the indexes first. After an interruption, they must not describe a segment whose batches have moved.
+            // Delete the indexes first. After an interruption, they must not describe a segment
+            // whose batches have moved.
             segment_indexes.iter().try_for_each(fs::remove_file)?;
             allow_gaps(&partition.folder).map_err(io::Error::other)?;
             sync_folder(&partition.folder)?;
             rewrite(&segment.path, &good, &bad)?;
         }
         indexes.extend(segment_indexes);
-        // Edit the transaction index instead of rebuilding it, because it may have entries that the log no longer shows.
+        // Edit the transaction index instead of rebuilding it, because it may have entries that the
+        // log no longer shows.
         if Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
             let file = segment.path.with_extension("txnindex");
             if !dry {
                 replace_file(&file, &Aborted::index_without(segment, &unmarked)?)?;
             }
-            done.push(Repair { file, what: "remove the transactions whose markers are lost".to_owned() });
+            done.push(Repair {
+                file,
+                what: "remove the transactions whose markers are lost".to_owned(),
+            });
         }
     }
     if !dry && !changed.is_empty() {
@@ -117,10 +147,14 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             Some("log") => left.push(problem),
             Some("index" | "timeindex" | "snapshot") if file.exists() => indexes.push(file),
             Some("txnindex") if done.iter().all(|done| done.file != file) => {
-                if let Some(base) = base_of(&file.with_extension("log")).and_then(Offset::new).filter(|_| !dry) {
+                if let Some(base) =
+                    base_of(&file.with_extension("log")).and_then(Offset::new).filter(|_| !dry)
+                {
                     accept_loss(&partition.folder, &[base])?;
                 }
-                indexes.extend([file.with_extension("index"), file].into_iter().filter(|path| path.exists()))
+                indexes.extend(
+                    [file.with_extension("index"), file].into_iter().filter(|path| path.exists()),
+                )
             }
             None if file.ends_with(LEADER_EPOCHS) || file.ends_with(MANIFEST) => indexes.push(file),
             Some(_) | None => (),
@@ -132,7 +166,10 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         if !dry && path.exists() {
             fs::remove_file(&path)?;
         }
-        done.push(Repair { file: path, what: "delete (the broker rebuilds it from the log)".to_owned() });
+        done.push(Repair {
+            file: path,
+            what: "delete (the broker rebuilds it from the log)".to_owned(),
+        });
     }
     if !dry && !done.is_empty() {
         sync_folder(&partition.folder)?;
@@ -140,12 +177,18 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     Ok(Repaired { done, left })
 }
 
-/// Deletes the damaged checkpoints of a data directory, or with `dry` only reports them. A broker starts without them.
+/// Deletes the damaged checkpoints of a data directory, or with `dry` only reports them. A broker
+/// starts without them.
 pub fn repair_data_folder(data: &Path, dry: bool) -> io::Result<Repaired> {
-    let (left, checkpoints): (Vec<_>, Vec<_>) =
-        verify_data_folder(data).map_err(io::Error::other)?.into_iter().partition(|it| it.file.ends_with(META) || it.file.is_dir());
+    let (left, checkpoints): (Vec<_>, Vec<_>) = verify_data_folder(data)
+        .map_err(io::Error::other)?
+        .into_iter()
+        .partition(|it| it.file.ends_with(META) || it.file.is_dir());
     checkpoints.iter().filter(|_| !dry).try_for_each(|problem| fs::remove_file(&problem.file))?;
-    let done = checkpoints.into_iter().map(|problem| Repair { file: problem.file, what: "delete (the broker writes it again)".to_owned() });
+    let done = checkpoints.into_iter().map(|problem| Repair {
+        file: problem.file,
+        what: "delete (the broker writes it again)".to_owned(),
+    });
     Ok(Repaired { done: done.collect(), left })
 }
 
@@ -154,25 +197,33 @@ fn accepted(damage: &DamageReport) -> Repair {
 }
 
 /// The partition with an empty file in place of each missing segment. A dry run only reports them.
-fn with_missing(partition: &Partition, damaged: &[DamageReport], dry: bool, done: &mut Vec<Repair>) -> io::Result<Partition> {
+fn with_missing(
+    partition: &Partition,
+    damaged: &[DamageReport],
+    dry: bool,
+    done: &mut Vec<Repair>,
+) -> io::Result<Partition> {
     let mut partition = partition.clone();
     for damage in damaged.iter().filter(|damage| !damage.file.exists()) {
         if dry {
             done.push(accepted(damage));
         } else {
             File::create(&damage.file)?;
-            partition.segments.extend(base_of(&damage.file).map(|base| Segment { base, path: damage.file.clone() }));
+            partition.segments.extend(
+                base_of(&damage.file).map(|base| Segment { base, path: damage.file.clone() }),
+            );
         }
     }
     partition.segments.order_by_key(|segment| segment.base);
     Ok(partition)
 }
 
-/// If the last records before an empty active segment are lost, appends an empty batch for their last offset. Consumers and
-/// followers could not reach the log end without it.
+/// If the last records before an empty active segment are lost, appends an empty batch for their
+/// last offset. Consumers and followers could not reach the log end without it.
 fn fill_tail(partition: &Partition, changed: &[Offset]) -> io::Result<()> {
     let [.., before, active] = &partition.segments[..] else { return Ok(()) };
-    if fs::metadata(&active.path)?.len() > 0 || changed.iter().all(|base| base.get() != before.base) {
+    if fs::metadata(&active.path)?.len() > 0 || changed.iter().all(|base| base.get() != before.base)
+    {
         return Ok(());
     }
     let mut last = None;
@@ -181,14 +232,16 @@ fn fill_tail(partition: &Partition, changed: &[Offset]) -> io::Result<()> {
             last = Offset::new(batch.header().last_offset());
         }
     })?;
-    let Some(lost) = Offset::new(active.base - 1).filter(|lost| Some(*lost) > last) else { return Ok(()) };
+    let Some(lost) = Offset::new(active.base - 1).filter(|lost| Some(*lost) > last) else {
+        return Ok(());
+    };
     let mut file = File::options().append(true).open(&before.path)?;
     file.write_all(&empty_batch(&partition.folder, lost)?)?;
     file.sync_all()
 }
 
-/// Returns the aborted transactions whose markers are in damaged ranges. Their records would become part of the producer's next
-/// transaction.
+/// Returns the aborted transactions whose markers are in damaged ranges. Their records would become
+/// part of the producer's next transaction.
 fn without_marker(partition: &Partition, damaged: &[DamageReport]) -> io::Result<Vec<Aborted>> {
     let mut without_marker = Vec::new();
     for (at, segment) in partition.segments.iter().enumerate() {
@@ -202,15 +255,22 @@ fn without_marker(partition: &Partition, damaged: &[DamageReport]) -> io::Result
         let mut is_in_damage = false;
         scan_before(&segment.path, next, |piece| match piece {
             Piece::Batch(batch) => {
-                lost.extend(std::mem::take(&mut is_in_damage).then_some(end..batch.header().base_offset));
+                lost.extend(
+                    std::mem::take(&mut is_in_damage).then_some(end..batch.header().base_offset),
+                );
                 end = batch.header().last_offset().saturating_add(1);
             }
             Piece::Damage { .. } => is_in_damage = true,
             Piece::Room { .. } => {}
         })?;
-        is_in_damage |= damaged.iter().any(|damage| damage.file == segment.path && damage.offsets.is_some());
+        is_in_damage |=
+            damaged.iter().any(|damage| damage.file == segment.path && damage.offsets.is_some());
         lost.extend(is_in_damage.then_some(end..next.unwrap_or(i64::MAX)));
-        without_marker.extend(listed.into_iter().filter(|aborted| lost.iter().any(|offsets| offsets.contains(&aborted.marker))));
+        without_marker.extend(
+            listed
+                .into_iter()
+                .filter(|aborted| lost.iter().any(|offsets| offsets.contains(&aborted.marker))),
+        );
     }
     Ok(without_marker)
 }

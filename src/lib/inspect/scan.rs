@@ -12,8 +12,8 @@ use std::path::Path;
 use crate::log::{gaps_end, is_too_far};
 use crate::types::{Offset, limits};
 use crate::wire::records::{
-    BatchEndFinder, BatchHeader, BatchView, Compression, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Record, RecordError, ends_amid_field,
-    is_old_message,
+    BatchEndFinder, BatchHeader, BatchView, Compression, HEADER_LEN, MAGIC_AT, PREFIX_LEN, Record,
+    RecordError, ends_amid_field, is_old_message,
 };
 
 /// The size of one read.
@@ -60,11 +60,16 @@ impl FoundBatch<'_> {
     }
 
     /// Calls `visit` with the offset, timestamp and contents of each record, until it breaks.
-    pub fn records(&self, mut visit: impl FnMut(i64, i64, &Record<'_>) -> ControlFlow<()>) -> Result<(), RecordError> {
+    pub fn records(
+        &self,
+        mut visit: impl FnMut(i64, i64, &Record<'_>) -> ControlFlow<()>,
+    ) -> Result<(), RecordError> {
         let unpacked = self.view.unpack(limits::UNCOMPRESSED_BYTES_MAX)?;
         for record in unpacked.records() {
             let record = record?;
-            if visit(unpacked.offset_of(&record), unpacked.timestamp_of(&record), &record).is_break() {
+            if visit(unpacked.offset_of(&record), unpacked.timestamp_of(&record), &record)
+                .is_break()
+            {
                 break;
             }
         }
@@ -74,8 +79,9 @@ impl FoundBatch<'_> {
 
 /// Calls `visit` for each part of a segment, in order, until it breaks.
 ///
-/// The CRC does not cover the base offset, so a batch whose offsets conflict with its neighbours counts as damage. Messages in an old
-/// format are an error instead, so that a repair does not remove them.
+/// The CRC does not cover the base offset, so a batch whose offsets conflict with its neighbours
+/// counts as damage. Messages in an old format are an error instead, so that a repair does not
+/// remove them.
 pub fn scan(path: &Path, mut visit: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -> io::Result<()> {
     let mut bytes = BufferedFile::open(path)?;
     // `None` if the file was renamed.
@@ -96,7 +102,8 @@ pub fn scan(path: &Path, mut visit: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -
                 if is_old_message(position, |at, into| bytes.file.read_at(into, at))? {
                     let name = path.file_name().unwrap_or_default().to_string_lossy();
                     let text = format!(
-                        "{name} has records at byte {position} in the message format used before Kafka 0.11, which is not supported"
+                        "{name} has records at byte {position} in the message format used before \
+                         Kafka 0.11, which is not supported"
                     );
                     return Err(io::Error::new(io::ErrorKind::Unsupported, text));
                 }
@@ -116,21 +123,37 @@ pub fn scan(path: &Path, mut visit: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -
     Ok(())
 }
 
-/// Like [`scan`], given the next segment's base offset if there is one. Trailing zeros count as damage if offsets are missing there, and so
-/// does a batch that skips ahead into the next segment.
-pub fn scan_before(path: &Path, next: Option<i64>, mut visit: impl FnMut(&Piece<'_>)) -> io::Result<()> {
+/// Like [`scan`], given the next segment's base offset if there is one. Trailing zeros count as
+/// damage if offsets are missing there, and so does a batch that skips ahead into the next segment.
+pub fn scan_before(
+    path: &Path,
+    next: Option<i64>,
+    mut visit: impl FnMut(&Piece<'_>),
+) -> io::Result<()> {
     let mut end = super::base_of(path);
     scan(path, |piece| {
         match *piece {
             Piece::Room { position, bytes_len } if next.is_some() && next != end => {
-                visit(&Piece::Damage { position, bytes_len, why: "zeros in place of records".to_owned(), at_end: true });
+                visit(&Piece::Damage {
+                    position,
+                    bytes_len,
+                    why: "zeros in place of records".to_owned(),
+                    at_end: true,
+                });
             }
             Piece::Batch(ref batch)
                 if end != Some(batch.header().base_offset)
-                    && next.is_some_and(|next| overlaps_next_segment(path, batch.header(), next)) =>
+                    && next
+                        .is_some_and(|next| overlaps_next_segment(path, batch.header(), next)) =>
             {
-                let why = format!("offset {} belongs in a later segment", batch.header().last_offset());
-                visit(&Piece::Damage { position: batch.position, bytes_len: batch.header().total_len() as u64, why, at_end: true });
+                let why =
+                    format!("offset {} belongs in a later segment", batch.header().last_offset());
+                visit(&Piece::Damage {
+                    position: batch.position,
+                    bytes_len: batch.header().total_len() as u64,
+                    why,
+                    at_end: true,
+                });
                 return ControlFlow::Continue(());
             }
             _ => visit(piece),
@@ -142,17 +165,20 @@ pub fn scan_before(path: &Path, next: Option<i64>, mut visit: impl FnMut(&Piece<
     })
 }
 
-/// Returns whether a batch reaches into the segment at `next` in a way that the broker's recovery would reject.
+/// Returns whether a batch reaches into the segment at `next` in a way that the broker's recovery
+/// would reject.
 fn overlaps_next_segment(path: &Path, batch: &BatchHeader, next: i64) -> bool {
     let segment = path.parent().zip(super::base_of(path).and_then(Offset::new));
     batch.last_offset() >= next
-        && segment.is_some_and(|(dir, base)| gaps_end(dir, base).is_some_and(|end| batch.last_offset() >= end.get()))
+        && segment.is_some_and(|(dir, base)| {
+            gaps_end(dir, base).is_some_and(|end| batch.last_offset() >= end.get())
+        })
 }
 
 /// Returns the batch at `position` if its offsets are plausible.
 ///
-/// An offset gap alone may come from compaction. If the batch also overlaps the next valid one, it is this batch that is rejected.
-/// Otherwise all following batches would count as damage.
+/// An offset gap alone may come from compaction. If the batch also overlaps the next valid one, it
+/// is this batch that is rejected. Otherwise all following batches would count as damage.
 fn plausible_batch_at(
     bytes: &mut BufferedFile,
     position: u64,
@@ -178,12 +204,15 @@ fn plausible_batch_at(
         && let Some(next) = next_base(bytes, position + len, last_offset)?
         && next <= last
     {
-        return Ok(Err(format!("offsets {base} to {last} are out of order: the next batch starts at {next}")));
+        return Ok(Err(format!(
+            "offsets {base} to {last} are out of order: the next batch starts at {next}"
+        )));
     }
     batch_at(bytes, position, last_offset)
 }
 
-/// Returns the base offset of the first valid batch at or after `position`. The batch at `position` may be damaged too.
+/// Returns the base offset of the first valid batch at or after `position`. The batch at `position`
+/// may be damaged too.
 fn next_base(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::Result<Option<i64>> {
     if let Ok(next) = batch_at(bytes, position, last_offset)? {
         return Ok(Some(next.header().base_offset));
@@ -193,7 +222,11 @@ fn next_base(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::R
 }
 
 /// Returns the valid batch at `position`, or the reason why there is none.
-fn batch_at(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::Result<Result<BatchView<'_>, String>> {
+fn batch_at(
+    bytes: &mut BufferedFile,
+    position: u64,
+    last_offset: i64,
+) -> io::Result<Result<BatchView<'_>, String>> {
     let left = bytes.file_len - position;
     let header = match BatchHeader::read(bytes.at(position, HEADER_LEN)?) {
         Ok(header) => header,
@@ -213,17 +246,25 @@ fn batch_at(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::Re
 
 /// Finds the position at which the log continues after the damage at `position`.
 ///
-/// The next valid-looking batch may be only the value of a record inside the damaged batch. The damaged batch's length cannot settle that
-/// alone, because the CRC does not cover it. Such a batch is skipped only with more evidence: the damaged batch's CRC matches up to a later
-/// end, its length leads to the header of a later batch, or its records lead to the inner batch.
-fn next_batch(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::Result<Option<u64>> {
+/// The next valid-looking batch may be only the value of a record inside the damaged batch. The
+/// damaged batch's length cannot settle that alone, because the CRC does not cover it. Such a batch
+/// is skipped only with more evidence: the damaged batch's CRC matches up to a later end, its
+/// length leads to the header of a later batch, or its records lead to the inner batch.
+fn next_batch(
+    bytes: &mut BufferedFile,
+    position: u64,
+    last_offset: i64,
+) -> io::Result<Option<u64>> {
     let Some(first) = first_batch_from(bytes, position + 1, last_offset)? else { return Ok(None) };
     if let Some(end) = proven_end(bytes, position, first)? {
         return first_batch_from(bytes, end, last_offset);
     }
-    let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_LEN)?) else { return Ok(Some(first)) };
+    let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_LEN)?) else {
+        return Ok(Some(first));
+    };
     let stated_end = position + damaged.total_len() as u64;
-    let follows = |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
+    let follows =
+        |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
     if first < stated_end
         && stated_end < bytes.file_len
         && batch_at(bytes, stated_end, last_offset)?.is_ok_and(|next| follows(next.header()))
@@ -239,7 +280,8 @@ fn next_batch(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::
     if stated_end <= first || damaged.attributes.compression() != Ok(Compression::None) {
         return Ok(Some(first));
     }
-    let before = bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?;
+    let before =
+        bytes.at(position, usize::try_from(first - position).map_err(io::Error::other)?)?;
     if !ends_amid_field(before.get(HEADER_LEN..).unwrap_or_default(), damaged.records_count) {
         return Ok(Some(first));
     }
@@ -254,33 +296,47 @@ fn next_batch(bytes: &mut BufferedFile, position: u64, last_offset: i64) -> io::
     Ok(found)
 }
 
-/// Returns the end of the batch at `position` if its CRC matches for an end after `inner`. The damage is then in its base offset, its magic
-/// byte or one bit of its length.
+/// Returns the end of the batch at `position` if its CRC matches for an end after `inner`. The
+/// damage is then in its base offset, its magic byte or one bit of its length.
 fn proven_end(bytes: &mut BufferedFile, position: u64, inner: u64) -> io::Result<Option<u64>> {
     let header = bytes.at(position, HEADER_LEN)?;
-    let (Some(mut suspect), damaged) = (BatchEndFinder::new(header), BatchHeader::read(header)) else { return Ok(None) };
+    let (Some(mut suspect), damaged) = (BatchEndFinder::new(header), BatchHeader::read(header))
+    else {
+        return Ok(None);
+    };
     let end_by = |length: u32| position + PREFIX_LEN as u64 + u64::from(length);
     // Usually the damage is in the records, and the next batch starts at the stated end.
     let stated_end = end_by(suspect.said_len);
     if stated_end <= inner
-        && let (Ok(damaged), Ok(next)) = (damaged, BatchHeader::read(bytes.at(stated_end, HEADER_LEN)?))
+        && let (Ok(damaged), Ok(next)) =
+            (damaged, BatchHeader::read(bytes.at(stated_end, HEADER_LEN)?))
         && damaged.last_offset() < next.base_offset
     {
         return Ok(None);
     }
-    let ends: BTreeSet<u64> = (0..u32::BITS).map(|bit| end_by(suspect.said_len ^ (1 << bit))).chain([stated_end]).collect();
+    let ends: BTreeSet<u64> = (0..u32::BITS)
+        .map(|bit| end_by(suspect.said_len ^ (1 << bit)))
+        .chain([stated_end])
+        .collect();
     let mut read_to = position + HEADER_LEN as u64;
     for end in ends {
         if end <= inner + HEADER_LEN as u64 || end > bytes.file_len {
             continue;
         }
-        // Most candidate ends are in the middle of records. Rule those out without reading all the way there.
+        // Most candidate ends are in the middle of records. Rule those out without reading all the
+        // way there.
         let after = bytes.at(end, HEADER_LEN)?;
-        if after.len() == HEADER_LEN && BatchHeader::read(after).is_err() && after.iter().any(|byte| *byte != 0) {
+        if after.len() == HEADER_LEN
+            && BatchHeader::read(after).is_err()
+            && after.iter().any(|byte| *byte != 0)
+        {
             continue;
         }
         while read_to < end {
-            let piece = bytes.at(read_to, CHUNK_BYTES.min(usize::try_from(end - read_to).unwrap_or(usize::MAX)))?;
+            let piece = bytes.at(
+                read_to,
+                CHUNK_BYTES.min(usize::try_from(end - read_to).unwrap_or(usize::MAX)),
+            )?;
             suspect.read(piece);
             read_to += piece.len() as u64;
         }
@@ -291,20 +347,33 @@ fn proven_end(bytes: &mut BufferedFile, position: u64, inner: u64) -> io::Result
     Ok(None)
 }
 
-/// Returns whether the header at `end` can follow the `damaged` batch but not the batch at `first`, so that only one of the two belongs to
-/// the log. Zeros or the end of the file at `end` prove nothing, because many wrong lengths lead there.
-fn conflicts_with_header_at(bytes: &mut BufferedFile, first: u64, end: u64, damaged: &BatchHeader) -> io::Result<bool> {
+/// Returns whether the header at `end` can follow the `damaged` batch but not the batch at `first`,
+/// so that only one of the two belongs to the log. Zeros or the end of the file at `end` prove
+/// nothing, because many wrong lengths lead there.
+fn conflicts_with_header_at(
+    bytes: &mut BufferedFile,
+    first: u64,
+    end: u64,
+    damaged: &BatchHeader,
+) -> io::Result<bool> {
     if end >= bytes.file_len {
         return Ok(false);
     }
     let Ok(inner) = BatchHeader::read(bytes.at(first, HEADER_LEN)?) else { return Ok(false) };
     let after = BatchHeader::read(bytes.at(end, HEADER_LEN)?);
-    Ok(after.is_ok_and(|after| damaged.last_offset() < after.base_offset && after.base_offset <= inner.last_offset()))
+    Ok(after.is_ok_and(|after| {
+        damaged.last_offset() < after.base_offset && after.base_offset <= inner.last_offset()
+    }))
 }
 
-/// Returns whether consecutive batches from `first` on reach `end`. Batches inside a record's value cannot, because the record's header
-/// count follows them.
-fn batches_reach(bytes: &mut BufferedFile, first: u64, end: u64, last_offset: i64) -> io::Result<bool> {
+/// Returns whether consecutive batches from `first` on reach `end`. Batches inside a record's value
+/// cannot, because the record's header count follows them.
+fn batches_reach(
+    bytes: &mut BufferedFile,
+    first: u64,
+    end: u64,
+    last_offset: i64,
+) -> io::Result<bool> {
     let mut found = Some(first);
     while let Some(candidate) = found.filter(|candidate| *candidate < end) {
         let mut after = candidate;
@@ -323,11 +392,17 @@ fn batches_reach(bytes: &mut BufferedFile, first: u64, end: u64, last_offset: i6
 }
 
 /// Returns the position of the first valid batch at or after `from`.
-fn first_batch_from(bytes: &mut BufferedFile, mut from: u64, last_offset: i64) -> io::Result<Option<u64>> {
+fn first_batch_from(
+    bytes: &mut BufferedFile,
+    mut from: u64,
+    last_offset: i64,
+) -> io::Result<Option<u64>> {
     while from + (HEADER_LEN as u64) <= bytes.file_len {
         let window = bytes.at(from, CHUNK_BYTES)?;
         let candidates: Vec<u64> =
-            memchr::memchr_iter(MAGIC, window.get(MAGIC_AT..).unwrap_or_default()).map(|at| from + at as u64).collect();
+            memchr::memchr_iter(MAGIC, window.get(MAGIC_AT..).unwrap_or_default())
+                .map(|at| from + at as u64)
+                .collect();
         let step = window.len().saturating_sub(MAGIC_AT).max(1) as u64;
         for candidate in candidates {
             if batch_at(bytes, candidate, last_offset)?.is_ok() {
@@ -365,7 +440,9 @@ impl BufferedFile {
         let from = match has(self) {
             Some(from) => from,
             None => {
-                let wanted = count.max(CHUNK_BYTES).min(usize::try_from(self.file_len - position).unwrap_or(usize::MAX));
+                let wanted = count
+                    .max(CHUNK_BYTES)
+                    .min(usize::try_from(self.file_len - position).unwrap_or(usize::MAX));
                 // `resize` would write the zeros one by one in a debug build.
                 if self.buffer.len() < wanted {
                     self.buffer = vec![0; wanted];
@@ -417,7 +494,9 @@ mod tests {
         let scanned = scan(file.path(), |piece| {
             seen.push(match piece {
                 Piece::Batch(batch) => format!("batch {}", batch.header().base_offset),
-                Piece::Damage { bytes_len, at_end, .. } => format!("damage {bytes_len}{}", if *at_end { " at end" } else { "" }),
+                Piece::Damage { bytes_len, at_end, .. } => {
+                    format!("damage {bytes_len}{}", if *at_end { " at end" } else { "" })
+                }
                 Piece::Room { bytes_len, .. } => format!("room {bytes_len}"),
             });
             ControlFlow::Continue(())
@@ -442,7 +521,8 @@ mod tests {
         check(&[&a, &b[..20]], &["batch 0", "damage 20 at end"]);
         check(&[&a, &b, &a], &["batch 0", "batch 1", &format!("damage {} at end", a.len())]);
         check(&[&a, &[0; 500]], &["batch 0", "room 500"]);
-        // The CRC does not cover the base offset, so an otherwise valid batch can have wrong offsets.
+        // The CRC does not cover the base offset, so an otherwise valid batch can have wrong
+        // offsets.
         let far = batch(300, "b");
         let far_len = format!("damage {}", far.len());
         check(&[&a, &far, &c], &["batch 0", &far_len, "batch 2"]);
@@ -451,7 +531,10 @@ mod tests {
         // That is detected even if the next batch is damaged.
         let two_len = format!("damage {}", far.len() + bad.len());
         check(&[&a, &far, &bad, &c, &batch(3, "d")], &["batch 0", &two_len, "batch 2", "batch 3"]);
-        check(&[&a, &far, &bad, &batch(301, "d")], &["batch 0", "batch 300", &bad_len, "batch 301"]);
+        check(
+            &[&a, &far, &bad, &batch(301, "d")],
+            &["batch 0", "batch 300", &bad_len, "batch 301"],
+        );
         // Damage that is longer than one chunk.
         let much = vec![2; 3 * CHUNK_BYTES];
         check(&[&a, &much, &c], &["batch 0", &format!("damage {}", much.len()), "batch 2"]);
@@ -461,20 +544,30 @@ mod tests {
     fn batch_inside_a_record_value_is_not_part_of_the_log() {
         let a = batch(0, "a");
         let c = batch(2, "c");
-        let outer = batch(1, [&batch(5000, "inner")[..], &batch(5001, "inner"), &[b'.'; 100]].concat());
+        let outer =
+            batch(1, [&batch(5000, "inner")[..], &batch(5001, "inner"), &[b'.'; 100]].concat());
         let torn = &outer[..outer.len() - 50];
         check(&[&a, torn], &["batch 0", &format!("damage {} at end", torn.len())]);
         check(&[&a, torn, &[0; 500]], &["batch 0", &format!("damage {} at end", torn.len() + 500)]);
-        check(&[&a, torn, &[0; 50], &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
+        check(
+            &[&a, torn, &[0; 50], &c],
+            &["batch 0", &format!("damage {}", outer.len()), "batch 2"],
+        );
         // The records are unparsable or appear compressed, but the length leads to a later batch.
         for at in [HEADER_LEN, 22] {
             let mut damaged = outer.clone();
             damaged[at] ^= 1;
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
-            check(&[&a, &damaged, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len()), "batch 3"]);
+            check(
+                &[&a, &damaged, &batch(3, "d")],
+                &["batch 0", &format!("damage {}", outer.len()), "batch 3"],
+            );
             let mut next = c.clone();
             next[HEADER_LEN] ^= 1;
-            check(&[&a, &damaged, &next, &batch(3, "d")], &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"]);
+            check(
+                &[&a, &damaged, &next, &batch(3, "d")],
+                &["batch 0", &format!("damage {}", outer.len() + c.len()), "batch 3"],
+            );
         }
     }
 
@@ -483,13 +576,21 @@ mod tests {
         let a = batch(0, "a");
         let c = batch(2, "c");
         let outer = batch(1, [batch(5000, "inner"), batch(5001, "inner")].concat());
-        for (at, bit) in (8..PREFIX_LEN).chain([MAGIC_AT]).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+        for (at, bit) in
+            (8..PREFIX_LEN).chain([MAGIC_AT]).flat_map(|at| (0..8).map(move |bit| (at, bit)))
+        {
             let mut damaged = outer.clone();
             damaged[at] ^= 1 << bit;
             check(&[&a, &damaged, &c], &["batch 0", &format!("damage {}", outer.len()), "batch 2"]);
             check(&[&a, &damaged], &["batch 0", &format!("damage {} at end", outer.len())]);
-            check(&[&a, &damaged, &c[..30]], &["batch 0", &format!("damage {} at end", outer.len() + 30)]);
-            check(&[&a, &damaged, &[0; 500]], &["batch 0", &format!("damage {} at end", outer.len() + 500)]);
+            check(
+                &[&a, &damaged, &c[..30]],
+                &["batch 0", &format!("damage {} at end", outer.len() + 30)],
+            );
+            check(
+                &[&a, &damaged, &[0; 500]],
+                &["batch 0", &format!("damage {} at end", outer.len() + 500)],
+            );
         }
     }
 
@@ -499,7 +600,10 @@ mod tests {
         let mut long = batch(1, "b");
         long[9] ^= 1;
         let long_len = format!("damage {}", long.len());
-        check(&[&a, &long, &batch(7, "c"), &batch(8, "d")], &["batch 0", &long_len, "batch 7", "batch 8"]);
+        check(
+            &[&a, &long, &batch(7, "c"), &batch(8, "d")],
+            &["batch 0", &long_len, "batch 7", "batch 8"],
+        );
         long[HEADER_LEN] ^= 1;
         check(&[&a, &long, &batch(2, "c")], &["batch 0", &long_len, "batch 2"]);
     }
@@ -531,7 +635,10 @@ mod tests {
         let stated_len = u32::try_from(long.len() + c.len() + d.len() - 12).expect("small");
         long[8..12].copy_from_slice(&stated_len.to_be_bytes());
         for after in [&batch(9, "e")[..], &[]] {
-            assert_eq!(pieces(&[&a, &long, &c, &d, after]).get(2).map(String::as_str), Some("batch 7"));
+            assert_eq!(
+                pieces(&[&a, &long, &c, &d, after]).get(2).map(String::as_str),
+                Some("batch 7")
+            );
         }
     }
 
@@ -540,11 +647,18 @@ mod tests {
         let whole = [batch(0, "a"), batch(1, "b"), batch(2, "c"), batch(3, "d")].concat();
         let len = whole.len() / 4;
         // Skip the base offsets. The CRC does not cover them, so such a batch would still be valid.
-        for (at, bit) in (len..3 * len).filter(|at| at % len >= 8).flat_map(|at| (0..8).map(move |bit| (at, bit))) {
+        for (at, bit) in (len..3 * len)
+            .filter(|at| at % len >= 8)
+            .flat_map(|at| (0..8).map(move |bit| (at, bit)))
+        {
             let mut bytes = whole.clone();
             bytes[len + 9] ^= 1;
             bytes[at] ^= 1 << bit;
-            assert_eq!(pieces(&[&bytes]).last().map(String::as_str), Some("batch 3"), "bit {bit} of byte {at}");
+            assert_eq!(
+                pieces(&[&bytes]).last().map(String::as_str),
+                Some("batch 3"),
+                "bit {bit} of byte {at}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Verifies a partition offline: every batch is valid, offsets increase, and the indexes match the batches.
+//! Verifies a partition offline: every batch is valid, offsets increase, and the indexes match the
+//! batches.
 
 use std::fmt;
 use std::fs;
@@ -66,44 +67,72 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
     let mut transactions = Transactions::default();
     for (at, segment) in partition.segments.iter().enumerate() {
         let next = partition.segments.get(at + 1);
-        let batches = verify_segment(segment, next.map(|next| next.base), &mut transactions, &mut verified)?;
+        let batches =
+            verify_segment(segment, next.map(|next| next.base), &mut transactions, &mut verified)?;
         verify_index(segment, &batches, &mut verified)?;
         verify_time_index(segment, next, &batches, &mut verified)?;
-        // If the offset index is missing, as after an interrupted repair, recovery adds the missing entries to the transaction index. It
-        // keeps surplus entries, so only those are a problem then.
+        // If the offset index is missing, as after an interrupted repair, recovery adds the missing
+        // entries to the transaction index. It keeps surplus entries, so only those are a problem
+        // then.
         let is_kept = segment.path.with_extension("index").exists();
         if let Some(what) = transactions.check(&own_aborted(partition, segment)?, is_kept) {
-            verified.problems.push(Problem { file: segment.path.with_extension("txnindex"), position: None, what });
+            verified.problems.push(Problem {
+                file: segment.path.with_extension("txnindex"),
+                position: None,
+                what,
+            });
         }
     }
     verify_epochs(&partition.folder.join(LEADER_EPOCHS), &mut verified)?;
     for damage in audited {
         if verified.problems.iter().all(|known| known.file != damage.file) {
-            verified.problems.push(Problem { what: damage.to_string(), file: damage.file, position: None });
+            verified.problems.push(Problem {
+                what: damage.to_string(),
+                file: damage.file,
+                position: None,
+            });
         }
     }
     Ok(verified)
 }
 
-/// Verifies the checkpoints, the metadata log and `meta.properties` of a data directory. A file from a newer klog version is an error
-/// instead of a [`Problem`].
+/// Verifies the checkpoints, the metadata log and `meta.properties` of a data directory. A file
+/// from a newer klog version is an error instead of a [`Problem`].
 pub fn verify_data_folder(data: &Path) -> Result<Vec<Problem>, FolderError> {
     let problem = |error| match error {
-        FolderError::Malformed { path, what } => Ok(Problem { file: path, position: None, what: format!("not a valid {what}") }),
-        FolderError::Io { .. } | FolderError::Locked { .. } | FolderError::NoMaps { .. } => Err(error),
+        FolderError::Malformed { path, what } => {
+            Ok(Problem { file: path, position: None, what: format!("not a valid {what}") })
+        }
+        FolderError::Io { .. } | FolderError::Locked { .. } | FolderError::NoMaps { .. } => {
+            Err(error)
+        }
     };
-    audit_data_folder(data).into_iter().map(problem).chain(verify_metadata_log(data.join(QUORUM))).collect()
+    audit_data_folder(data)
+        .into_iter()
+        .map(problem)
+        .chain(verify_metadata_log(data.join(QUORUM)))
+        .collect()
 }
 
 fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
     let disk = path.is_dir().then(|| FolderDisk::open(&path).ok())??;
     let me = BrokerId::new(0)?;
     // Opening writes nothing.
-    match Quorum::open(disk, QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 }).err()? {
-        error @ (RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog) => {
+    match Quorum::open(
+        disk,
+        QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 },
+    )
+    .err()?
+    {
+        error @ (RaftError::Foreign { .. }
+        | RaftError::Damaged { .. }
+        | RaftError::NoSnapshot
+        | RaftError::NoLog) => {
             Some(Ok(Problem { file: path, position: None, what: error.to_string() }))
         }
-        RaftError::Io { error } if error.kind() == io::ErrorKind::Unsupported => Some(Err(FolderError::Io { path, source: error })),
+        RaftError::Io { error } if error.kind() == io::ErrorKind::Unsupported => {
+            Some(Err(FolderError::Io { path, source: error }))
+        }
         _ => None,
     }
 }
@@ -117,7 +146,8 @@ fn without_replaced(partition: &Partition) -> io::Result<Partition> {
             continue;
         }
         segments.push(segment.clone());
-        let covers = Offset::new(segment.base).is_some_and(|base| is_exchanging(&partition.folder, base));
+        let covers =
+            Offset::new(segment.base).is_some_and(|base| is_exchanging(&partition.folder, base));
         if let Some(next) = partition.segments.get(at + 1).filter(|_| covers) {
             scan_before(&segment.path, Some(next.base), |piece| {
                 if let Piece::Batch(batch) = piece {
@@ -129,13 +159,18 @@ fn without_replaced(partition: &Partition) -> io::Result<Partition> {
     Ok(Partition { segments, ..partition.clone() })
 }
 
-/// Returns the entries of a segment's transaction index. An entry is omitted if its marker is in a later segment that lists it too, which
-/// an interrupted compaction can cause.
+/// Returns the entries of a segment's transaction index. An entry is omitted if its marker is in a
+/// later segment that lists it too, which an interrupted compaction can cause.
 fn own_aborted(partition: &Partition, segment: &Segment) -> io::Result<Vec<Aborted>> {
     let mut own = Vec::new();
     for aborted in Aborted::listed(segment)? {
-        let later = partition.segments.iter().rfind(|other| other.base <= aborted.marker).filter(|other| other.base > segment.base);
-        if !later.map(Aborted::listed).transpose()?.is_some_and(|listed| listed.contains(&aborted)) {
+        let later = partition
+            .segments
+            .iter()
+            .rfind(|other| other.base <= aborted.marker)
+            .filter(|other| other.base > segment.base);
+        if !later.map(Aborted::listed).transpose()?.is_some_and(|listed| listed.contains(&aborted))
+        {
             own.push(aborted);
         }
     }
@@ -151,19 +186,30 @@ fn verify_segment(
     let mut batches: Vec<BatchSummary> = Vec::new();
     scan_before(&segment.path, next, |piece| {
         let mut report = |position: u64, what: String| {
-            verified.problems.push(Problem { file: segment.path.clone(), position: Some(position), what });
+            verified.problems.push(Problem {
+                file: segment.path.clone(),
+                position: Some(position),
+                what,
+            });
         };
         match piece {
             Piece::Room { .. } => {}
             Piece::Damage { position, bytes_len, why, at_end } => {
-                let after = if *at_end { "up to the end of the file" } else { "before the next batch" };
-                report(*position, format!("{bytes_len} bytes {after} are not a valid batch: {why}"));
+                let after =
+                    if *at_end { "up to the end of the file" } else { "before the next batch" };
+                report(
+                    *position,
+                    format!("{bytes_len} bytes {after} are not a valid batch: {why}"),
+                );
             }
             Piece::Batch(batch) => {
                 let header = batch.header();
                 transactions.observe(batch);
                 if next.is_some_and(|next| header.last_offset() >= next) {
-                    report(batch.position, format!("offset {} belongs in the next segment", header.last_offset()));
+                    report(
+                        batch.position,
+                        format!("offset {} belongs in the next segment", header.last_offset()),
+                    );
                 }
                 if let Err(error) = batch.records(|_, _, _| ControlFlow::Continue(())) {
                     report(batch.position, error.to_string());
@@ -185,7 +231,8 @@ fn verify_segment(
     Ok(batches)
 }
 
-/// Reads a file of fixed-size entries, ignoring preallocated zeros at its end. A missing file has no entries.
+/// Reads a file of fixed-size entries, ignoring preallocated zeros at its end. A missing file has
+/// no entries.
 pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
@@ -194,7 +241,8 @@ pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
     };
     // Kafka preallocates 10 MiB for an active segment's index, so skip the zeros a page at a time.
     let mut used = bytes.len();
-    while let Some(piece) = bytes[..used].last_chunk::<4096>().filter(|piece| **piece == [0; 4096]) {
+    while let Some(piece) = bytes[..used].last_chunk::<4096>().filter(|piece| **piece == [0; 4096])
+    {
         used -= piece.len();
     }
     // The last entry may itself end in zeros.
@@ -204,20 +252,34 @@ pub(super) fn entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
     Ok(whole[..end].to_vec())
 }
 
-/// Verifies the offset index. An entry has a batch's last offset relative to the base offset, and its position. Up to Kafka 3.8, the
-/// position may be that of an earlier batch from the same write.
-fn verify_index(segment: &Segment, batches: &[BatchSummary], verified: &mut Verified) -> io::Result<()> {
+/// Verifies the offset index. An entry has a batch's last offset relative to the base offset, and
+/// its position. Up to Kafka 3.8, the position may be that of an earlier batch from the same write.
+fn verify_index(
+    segment: &Segment,
+    batches: &[BatchSummary],
+    verified: &mut Verified,
+) -> io::Result<()> {
     let path = segment.path.with_extension("index");
     let mut last = None;
     for (at, [a, b, c, d, e, f, g, h]) in entries::<8>(&path)?.into_iter().enumerate() {
         let offset = segment.base.saturating_add(u32::from_be_bytes([a, b, c, d]).into());
         let position = u64::from(u32::from_be_bytes([e, f, g, h]));
-        let found = batches.binary_search_by_key(&position, |batch| batch.position).ok().and_then(|at| batches.get(at));
+        let found = batches
+            .binary_search_by_key(&position, |batch| batch.position)
+            .ok()
+            .and_then(|at| batches.get(at));
         let what = match (found, last.is_some_and(|last| offset <= last)) {
             (_, true) => format!("offset {offset} follows a larger one"),
-            (None, false) => format!("the entry for offset {offset} points to byte {position}, where no batch begins"),
-            (Some(batch), false) if !(batch.base..=batches.last().unwrap_or(batch).last).contains(&offset) => {
-                format!("the batch at byte {position} has offsets {} to {}, not {offset}", batch.base, batch.last)
+            (None, false) => format!(
+                "the entry for offset {offset} points to byte {position}, where no batch begins"
+            ),
+            (Some(batch), false)
+                if !(batch.base..=batches.last().unwrap_or(batch).last).contains(&offset) =>
+            {
+                format!(
+                    "the batch at byte {position} has offsets {} to {}, not {offset}",
+                    batch.base, batch.last
+                )
             }
             (Some(_), false) => {
                 last = Some(offset);
@@ -231,33 +293,52 @@ fn verify_index(segment: &Segment, batches: &[BatchSummary], verified: &mut Veri
 }
 
 /// Verifies the time index. An entry has a timestamp and its offset relative to the base offset.
-fn verify_time_index(segment: &Segment, next: Option<&Segment>, batches: &[BatchSummary], verified: &mut Verified) -> io::Result<()> {
+fn verify_time_index(
+    segment: &Segment,
+    next: Option<&Segment>,
+    batches: &[BatchSummary],
+    verified: &mut Verified,
+) -> io::Result<()> {
     let path = segment.path.with_extension("timeindex");
     let mut last: Option<(i64, i64)> = None;
     for (at, entry) in entries::<12>(&path)?.into_iter().enumerate() {
         let (time, offset) = entry.split_at(8);
         let time = time.try_into().map(i64::from_be_bytes).unwrap_or_default();
-        let offset = segment.base.saturating_add(offset.try_into().map(u32::from_be_bytes).map_or(0, i64::from));
+        let offset = segment
+            .base
+            .saturating_add(offset.try_into().map(u32::from_be_bytes).map_or(0, i64::from));
         let what = match last {
             Some((last_time, last_offset)) if time < last_time || offset < last_offset => {
                 format!("timestamp {time} at offset {offset} follows {last_time} at {last_offset}")
             }
-            _ if next.is_some_and(|next| offset >= next.base) => format!("offset {offset} belongs in the next segment"),
+            _ if next.is_some_and(|next| offset >= next.base) => {
+                format!("offset {offset} belongs in the next segment")
+            }
             Some(_) | None => {
                 last = Some((time, offset));
                 continue;
             }
         };
-        verified.problems.push(Problem { file: path.clone(), position: Some(at as u64 * 12), what });
+        verified.problems.push(Problem {
+            file: path.clone(),
+            position: Some(at as u64 * 12),
+            what,
+        });
         return Ok(());
     }
-    // A closed segment's index must end with the largest timestamp, which retention uses. There are two exceptions: an empty next segment
-    // may be from an unfinished roll, and an entry cannot refer to a batch 2³² offsets past the base.
-    let is_closed = next.map(|next| fs::metadata(&next.path)).transpose()?.is_some_and(|next| next.len() > 0);
-    let is_near = batches.last().is_some_and(|batch| u32::try_from(batch.last.saturating_sub(segment.base)).is_ok());
+    // A closed segment's index must end with the largest timestamp, which retention uses. There are
+    // two exceptions: an empty next segment may be from an unfinished roll, and an entry cannot
+    // refer to a batch 2³² offsets past the base.
+    let is_closed =
+        next.map(|next| fs::metadata(&next.path)).transpose()?.is_some_and(|next| next.len() > 0);
+    let is_near = batches
+        .last()
+        .is_some_and(|batch| u32::try_from(batch.last.saturating_sub(segment.base)).is_ok());
     let largest = batches.iter().map(|batch| batch.time).max().filter(|time| *time > 0);
     let indexed = last.map(|(time, _)| time);
-    if let Some(largest) = largest.filter(|_| is_closed && is_near && path.exists() && largest != indexed) {
+    if let Some(largest) =
+        largest.filter(|_| is_closed && is_near && path.exists() && largest != indexed)
+    {
         verified.problems.push(Problem {
             file: path,
             position: None,
@@ -267,7 +348,8 @@ fn verify_time_index(segment: &Segment, next: Option<&Segment>, batches: &[Batch
     Ok(())
 }
 
-/// Verifies the leader epoch checkpoint: after the version and count lines, `EPOCH START` lines must ascend.
+/// Verifies the leader epoch checkpoint: after the version and count lines, `EPOCH START` lines
+/// must ascend.
 fn verify_epochs(path: &Path, verified: &mut Verified) -> io::Result<()> {
     let text = match fs::read(path) {
         Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
@@ -276,7 +358,9 @@ fn verify_epochs(path: &Path, verified: &mut Verified) -> io::Result<()> {
     };
     let mut last: Option<(i32, i64)> = None;
     for line in text.lines().skip(2) {
-        let read = line.split_once(' ').and_then(|(epoch, start)| Some((epoch.parse().ok()?, start.parse().ok()?)));
+        let read = line
+            .split_once(' ')
+            .and_then(|(epoch, start)| Some((epoch.parse().ok()?, start.parse().ok()?)));
         let what = match (read, last) {
             (None, _) => format!("invalid entry '{line}': expected an epoch and an offset"),
             (Some((epoch, start)), Some(before)) if epoch <= before.0 || start < before.1 => {
@@ -302,7 +386,13 @@ mod tests {
         let mut found = Vec::new();
         crate::log::tests::valid_states::each(|what, dir| {
             let partitions = super::super::partitions(dir).expect("reads");
-            found.extend(verify(&partitions[0]).expect("reads").problems.iter().map(|problem| format!("{what}: {problem}")));
+            found.extend(
+                verify(&partitions[0])
+                    .expect("reads")
+                    .problems
+                    .iter()
+                    .map(|problem| format!("{what}: {problem}")),
+            );
         });
         assert_eq!(found, [""; 0]);
     }
@@ -316,6 +406,9 @@ mod tests {
             let _ = fs::remove_dir_all(partitions[0].folder.join(crate::log::COMPACTING));
             found.extend(verify(&partitions[0]).expect("reads").problems);
         });
-        assert!(found.iter().any(|problem| problem.what.contains("belongs in the next segment")), "{found:?}");
+        assert!(
+            found.iter().any(|problem| problem.what.contains("belongs in the next segment")),
+            "{found:?}"
+        );
     }
 }

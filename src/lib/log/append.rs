@@ -1,4 +1,5 @@
-//! Appends batches to the active segment, rolls it when it is full, and updates the indexes, leader epochs and producer state.
+//! Appends batches to the active segment, rolls it when it is full, and updates the indexes, leader
+//! epochs and producer state.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io;
@@ -17,7 +18,9 @@ use super::{AppendError, Log, TxnProof, ValidBatch};
 use crate::os::{Appender, DESCRIPTORS, PrefaultJob, write_file};
 use crate::types::files::LEADER_EPOCHS;
 use crate::types::{LeaderEpoch, Offset, RecordCount, WallMs};
-use crate::wire::records::{BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, split_batches};
+use crate::wire::records::{
+    BatchHeader, BatchView, ControlType, HEADER_LEN, RecordError, split_batches,
+};
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,18 +31,23 @@ pub struct Appended {
     pub last: Offset,
     /// The timestamp of all its records, if the topic uses `LogAppendTime`.
     pub append_time: Option<WallMs>,
-    /// Whether the batch was a producer's retry and was already in the log. The offsets are those of the original.
+    /// Whether the batch was a producer's retry and was already in the log. The offsets are those
+    /// of the original.
     pub duplicate: bool,
 }
 
-/// Length of the header prefix that the leader rewrites: base offset, batch length and leader epoch.
+/// Length of the header prefix that the leader rewrites: base offset, batch length and leader
+/// epoch.
 const STAMP_LEN: usize = 16;
-/// Smaller batches are written immediately, because copying them into the mapped window is cheaper than buffering them.
+/// Smaller batches are written immediately, because copying them into the mapped window is cheaper
+/// than buffering them.
 const BUFFERED_BATCH_BYTES_MIN: usize = 4 << 10;
-/// Maximum size of the append buffer. The source and destination of the copy should still be in the CPU cache.
+/// Maximum size of the append buffer. The source and destination of the copy should still be in the
+/// CPU cache.
 const BUFFERED_BYTES_MAX: u64 = 256 << 10;
 
-/// Batches that were assigned offsets but are not yet written, so that pipelined requests share one write.
+/// Batches that were assigned offsets but are not yet written, so that pipelined requests share one
+/// write.
 #[derive(Debug, Default)]
 pub(super) struct AppendBuffer {
     batches: Vec<BufferedBatch>,
@@ -57,14 +65,26 @@ struct BufferedBatch {
 
 impl Log {
     /// Appends a validated batch at the log end offset, and stamps it with the leader's `epoch`.
-    pub fn append_as_leader(&mut self, batch: &ValidBatch, epoch: LeaderEpoch, now: WallMs) -> Result<Appended, AppendError> {
+    pub fn append_as_leader(
+        &mut self,
+        batch: &ValidBatch,
+        epoch: LeaderEpoch,
+        now: WallMs,
+    ) -> Result<Appended, AppendError> {
         self.append_next(batch, epoch, now, false)
     }
 
-    /// Like [`Log::append_as_leader`], but may buffer the batch so that it is written together with the following ones.
+    /// Like [`Log::append_as_leader`], but may buffer the batch so that it is written together with
+    /// the following ones.
     ///
-    /// Call [`Log::write_buffered`] before using the log for anything else. Disk space is allocated now, so a full disk fails this call.
-    pub fn append_buffered(&mut self, batch: &ValidBatch, epoch: LeaderEpoch, now: WallMs) -> Result<Appended, AppendError> {
+    /// Call [`Log::write_buffered`] before using the log for anything else. Disk space is allocated
+    /// now, so a full disk fails this call.
+    pub fn append_buffered(
+        &mut self,
+        batch: &ValidBatch,
+        epoch: LeaderEpoch,
+        now: WallMs,
+    ) -> Result<Appended, AppendError> {
         self.append_next(batch, epoch, now, true)
     }
 
@@ -89,14 +109,20 @@ impl Log {
 
     /// Writes the buffered batches.
     ///
-    /// Their space is already allocated, so only a failing disk causes an error. That poisons the log, because their offsets are assigned.
+    /// Their space is already allocated, so only a failing disk causes an error. That poisons the
+    /// log, because their offsets are assigned.
     pub fn write_buffered(&mut self) -> io::Result<()> {
         if !self.has_buffered() {
             return Ok(());
         }
         let AppendBuffer { mut batches, .. } = std::mem::take(&mut self.buffer);
-        let parts: Vec<&[u8]> = batches.iter().flat_map(|batch| [&batch.stamp[..], after_stamp(&batch.header, &batch.bytes)]).collect();
-        if let Err(error) = self.open_appender().and_then(|appender| appender.append_reserved(&parts)) {
+        let parts: Vec<&[u8]> = batches
+            .iter()
+            .flat_map(|batch| [&batch.stamp[..], after_stamp(&batch.header, &batch.bytes)])
+            .collect();
+        if let Err(error) =
+            self.open_appender().and_then(|appender| appender.append_reserved(&parts))
+        {
             self.set_poisoned(&error);
             return Err(error);
         }
@@ -111,32 +137,57 @@ impl Log {
         Ok(())
     }
 
-    fn append_next(&mut self, batch: &ValidBatch, epoch: LeaderEpoch, now: WallMs, may_buffer: bool) -> Result<Appended, AppendError> {
+    fn append_next(
+        &mut self,
+        batch: &ValidBatch,
+        epoch: LeaderEpoch,
+        now: WallMs,
+        may_buffer: bool,
+    ) -> Result<Appended, AppendError> {
         self.finish_truncation(now)?;
         let marker = marker_of(&batch.header, &batch.bytes);
-        let origin = if batch.header.base_sequence < 0 { Origin::Coordinator } else { Origin::Client };
-        if self.producers.ended_with_sequence(&batch.header).is_some_and(|at| self.may_be_aborted(&batch.header, at)) {
-            return Err(AppendError::SequenceAborted { producer_id: batch.header.producer_id, sequence: batch.header.base_sequence });
+        let origin =
+            if batch.header.base_sequence < 0 { Origin::Coordinator } else { Origin::Client };
+        if self
+            .producers
+            .ended_with_sequence(&batch.header)
+            .is_some_and(|at| self.may_be_aborted(&batch.header, at))
+        {
+            return Err(AppendError::SequenceAborted {
+                producer_id: batch.header.producer_id,
+                sequence: batch.header.base_sequence,
+            });
         }
-        let verdict = match self.producers.check(&batch.header, marker, origin, self.txn_evidence(batch)) {
-            Err(AppendError::OutOfOrderSequence { .. })
-                if self.config.topic.compact
-                    && self.producers.may_have_compacted_gap(&batch.header, now, self.config.producer_expiry_ms) =>
-            {
-                Verdict::Append
-            }
-            checked => checked?,
-        };
+        let verdict =
+            match self.producers.check(&batch.header, marker, origin, self.txn_evidence(batch)) {
+                Err(AppendError::OutOfOrderSequence { .. })
+                    if self.config.topic.compact
+                        && self.producers.may_have_compacted_gap(
+                            &batch.header,
+                            now,
+                            self.config.producer_expiry_ms,
+                        ) =>
+                {
+                    Verdict::Append
+                }
+                checked => checked?,
+            };
         match verdict {
             Verdict::Duplicate(known) => {
                 // Report the timestamp of the original append.
                 let append_time = batch.append_time.map(|_| WallMs(known.timestamp));
-                return Ok(Appended { first: known.first(), last: known.last, append_time, duplicate: true });
+                return Ok(Appended {
+                    first: known.first(),
+                    last: known.last,
+                    append_time,
+                    duplicate: true,
+                });
             }
             Verdict::Append => (),
         }
         let first = self.end;
-        let header = BatchHeader { base_offset: first.get(), leader_epoch: epoch.get(), ..batch.header };
+        let header =
+            BatchHeader { base_offset: first.get(), leader_epoch: epoch.get(), ..batch.header };
         // A buffered batch keeps its file open until all partitions of the connection are written.
         if may_buffer && !DESCRIPTORS.are_short() {
             self.buffer_batch(header, &batch.bytes, marker, now)?;
@@ -148,18 +199,21 @@ impl Log {
         Ok(Appended { first, last, append_time: batch.append_time, duplicate: false })
     }
 
-    /// Returns whether the batch's producer is known, and the batch is either its next one or a duplicate. A preceding batch that was
-    /// aborted does not count.
+    /// Returns whether the batch's producer is known, and the batch is either its next one or a
+    /// duplicate. A preceding batch that was aborted does not count.
     pub fn is_in_sequence(&self, batch: &BatchHeader) -> bool {
-        self.producers.is_in_sequence(batch) && !self.producers.ended_last(batch).is_some_and(|at| self.may_be_aborted(batch, at))
+        self.producers.is_in_sequence(batch)
+            && !self.producers.ended_last(batch).is_some_and(|at| self.may_be_aborted(batch, at))
     }
 
     /// Returns whether the producer's record at offset `at` was aborted, or is too old to tell.
     ///
-    /// librdkafka reuses the sequence numbers of batches that it aborted without a response. Kafka treats the new records as duplicates,
-    /// and so commits them without storing them.
+    /// librdkafka reuses the sequence numbers of batches that it aborted without a response. Kafka
+    /// treats the new records as duplicates, and so commits them without storing them.
     fn may_be_aborted(&self, batch: &BatchHeader, at: Offset) -> bool {
-        let is_unaffected = |aborted: Vec<AbortedTxn>| aborted.iter().all(|txn| txn.producer_id != batch.producer_id);
+        let is_unaffected = |aborted: Vec<AbortedTxn>| {
+            aborted.iter().all(|txn| txn.producer_id != batch.producer_id)
+        };
         at < self.first_base() || !self.aborted(at, at.next()).is_ok_and(is_unaffected)
     }
 
@@ -168,21 +222,35 @@ impl Log {
             TxnProof::Trusted => TxnEvidence::Trusted,
             TxnProof::RaisedEpoch => TxnEvidence::RaisedEpoch,
             TxnProof::OpenHere => TxnEvidence::OpenOrVerified(None),
-            TxnProof::Verified(guard) => TxnEvidence::OpenOrVerified(self.verifications.get(batch.header.producer_id, guard)),
+            TxnProof::Verified(guard) => {
+                TxnEvidence::OpenOrVerified(self.verifications.get(batch.header.producer_id, guard))
+            }
         }
     }
 
-    /// Appends batches fetched from the leader, keeping their offsets and epochs. Compaction may have left offset gaps.
+    /// Appends batches fetched from the leader, keeping their offsets and epochs. Compaction may
+    /// have left offset gaps.
     ///
-    /// The batches before an invalid one stay in the log, and an incomplete last batch is ignored. The CRC covers neither the base offset
-    /// nor the epoch, so a batch is also invalid if its epoch is newer than `leader` or if it skips ahead and overlaps the next batch.
-    pub fn append_as_follower(&mut self, batches: &[u8], leader: LeaderEpoch, now: WallMs) -> Result<(), AppendError> {
+    /// The batches before an invalid one stay in the log, and an incomplete last batch is ignored.
+    /// The CRC covers neither the base offset nor the epoch, so a batch is also invalid if its
+    /// epoch is newer than `leader` or if it skips ahead and overlaps the next batch.
+    pub fn append_as_follower(
+        &mut self,
+        batches: &[u8],
+        leader: LeaderEpoch,
+        now: WallMs,
+    ) -> Result<(), AppendError> {
         let appended = self.append_as_follower_each(batches, leader, now);
         self.release_files_if_scarce(self.end);
         appended
     }
 
-    fn append_as_follower_each(&mut self, batches: &[u8], leader: LeaderEpoch, now: WallMs) -> Result<(), AppendError> {
+    fn append_as_follower_each(
+        &mut self,
+        batches: &[u8],
+        leader: LeaderEpoch,
+        now: WallMs,
+    ) -> Result<(), AppendError> {
         self.finish_truncation(now)?;
         let mut batches = split_batches(batches).peekable();
         while let Some(batch) = batches.next() {
@@ -194,7 +262,8 @@ impl Log {
             let header = batch.header();
             let first = header.base_offset;
             let last = header.last_offset();
-            let skips_ahead = first > self.end.get() && matches!(batches.peek(), Some(Ok(next)) if next.header().base_offset <= last);
+            let skips_ahead = first > self.end.get()
+                && matches!(batches.peek(), Some(Ok(next)) if next.header().base_offset <= last);
             if first < 0 || last < first || skips_ahead || header.leader_epoch > leader.get() {
                 return Err(AppendError::NotNext { first, end: self.end });
             }
@@ -208,8 +277,9 @@ impl Log {
         Ok(())
     }
 
-    /// Appends a batch that contains the start offset of this empty log, because DeleteRecords ended inside it. The segment is recreated at
-    /// the batch's base offset (Kafka's `doAppendRecordsToFollowerOrFutureReplica`).
+    /// Appends a batch that contains the start offset of this empty log, because DeleteRecords
+    /// ended inside it. The segment is recreated at the batch's base offset (Kafka's
+    /// `doAppendRecordsToFollowerOrFutureReplica`).
     fn append_straddling_start(
         &mut self,
         header: &BatchHeader,
@@ -229,13 +299,21 @@ impl Log {
         Ok(())
     }
 
-    /// Returns a job that prepares the active segment's next mapped window, if one is due. Run it without the partition lock.
+    /// Returns a job that prepares the active segment's next mapped window, if one is due. Run it
+    /// without the partition lock.
     pub fn prefault_job(&mut self) -> Option<PrefaultJob> {
         self.appender.as_mut().and_then(Appender::prefault_job)
     }
 
-    /// Writes one batch with the given `header`. The first [`STAMP_LEN`] bytes of `bytes` are replaced.
-    fn append(&mut self, header: &BatchHeader, bytes: &[u8], marker: Option<Marker>, now: WallMs) -> Result<(), AppendError> {
+    /// Writes one batch with the given `header`. The first [`STAMP_LEN`] bytes of `bytes` are
+    /// replaced.
+    fn append(
+        &mut self,
+        header: &BatchHeader,
+        bytes: &[u8],
+        marker: Option<Marker>,
+        now: WallMs,
+    ) -> Result<(), AppendError> {
         assert!(header.base_offset >= self.end.get(), "offsets only grow");
         self.write_buffered()?;
         if self.is_poisoned() {
@@ -251,7 +329,11 @@ impl Log {
             self.integrity.dense_from = None;
         }
         let epochs = self.checkpoint_new_epoch(header)?;
-        let appender = if Appender::allocates_for(header.total_len()) { self.appender_with_space(now)? } else { self.open_appender()? };
+        let appender = if Appender::allocates_for(header.total_len()) {
+            self.appender_with_space(now)?
+        } else {
+            self.open_appender()?
+        };
         appender.append(&[&stamp(header), after_stamp(header, bytes)])?;
         let dir = Arc::clone(&self.dir);
         let interval = self.config.topic.index_interval_bytes;
@@ -261,26 +343,45 @@ impl Log {
         Ok(())
     }
 
-    fn buffer_batch(&mut self, header: BatchHeader, bytes: &Bytes, marker: Option<Marker>, now: WallMs) -> Result<(), AppendError> {
+    fn buffer_batch(
+        &mut self,
+        header: BatchHeader,
+        bytes: &Bytes,
+        marker: Option<Marker>,
+        now: WallMs,
+    ) -> Result<(), AppendError> {
         let bytes_len = header.total_len() as u64;
         if self.buffer.bytes_len + bytes_len > BUFFERED_BYTES_MAX {
             self.write_buffered()?;
         }
         let small = header.total_len() < BUFFERED_BATCH_BYTES_MIN && !self.has_buffered();
-        if self.is_poisoned() || small || bytes_len > BUFFERED_BYTES_MAX || self.should_roll(&header, last_of(&header), now) {
+        if self.is_poisoned()
+            || small
+            || bytes_len > BUFFERED_BYTES_MAX
+            || self.should_roll(&header, last_of(&header), now)
+        {
             return self.append(&header, bytes, marker, now);
         }
         let ahead = self.buffer.bytes_len + bytes_len;
         self.appender_with_space(now)?.reserve(ahead)?;
         let epochs = self.checkpoint_new_epoch(&header)?;
         self.buffer.bytes_len = ahead;
-        self.buffer.batches.push(BufferedBatch { header, stamp: stamp(&header), bytes: bytes.clone() });
+        self.buffer.batches.push(BufferedBatch {
+            header,
+            stamp: stamp(&header),
+            bytes: bytes.clone(),
+        });
         self.record_append(&header, epochs, marker);
         Ok(())
     }
 
     /// Updates the in-memory state for a batch that was written or buffered.
-    fn record_append(&mut self, header: &BatchHeader, epochs: Option<Epochs>, marker: Option<Marker>) {
+    fn record_append(
+        &mut self,
+        header: &BatchHeader,
+        epochs: Option<Epochs>,
+        marker: Option<Marker>,
+    ) {
         if let Some(epochs) = epochs {
             self.epochs = epochs;
             self.integrity.is_manifest_stale = true;
@@ -308,7 +409,11 @@ impl Log {
     fn check_lengths(&mut self) {
         self.suspect_if_truncated();
         let appended = self.appender.as_ref().map(Appender::end);
-        assert_eq!(appended, Some(self.active().bytes_len), "the appender and the segment have the same length");
+        assert_eq!(
+            appended,
+            Some(self.active().bytes_len),
+            "the appender and the segment have the same length"
+        );
     }
 
     /// Kafka's `LogSegment.shouldRoll`.
@@ -329,8 +434,9 @@ impl Log {
                 || active.is_full_for(last, self.buffer.batches.len(), topic.segment_index_bytes))
     }
 
-    /// Returns how much earlier than `segment.ms` the active segment rolls, so that partitions do not all roll at once. Unlike Kafka's
-    /// `LogConfig.randomSegmentJitter`, the value survives a restart.
+    /// Returns how much earlier than `segment.ms` the active segment rolls, so that partitions do
+    /// not all roll at once. Unlike Kafka's `LogConfig.randomSegmentJitter`, the value survives a
+    /// restart.
     fn roll_jitter_ms(&self) -> i64 {
         let topic = &self.config.topic;
         let jitter_max = topic.segment_jitter_ms.min(topic.age_ms_max());
@@ -342,13 +448,19 @@ impl Log {
         (hasher.finish() >> 1).cast_signed() % jitter_max
     }
 
-    /// If the batch starts a new leader epoch, writes the epoch checkpoint and returns the updated epochs.
+    /// If the batch starts a new leader epoch, writes the epoch checkpoint and returns the updated
+    /// epochs.
     fn checkpoint_new_epoch(&mut self, header: &BatchHeader) -> io::Result<Option<Epochs>> {
-        let Some(epoch) = LeaderEpoch::new(header.leader_epoch).filter(|epoch| self.epochs.latest() < Some(*epoch)) else {
+        let Some(epoch) = LeaderEpoch::new(header.leader_epoch)
+            .filter(|epoch| self.epochs.latest() < Some(*epoch))
+        else {
             return Ok(None);
         };
         let mut epochs = self.epochs.clone();
-        epochs.assign(epoch, Offset::new(header.base_offset).expect("stored batches have valid offsets"));
+        epochs.assign(
+            epoch,
+            Offset::new(header.base_offset).expect("stored batches have valid offsets"),
+        );
         write_file(&self.dir.join(LEADER_EPOCHS), epochs.to_text().as_bytes())?;
         Ok(Some(epochs))
     }
@@ -359,15 +471,20 @@ impl Log {
             let file = Arc::clone(active.file(&self.dir)?);
             if file.bytes_len()? < active.bytes_len {
                 active.health.suspect();
-                return Err(io::Error::other("the segment file is shorter than expected: it was truncated or replaced externally"));
+                return Err(io::Error::other(
+                    "the segment file is shorter than expected: it was truncated or replaced \
+                     externally",
+                ));
             }
-            let appender = Appender::new(file, active.bytes_len, self.config.topic.segment_bytes.into());
+            let appender =
+                Appender::new(file, active.bytes_len, self.config.topic.segment_bytes.into());
             self.appender = Some(appender);
         }
         Ok(self.appender.as_mut().expect("opened above"))
     }
 
-    /// Returns the appender. If the active segment will be full soon, first allocates all of its disk space.
+    /// Returns the appender. If the active segment will be full soon, first allocates all of its
+    /// disk space.
     fn appender_with_space(&mut self, now: WallMs) -> io::Result<&mut Appender> {
         if self.fills_fast(now) {
             let full = self.full_len();
@@ -381,7 +498,8 @@ impl Log {
         let active = self.active_mut();
         let path = FileKind::TxnIndex.path(&dir, active.base);
         active.aborted.push(aborted.to_bytes(), || path.clone());
-        // The index may lag behind the log, so a failure is harmless. Aborts are rare enough to write each one immediately.
+        // The index may lag behind the log, so a failure is harmless. Aborts are rare enough to
+        // write each one immediately.
         let _ = active.aborted.write(&path);
     }
 
@@ -399,12 +517,19 @@ impl Log {
         }
         // If the marker file cannot be created, the next roll tries again.
         let base = self.active().base;
-        self.gapless_from = self.gapless_from.or_else(|| std::fs::File::create(FileKind::Gapless.path(&dir, base)).ok().map(|_| base));
+        self.gapless_from = self.gapless_from.or_else(|| {
+            std::fs::File::create(FileKind::Gapless.path(&dir, base)).ok().map(|_| base)
+        });
         let next = Segment::empty(self.end, now);
-        // Rename the spare last. It is not empty, so if the roll then failed, recovery would take it for a real segment.
-        let is_spare = self.spare_is_ready() && self.close_active(&dir).and_then(|()| self.use_spare()).is_ok();
-        // Otherwise create the new file first, so that the old segment stays active if the disk is full.
-        if !is_spare && let Err(error) = next.file(&dir).map(drop).and_then(|()| self.close_active(&dir)) {
+        // Rename the spare last. It is not empty, so if the roll then failed, recovery would take
+        // it for a real segment.
+        let is_spare = self.spare_is_ready()
+            && self.close_active(&dir).and_then(|()| self.use_spare()).is_ok();
+        // Otherwise create the new file first, so that the old segment stays active if the disk is
+        // full.
+        if !is_spare
+            && let Err(error) = next.file(&dir).map(drop).and_then(|()| self.close_active(&dir))
+        {
             // Later appends go to the old segment and would overlap this file's base offset.
             let _ = std::fs::remove_file(FileKind::Log.path(&dir, next.base));
             return Err(error);
@@ -418,16 +543,18 @@ impl Log {
         }
         self.release_files_if_scarce(base);
         if is_spare {
-            // The appender later frees the unused space. If it cannot be opened, the next append or recovery does that.
+            // The appender later frees the unused space. If it cannot be opened, the next append or
+            // recovery does that.
             let _ = self.open_appender();
         }
         Ok(())
     }
 
-    /// Deletes superseded producer snapshots. A snapshot at a segment's base offset stays until that segment is deleted or compacted. The
-    /// others only shorten recovery.
+    /// Deletes superseded producer snapshots. A snapshot at a segment's base offset stays until
+    /// that segment is deleted or compacted. The others only shorten recovery.
     pub(super) fn drop_snapshots(&self, old: impl IntoIterator<Item = Offset>) {
-        let begins_segment = |at: &Offset| self.segments.binary_search_by_key(at, |segment| segment.base).is_ok();
+        let begins_segment =
+            |at: &Offset| self.segments.binary_search_by_key(at, |segment| segment.base).is_ok();
         for at in old.into_iter().filter(|at| !begins_segment(at)) {
             // Recovery removes a leftover.
             let _ = std::fs::remove_file(FileKind::Snapshot.path(&self.dir, at));
@@ -439,16 +566,25 @@ impl Log {
         if self.active().health.damage.is_some() { Ok(()) } else { self.active_mut().seal(dir) }
     }
 
-    /// Writes a producer snapshot at the log end offset, unless the producer state is incomplete. It replaces any stale file of that name.
+    /// Writes a producer snapshot at the log end offset, unless the producer state is incomplete.
+    /// It replaces any stale file of that name.
     pub(super) fn take_snapshot(&mut self) -> io::Result<()> {
-        if self.snapshot_at != Some(self.end) && self.truncation == TruncationState::Idle && !self.integrity.has_partial_producers {
-            // Recovery does not look for aborted transactions before a snapshot, so their index must be written first.
+        if self.snapshot_at != Some(self.end)
+            && self.truncation == TruncationState::Idle
+            && !self.integrity.has_partial_producers
+        {
+            // Recovery does not look for aborted transactions before a snapshot, so their index
+            // must be written first.
             let aborted = FileKind::TxnIndex.path(&self.dir, self.active().base);
             self.active_mut().aborted.write(&aborted)?;
-            write_file(&FileKind::Snapshot.path(&self.dir, self.end), &snapshot::to_bytes(&self.producers))?;
+            write_file(
+                &FileKind::Snapshot.path(&self.dir, self.end),
+                &snapshot::to_bytes(&self.producers),
+            )?;
             let before = self.snapshot_at.replace(self.end);
             self.drop_snapshots(before);
-            // Recovery does not replay the aborts before a snapshot, so the manifest has to cover them.
+            // Recovery does not replay the aborts before a snapshot, so the manifest has to cover
+            // them.
             self.integrity.is_manifest_stale |= self.active().aborted.count() > 0;
         }
         self.bytes_since_snapshot = 0;
@@ -482,9 +618,10 @@ pub(super) fn marker_of(header: &BatchHeader, bytes: &[u8]) -> Option<Marker> {
     let record = decompressed.records().next()?.ok()?;
     let control = ControlType::from_key(record.key?)?;
     match control {
-        ControlType::Abort | ControlType::Commit => {
-            Some(Marker { control, coordinator_epoch: ControlType::coordinator_epoch(record.value?)? })
-        }
+        ControlType::Abort | ControlType::Commit => Some(Marker {
+            control,
+            coordinator_epoch: ControlType::coordinator_epoch(record.value?)?,
+        }),
         ControlType::Other(_) => None,
     }
 }

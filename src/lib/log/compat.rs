@@ -14,7 +14,12 @@ pub use super::{FlushResult as FlushedTo, RecoveryParams as OpenAs};
 impl Log {
     #[doc(hidden)]
     #[deprecated = "use `append_buffered`"]
-    pub fn gather_as_leader(&mut self, batch: &ValidBatch, epoch: LeaderEpoch, now: WallMs) -> Result<Appended, AppendError> {
+    pub fn gather_as_leader(
+        &mut self,
+        batch: &ValidBatch,
+        epoch: LeaderEpoch,
+        now: WallMs,
+    ) -> Result<Appended, AppendError> {
         self.append_buffered(batch, epoch, now)
     }
 

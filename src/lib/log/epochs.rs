@@ -1,11 +1,12 @@
 //! The leader epoch cache: the start offset of each leader epoch in a log.
 //!
-//! It is stored in Kafka's `leader-epoch-checkpoint` format: the version `0`, the number of entries, and a line `EPOCH START_OFFSET` for
-//! each.
+//! It is stored in Kafka's `leader-epoch-checkpoint` format: the version `0`, the number of
+//! entries, and a line `EPOCH START_OFFSET` for each.
 
 use crate::types::{LeaderEpoch, Offset};
 
-/// A log's leader epochs, oldest first. Both the epochs and their start offsets strictly increase (I5).
+/// A log's leader epochs, oldest first. Both the epochs and their start offsets strictly increase
+/// (I5).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Epochs {
     starts: Vec<(LeaderEpoch, Offset)>,
@@ -28,11 +29,13 @@ impl Epochs {
 
     /// Formats the checkpoint file.
     pub(super) fn to_text(&self) -> String {
-        let lines: String = self.starts.iter().map(|(epoch, start)| format!("{epoch} {start}\n")).collect();
+        let lines: String =
+            self.starts.iter().map(|(epoch, start)| format!("{epoch} {start}\n")).collect();
         format!("0\n{}\n{lines}", self.starts.len())
     }
 
-    /// Records that `epoch` starts at `start` if it is newer than all known epochs. Returns whether it was.
+    /// Records that `epoch` starts at `start` if it is newer than all known epochs. Returns whether
+    /// it was.
     pub(super) fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         let newer = self.latest().is_none_or(|latest| epoch > latest);
         if newer {
@@ -61,17 +64,27 @@ impl Epochs {
 
     /// Returns the first epoch start offset at or after `offset`.
     pub(super) fn start_from(&self, offset: Offset) -> Option<Offset> {
-        self.starts.get(self.starts.partition_point(|(_, start)| *start < offset)).map(|(_, start)| *start)
+        self.starts
+            .get(self.starts.partition_point(|(_, start)| *start < offset))
+            .map(|(_, start)| *start)
     }
 
-    /// Returns the highest epoch at or below `epoch`, and its end offset (Kafka's `LeaderEpochFileCache.endOffsetFor`).
-    pub(super) fn end_of(&self, epoch: LeaderEpoch, log_end: Offset) -> Option<(LeaderEpoch, Offset)> {
+    /// Returns the highest epoch at or below `epoch`, and its end offset (Kafka's
+    /// `LeaderEpochFileCache.endOffsetFor`).
+    pub(super) fn end_of(
+        &self,
+        epoch: LeaderEpoch,
+        log_end: Offset,
+    ) -> Option<(LeaderEpoch, Offset)> {
         if self.latest()? == epoch {
             return Some((epoch, log_end));
         }
         let higher = self.starts.partition_point(|(known, _)| *known <= epoch);
         let (_, end) = self.starts.get(higher)?;
-        let floor = higher.checked_sub(1).and_then(|i| self.starts.get(i)).map_or(epoch, |(known, _)| *known);
+        let floor = higher
+            .checked_sub(1)
+            .and_then(|i| self.starts.get(i))
+            .map_or(epoch, |(known, _)| *known);
         Some((floor, *end))
     }
 
@@ -82,7 +95,8 @@ impl Epochs {
         self.starts.len() < before
     }
 
-    /// Removes the epochs that end at or before the new log start offset. Returns whether anything changed.
+    /// Removes the epochs that end at or before the new log start offset. Returns whether anything
+    /// changed.
     pub(super) fn advance(&mut self, start: Offset) -> bool {
         let first = self.starts.partition_point(|(_, known)| *known <= start).saturating_sub(1);
         let mut changed = first > 0;
@@ -113,9 +127,20 @@ mod tests {
         let end_of = |n| epochs.end_of(epoch(n), offset(99)).map(|(e, o)| (e.get(), o.get()));
         assert_eq!(
             [1, 2, 3, 4, 6, 7, 8].map(end_of),
-            [Some((1, 10)), Some((2, 20)), Some((2, 20)), Some((4, 30)), Some((4, 30)), Some((7, 99)), None]
+            [
+                Some((1, 10)),
+                Some((2, 20)),
+                Some((2, 20)),
+                Some((4, 30)),
+                Some((4, 30)),
+                Some((7, 99)),
+                None
+            ]
         );
-        assert_eq!([9, 10, 19, 20, 1000].map(|n| epochs.at(offset(n)).map(LeaderEpoch::get)), [None, Some(2), Some(2), Some(4), Some(7)]);
+        assert_eq!(
+            [9, 10, 19, 20, 1000].map(|n| epochs.at(offset(n)).map(LeaderEpoch::get)),
+            [None, Some(2), Some(2), Some(4), Some(7)]
+        );
     }
 
     #[test]

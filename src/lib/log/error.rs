@@ -18,12 +18,15 @@ pub enum LogError {
         /// The underlying error.
         source: io::Error,
     },
-    /// An earlier write, flush or compaction swap failed. The state on disk is unknown, so the log is read-only until the broker restarts.
+    /// An earlier write, flush or compaction swap failed. The state on disk is unknown, so the log
+    /// is read-only until the broker restarts.
     #[error("the log is closed for writing after a disk failure, until the broker restarts")]
     Poisoned,
-    /// The log is corrupt in the middle, and truncating it there would lose records that no other replica has.
+    /// The log is corrupt in the middle, and truncating it there would lose records that no other
+    /// replica has.
     #[error(
-        "{} is damaged at byte {position}, and valid records follow: run 'klog log repair' to remove the damage and keep them",
+        "{} is damaged at byte {position}, and valid records follow: run 'klog log repair' to \
+         remove the damage and keep them",
         path.display()
     )]
     Damaged {
@@ -50,14 +53,20 @@ pub(super) fn io_at(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> LogEr
 
 /// The error for a file whose format version is above the `supported` one.
 pub(super) fn newer_version(found: u32, supported: u32) -> io::Error {
-    let message = format!("written by a newer version (format version {found}, this klog reads up to {supported}): upgrade klog");
+    let message = format!(
+        "written by a newer version (format version {found}, this klog reads up to {supported}): \
+         upgrade klog"
+    );
     io::Error::new(io::ErrorKind::Unsupported, message)
 }
 
-/// Fails if `version` is a format version above the `supported` one. Anything that is not a small number is left to the parser.
+/// Fails if `version` is a format version above the `supported` one. Anything that is not a small
+/// number is left to the parser.
 pub(super) fn check_version(version: Option<&str>, supported: u32) -> io::Result<()> {
     let found = version.and_then(|version| version.trim().parse::<u8>().ok()).map(u32::from);
-    found.filter(|found| *found > supported).map_or(Ok(()), |found| Err(newer_version(found, supported)))
+    found
+        .filter(|found| *found > supported)
+        .map_or(Ok(()), |found| Err(newer_version(found, supported)))
 }
 
 /// Why a batch was not appended. No part of it is in the log.
@@ -103,14 +112,19 @@ pub enum AppendError {
         /// The producer id.
         producer_id: i64,
     },
-    /// The batch's transaction is not open in this log, and its coordinator has not verified it (KIP-890).
+    /// The batch's transaction is not open in this log, and its coordinator has not verified it
+    /// (KIP-890).
     #[error("producer {producer_id} has no transaction open in this partition")]
     NoTransaction {
         /// The producer id.
         producer_id: i64,
     },
-    /// The marker belongs to an earlier transaction: the producer has already opened another in the marker's epoch (KIP-1228).
-    #[error("producer {producer_id}: a marker of epoch {epoch} cannot end a transaction of that same epoch")]
+    /// The marker belongs to an earlier transaction: the producer has already opened another in the
+    /// marker's epoch (KIP-1228).
+    #[error(
+        "producer {producer_id}: a marker of epoch {epoch} cannot end a transaction of that same \
+         epoch"
+    )]
     MarkerTooLate {
         /// The producer id.
         producer_id: i64,
@@ -154,7 +168,8 @@ pub enum ReadError {
     /// A file operation failed.
     #[error("the log cannot be read: {0}")]
     Io(#[from] io::Error),
-    /// The read needs data that is not in the page cache. The caller must load it without the partition lock and retry.
+    /// The read needs data that is not in the page cache. The caller must load it without the
+    /// partition lock and retry.
     #[error("the requested data is not in the page cache")]
     OnDisk(Uncached),
     /// A segment has no valid batch at a position that must have one.

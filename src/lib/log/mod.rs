@@ -1,7 +1,9 @@
-//! *Internal.* The storage of one partition, in Kafka's file formats: segments, indexes, producer state, recovery, retention and compaction.
+//! *Internal.* The storage of one partition, in Kafka's file formats: segments, indexes, producer
+//! state, recovery, retention and compaction.
 //!
-//! The caller holds the partition's lock and passes in the time. Leadership and the high watermark belong to [`crate::replica`]. Slow work
-//! is returned as a job to run without the lock: [`FlushJob`], [`CompactJob`], [`SpareJob`], [`crate::os::PrefaultJob`] and [`Removal`].
+//! The caller holds the partition's lock and passes in the time. Leadership and the high watermark
+//! belong to [`crate::replica`]. Slow work is returned as a job to run without the lock:
+//! [`FlushJob`], [`CompactJob`], [`SpareJob`], [`crate::os::PrefaultJob`] and [`Removal`].
 
 mod append;
 mod compaction;
@@ -34,9 +36,14 @@ pub use compaction::cleaner::{AbortedRanges, CleanRules, Cleaner, KeyOffsets, La
 pub use compaction::job::{COMPACTING, CompactJob, Compacted, is_exchanging};
 pub(crate) use compaction::removal_offset::RemovalBounds;
 pub use compat::*;
-pub use data_dir::{Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown, partition_of};
+pub use data_dir::{
+    Checkpoint, DataFolder, FolderError, FolderMeta, FoundPartition, Offsets, Shutdown,
+    partition_of,
+};
 pub use error::{AppendError, LogError, ReadError};
-pub(crate) use integrity::audit::{accept_loss, audit, audit_data_folder, empty_batch, has_recorded_damage, recorded_start};
+pub(crate) use integrity::audit::{
+    accept_loss, audit, audit_data_folder, empty_batch, has_recorded_damage, recorded_start,
+};
 pub(crate) use integrity::health::{DamageReport, RepairStage};
 pub(crate) use integrity::manifest::MANIFEST;
 pub(crate) use integrity::refetch::{PeerRead, RepairSource};
@@ -73,7 +80,8 @@ pub struct LogConfig {
 }
 
 impl LogConfig {
-    /// Returns the validation rules for produced batches. `zstd_allowed` depends on the version of the Produce request.
+    /// Returns the validation rules for produced batches. `zstd_allowed` depends on the version of
+    /// the Produce request.
     pub fn rules(&self, zstd_allowed: bool) -> ValidateRules {
         let topic = &self.topic;
         ValidateRules {
@@ -89,9 +97,14 @@ impl LogConfig {
             compression: match topic.compression {
                 Compression::Producer => None,
                 Compression::None => Some((records::Compression::None, None)),
-                Compression::Gzip { level } => Some((records::Compression::Gzip, level.and_then(|level| i32::try_from(level).ok()))),
+                Compression::Gzip { level } => Some((
+                    records::Compression::Gzip,
+                    level.and_then(|level| i32::try_from(level).ok()),
+                )),
                 Compression::Snappy => Some((records::Compression::Snappy, None)),
-                Compression::Lz4 { level } => Some((records::Compression::Lz4, i32::try_from(level).ok())),
+                Compression::Lz4 { level } => {
+                    Some((records::Compression::Lz4, i32::try_from(level).ok()))
+                }
                 Compression::Zstd { level } => Some((records::Compression::Zstd, Some(level))),
             },
             zstd_allowed,
@@ -186,8 +199,8 @@ impl Log {
         self.is_clock_trusted = is_trusted;
     }
 
-    /// Sets how far the modification times of files may be behind the time that the caller passes. They come from this machine's clock,
-    /// and are the age of records that have no timestamp.
+    /// Sets how far the modification times of files may be behind the time that the caller passes.
+    /// They come from this machine's clock, and are the age of records that have no timestamp.
     pub(crate) fn set_file_lag_ms(&mut self, lag_ms: i64) {
         self.file_lag_ms = lag_ms;
     }
@@ -207,10 +220,11 @@ impl Log {
         self.recovery_point
     }
 
-    /// Returns the offset below which all segments were flushed after they were closed. Checkpoint this as
-    /// [`RecoveryParams::recovery_point`].
+    /// Returns the offset below which all segments were flushed after they were closed. Checkpoint
+    /// this as [`RecoveryParams::recovery_point`].
     ///
-    /// Flushed records are not enough, because closing a segment also completes its indexes and removes its preallocated tail.
+    /// Flushed records are not enough, because closing a segment also completes its indexes and
+    /// removes its preallocated tail.
     pub fn sealed_end(&self) -> Offset {
         self.sealed_end
     }
@@ -230,8 +244,8 @@ impl Log {
         self.segments.len()
     }
 
-    /// Returns the first offset of the oldest transaction that has no marker below the high watermark. The last stable offset is the lower
-    /// of this and the high watermark.
+    /// Returns the first offset of the oldest transaction that has no marker below the high
+    /// watermark. The last stable offset is the lower of this and the high watermark.
     pub fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
         // The first records of an open transaction may have been deleted.
         self.producers.first_unstable(high_watermark).map(|first| first.max(self.start))

@@ -1,6 +1,7 @@
 //! Finds the file range for an offset, and the offset for a timestamp.
 //!
-//! A read returns a [`FileSlice`] and copies only batch headers. A timestamp lookup also reads the batch that contains the result.
+//! A read returns a [`FileSlice`] and copies only batch headers. A timestamp lookup also reads the
+//! batch that contains the result.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -26,7 +27,8 @@ pub struct TimedOffset {
     pub epoch: Option<LeaderEpoch>,
 }
 
-/// Whether a read may block on the disk. Blocking under the partition lock also blocks the producers.
+/// Whether a read may block on the disk. Blocking under the partition lock also blocks the
+/// producers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadFrom {
     /// Only the page cache. Missing data is reported as [`ReadError::OnDisk`].
@@ -36,8 +38,8 @@ pub enum ReadFrom {
 }
 
 impl ReadFrom {
-    /// Returns the source for a read that has loaded missing data `count` times. It eventually allows blocking, so that the read completes
-    /// even if memory pressure keeps evicting the data.
+    /// Returns the source for a read that has loaded missing data `count` times. It eventually
+    /// allows blocking, so that the read completes even if memory pressure keeps evicting the data.
     pub fn after_loads(count: u32) -> ReadFrom {
         if count < LOADS_MAX { ReadFrom::Memory } else { ReadFrom::Disk }
     }
@@ -56,19 +58,29 @@ pub struct ReadBounds {
     pub first_batch_always: bool,
     /// Whether to hide empty batches in a compacted log.
     ///
-    /// Compaction keeps an empty batch at the start of a leader epoch, for followers. Kafka does not, and kafka-go panics at two in a row.
-    /// A consumer's read therefore skips leading empty batches and stops at the end of an epoch. The last batch is returned even if it is
-    /// empty, so that the consumer advances.
+    /// Compaction keeps an empty batch at the start of a leader epoch, for followers. Kafka does
+    /// not, and kafka-go panics at two in a row. A consumer's read therefore skips leading empty
+    /// batches and stops at the end of an epoch. The last batch is returned even if it is empty, so
+    /// that the consumer advances.
     pub is_for_consumer: bool,
-    /// With [`ReadFrom::Memory`], a long read whose size limit falls into uncached data may stop at the preceding index entry.
+    /// With [`ReadFrom::Memory`], a long read whose size limit falls into uncached data may stop at
+    /// the preceding index entry.
     pub source: ReadFrom,
 }
 
 impl ReadBounds {
-    /// Returns the bounds for reading these offsets as they are stored, without a size limit and blocking if needed.
+    /// Returns the bounds for reading these offsets as they are stored, without a size limit and
+    /// blocking if needed.
     pub fn of(offsets: Range<Offset>) -> ReadBounds {
         let Range { start: from, end: upper } = offsets;
-        ReadBounds { from, upper, bytes_max: usize::MAX, first_batch_always: true, is_for_consumer: false, source: ReadFrom::Disk }
+        ReadBounds {
+            from,
+            upper,
+            bytes_max: usize::MAX,
+            first_batch_always: true,
+            is_for_consumer: false,
+            source: ReadFrom::Disk,
+        }
     }
 }
 
@@ -85,11 +97,23 @@ pub struct Batches {
 
 impl Log {
     /// A shorthand for [`Log::read_within`] that may block on the disk and returns only the slice.
-    pub fn read(&self, from: Offset, bytes_max: usize, upper: Offset, first_batch_always: bool) -> Result<Option<FileSlice>, ReadError> {
-        self.read_within(ReadBounds { bytes_max, first_batch_always, ..ReadBounds::of(from..upper) }).map(|batches| batches.slice)
+    pub fn read(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        upper: Offset,
+        first_batch_always: bool,
+    ) -> Result<Option<FileSlice>, ReadError> {
+        self.read_within(ReadBounds {
+            bytes_max,
+            first_batch_always,
+            ..ReadBounds::of(from..upper)
+        })
+        .map(|batches| batches.slice)
     }
 
-    /// Finds the batches within `bounds`. Fails with [`ReadError::OutOfRange`] if `from` is outside the log.
+    /// Finds the batches within `bounds`. Fails with [`ReadError::OutOfRange`] if `from` is outside
+    /// the log.
     pub fn read_within(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
         self.read_verified(bounds).inspect_err(|error| {
             if let ReadError::Io(error) = error {
@@ -116,7 +140,9 @@ impl Log {
             // A damaged header can hide the batch.
             let i = self.segment_of(from);
             if self.segments[i].health.is_unverified() {
-                let end = self.segments[i].find(from, &self.dir, source)?.map_or(self.segments[i].bytes_len, |found| found.end);
+                let end = self.segments[i]
+                    .find(from, &self.dir, source)?
+                    .map_or(self.segments[i].bytes_len, |found| found.end);
                 self.verify_read(from, i, 0..end, source)?;
             }
             return none(false);
@@ -125,15 +151,27 @@ impl Log {
         if bounds.is_for_consumer && (self.config.topic.compact || from < self.cleaned_to) {
             (i, first) = self.skip_empty((i, first), upper, source)?;
             from = from.max(first.base);
-            until = self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));
+            until =
+                self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));
         }
         let segment = &self.segments[i];
         let segment_end = self.segments.get(i + 1).map_or(self.end, |next| next.base);
-        let limit = if segment.health.is_unverified() { bytes_max.min(VERIFIED_BYTES_MAX) } else { bytes_max } as u64;
+        let limit = if segment.health.is_unverified() {
+            bytes_max.min(VERIFIED_BYTES_MAX)
+        } else {
+            bytes_max
+        } as u64;
         let (to, is_limited) = if let Some(damage) = &segment.health.damage {
             let run_end = damage.run_at(first.base).map_or(first.end, |run| run.bytes.end);
-            let headers = segment.headers(first.end, &self.dir)?.read_from(source).up_to(run_end).map_while(|entry| entry.ok()?.location());
-            let last = headers.take_while(|found| found.last < until && found.end - first.position <= limit).last().unwrap_or(first);
+            let headers = segment
+                .headers(first.end, &self.dir)?
+                .read_from(source)
+                .up_to(run_end)
+                .map_while(|entry| entry.ok()?.location());
+            let last = headers
+                .take_while(|found| found.last < until && found.end - first.position <= limit)
+                .last()
+                .unwrap_or(first);
             (last.end, last.last.next() < upper)
         } else if segment_end <= until && segment.bytes_len - first.position <= limit {
             (segment.bytes_len, false)
@@ -150,7 +188,11 @@ impl Log {
     }
 
     /// Returns the first batch that ends within these offsets, and the index of its segment.
-    pub(super) fn first_batch(&self, offsets: Range<Offset>, source: ReadFrom) -> Result<Option<(usize, BatchLocation)>, ReadError> {
+    pub(super) fn first_batch(
+        &self,
+        offsets: Range<Offset>,
+        source: ReadFrom,
+    ) -> Result<Option<(usize, BatchLocation)>, ReadError> {
         let segments = self.segments.iter().enumerate().skip(self.segment_of(offsets.start));
         for (i, segment) in segments.take_while(|(_, segment)| segment.base < offsets.end) {
             // Compaction may have removed the rest of this segment.
@@ -161,19 +203,33 @@ impl Log {
         Ok(None)
     }
 
-    /// Returns the first non-empty batch from `batch` on that is below `upper`, or else the last one examined.
-    fn skip_empty(&self, mut batch: (usize, BatchLocation), upper: Offset, source: ReadFrom) -> Result<(usize, BatchLocation), ReadError> {
+    /// Returns the first non-empty batch from `batch` on that is below `upper`, or else the last
+    /// one examined.
+    fn skip_empty(
+        &self,
+        mut batch: (usize, BatchLocation),
+        upper: Offset,
+        source: ReadFrom,
+    ) -> Result<(usize, BatchLocation), ReadError> {
         if !batch.1.is_empty() {
             return Ok(batch);
         }
         let first = batch.0;
         let mut position = batch.1.end;
         let mut left = EMPTY_BATCHES_SKIPPED_MAX;
-        for (i, segment) in
-            self.segments.iter().enumerate().skip(first).take_while(|(_, segment)| segment.base < upper && segment.health.damage.is_none())
+        for (i, segment) in self
+            .segments
+            .iter()
+            .enumerate()
+            .skip(first)
+            .take_while(|(_, segment)| segment.base < upper && segment.health.damage.is_none())
         {
-            for entry in segment.headers(std::mem::take(&mut position), &self.dir)?.read_from(source) {
-                let Some(found) = entry?.location().filter(|found| found.last < upper) else { return Ok(batch) };
+            for entry in
+                segment.headers(std::mem::take(&mut position), &self.dir)?.read_from(source)
+            {
+                let Some(found) = entry?.location().filter(|found| found.last < upper) else {
+                    return Ok(batch);
+                };
                 batch = (i, found);
                 left = left - 1;
                 if !found.is_empty() || left == 0 {
@@ -184,8 +240,8 @@ impl Log {
         Ok(batch)
     }
 
-    /// Returns the end position of the last batch that is below `upper` and within `bytes_max`, and whether `bytes_max` excluded a batch.
-    /// The first batch is always included.
+    /// Returns the end position of the last batch that is below `upper` and within `bytes_max`, and
+    /// whether `bytes_max` excluded a batch. The first batch is always included.
     fn read_end(
         &self,
         segment: &Segment,
@@ -197,10 +253,15 @@ impl Log {
         let limit = first.position.saturating_add(bytes_max).min(segment.bytes_len);
         let by_offset = segment.position_before(upper, &self.dir)?;
         let begin = segment.position_at_most(limit, &self.dir)?.min(by_offset).max(first.position);
-        // Reading the far end from disk first disables the kernel's readahead, and single-page reads cost five times the CPU. Stop at the
-        // index entry instead, which leaves little for the next read.
-        let is_long_with_more = begin >= first.position + LONG_READ_BYTES_MIN as u64 && begin < by_offset;
-        if source == ReadFrom::Memory && is_long_with_more && segment.file(&self.dir)?.is_uncached_at(begin) {
+        // Reading the far end from disk first disables the kernel's readahead, and single-page
+        // reads cost five times the CPU. Stop at the index entry instead, which leaves little for
+        // the next read.
+        let is_long_with_more =
+            begin >= first.position + LONG_READ_BYTES_MIN as u64 && begin < by_offset;
+        if source == ReadFrom::Memory
+            && is_long_with_more
+            && segment.file(&self.dir)?.is_uncached_at(begin)
+        {
             return Ok((begin, true));
         }
         let mut to = first.end.max(begin);
@@ -221,24 +282,41 @@ impl Log {
         Ok((to, is_limited))
     }
 
-    /// Finds the first record whose timestamp is at least `at`. Returns `None` if there is none, or if it is not below `upper`.
-    pub fn offset_for_time(&self, at: WallMs, upper: Offset, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
+    /// Finds the first record whose timestamp is at least `at`. Returns `None` if there is none, or
+    /// if it is not below `upper`.
+    pub fn offset_for_time(
+        &self,
+        at: WallMs,
+        upper: Offset,
+        source: ReadFrom,
+    ) -> Result<Option<TimedOffset>, ReadError> {
         for segment in &self.segments[self.segment_of(self.start)..] {
             if let Some(damage) = &segment.health.damage
-                && segment.cached_max_timestamp().is_none_or(|max_timestamp| max_timestamp.timestamp >= at.0)
+                && segment
+                    .cached_max_timestamp()
+                    .is_none_or(|max_timestamp| max_timestamp.timestamp >= at.0)
             {
                 return Err(segment.read_error(&damage.flaw));
             }
-            if segment.max_timestamp(&self.dir)?.is_none_or(|max_timestamp| max_timestamp.timestamp < at.0) {
+            if segment
+                .max_timestamp(&self.dir)?
+                .is_none_or(|max_timestamp| max_timestamp.timestamp < at.0)
+            {
                 continue;
             }
-            let from = segment.position_before_time(at, &self.dir, source)?.max(segment.position_before(self.start, &self.dir)?);
+            let from = segment
+                .position_before_time(at, &self.dir, source)?
+                .max(segment.position_before(self.start, &self.dir)?);
             for entry in segment.headers(from, &self.dir)?.read_from(source) {
                 let entry = entry?;
-                if entry.header.max_timestamp < at.0 || entry.header.last_offset() < self.start.get() {
+                if entry.header.max_timestamp < at.0
+                    || entry.header.last_offset() < self.start.get()
+                {
                     continue;
                 }
-                if let Some(found) = self.read_record(segment, &entry, source, |timestamp| timestamp >= at.0)? {
+                if let Some(found) =
+                    self.read_record(segment, &entry, source, |timestamp| timestamp >= at.0)?
+                {
                     return Ok(Some(found).filter(|found| found.offset < upper));
                 }
             }
@@ -246,11 +324,20 @@ impl Log {
         Ok(None)
     }
 
-    /// Finds the first record with the log's largest timestamp. Returns `None` if no record has a timestamp, or if it is not below `upper`.
-    pub fn offset_of_max_time(&self, upper: Offset, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
+    /// Finds the first record with the log's largest timestamp. Returns `None` if no record has a
+    /// timestamp, or if it is not below `upper`.
+    pub fn offset_of_max_time(
+        &self,
+        upper: Offset,
+        source: ReadFrom,
+    ) -> Result<Option<TimedOffset>, ReadError> {
         let mut candidates = Vec::new();
         for segment in &self.segments[self.segment_of(self.start)..] {
-            candidates.extend(segment.max_timestamp(&self.dir)?.map(|max_timestamp| (max_timestamp.timestamp, segment)));
+            candidates.extend(
+                segment
+                    .max_timestamp(&self.dir)?
+                    .map(|max_timestamp| (max_timestamp.timestamp, segment)),
+            );
         }
         candidates.sort_by_key(|(timestamp, _)| Reverse(*timestamp));
         let rank = |found: &TimedOffset| (found.timestamp, Reverse(found.offset));
@@ -275,9 +362,16 @@ impl Log {
     }
 
     /// Returns the largest timestamp among a segment's remaining records.
-    fn max_remaining_timestamp(&self, segment: &Segment, source: ReadFrom) -> Result<Option<i64>, ReadError> {
+    fn max_remaining_timestamp(
+        &self,
+        segment: &Segment,
+        source: ReadFrom,
+    ) -> Result<Option<i64>, ReadError> {
         let mut largest = None;
-        for entry in segment.headers(segment.position_before(self.start, &self.dir)?, &self.dir)?.read_from(source) {
+        for entry in segment
+            .headers(segment.position_before(self.start, &self.dir)?, &self.dir)?
+            .read_from(source)
+        {
             let entry = entry?;
             if entry.header.records_count == 0 {
                 continue;
@@ -296,12 +390,24 @@ impl Log {
     }
 
     /// Finds the first record that has `timestamp`, which must be the segment's largest.
-    fn first_with_timestamp(&self, segment: &Segment, timestamp: i64, source: ReadFrom) -> Result<Option<TimedOffset>, ReadError> {
-        for entry in segment.headers(segment.position_before_time(WallMs(timestamp), &self.dir, source)?, &self.dir)?.read_from(source) {
+    fn first_with_timestamp(
+        &self,
+        segment: &Segment,
+        timestamp: i64,
+        source: ReadFrom,
+    ) -> Result<Option<TimedOffset>, ReadError> {
+        for entry in segment
+            .headers(
+                segment.position_before_time(WallMs(timestamp), &self.dir, source)?,
+                &self.dir,
+            )?
+            .read_from(source)
+        {
             let entry = entry?;
             if entry.header.max_timestamp >= timestamp
                 && entry.header.last_offset() >= self.start.get()
-                && let Some(found) = self.read_record(segment, &entry, source, |t| t == timestamp)?
+                && let Some(found) =
+                    self.read_record(segment, &entry, source, |t| t == timestamp)?
             {
                 return Ok(Some(found));
             }
@@ -309,7 +415,8 @@ impl Log {
         Ok(None)
     }
 
-    /// Finds the first record of a batch that is not below the log start offset and whose timestamp satisfies `wanted`.
+    /// Finds the first record of a batch that is not below the log start offset and whose timestamp
+    /// satisfies `wanted`.
     fn read_record(
         &self,
         segment: &Segment,
@@ -317,22 +424,32 @@ impl Log {
         source: ReadFrom,
         mut wanted: impl FnMut(i64) -> bool,
     ) -> Result<Option<TimedOffset>, ReadError> {
-        let damaged = |source| ReadError::Damaged { segment: segment.base, position: entry.position, source };
+        let damaged =
+            |source| ReadError::Damaged { segment: segment.base, position: entry.position, source };
         let header = &entry.header;
         let epoch = LeaderEpoch::new(header.leader_epoch);
-        let timed = |offset: i64, timestamp| Offset::new(offset).map(|offset| TimedOffset { offset, timestamp, epoch });
+        let timed = |offset: i64, timestamp| {
+            Offset::new(offset).map(|offset| TimedOffset { offset, timestamp, epoch })
+        };
         // Compaction may have removed the first records.
-        let has_first = header.base_offset >= self.start.get() && header.last_offset_delta < header.records_count;
+        let has_first = header.base_offset >= self.start.get()
+            && header.last_offset_delta < header.records_count;
         if header.attributes.timestamp_type() == TimestampType::LogAppendTime && has_first {
-            return Ok(timed(header.base_offset, header.max_timestamp).filter(|_| wanted(header.max_timestamp)));
+            return Ok(timed(header.base_offset, header.max_timestamp)
+                .filter(|_| wanted(header.max_timestamp)));
         }
         let slice = segment.lease(entry.position, entry.end(), &self.dir)?;
         let bytes = match source {
-            ReadFrom::Memory => slice.to_vec_cached()?.ok_or(ReadError::OnDisk(Uncached::Slice(slice)))?,
+            ReadFrom::Memory => {
+                slice.to_vec_cached()?.ok_or(ReadError::OnDisk(Uncached::Slice(slice)))?
+            }
             ReadFrom::Disk => slice.to_vec()?,
         };
-        let batch = BatchView::first(&bytes).and_then(|batch| batch.check_crc().map(|()| batch)).inspect_err(|_| segment.health.suspect());
-        let decompressed = batch.and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
+        let batch = BatchView::first(&bytes)
+            .and_then(|batch| batch.check_crc().map(|()| batch))
+            .inspect_err(|_| segment.health.suspect());
+        let decompressed =
+            batch.and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
         for record in decompressed.records() {
             let record = record.map_err(damaged)?;
             let offset = decompressed.offset_of(&record);
@@ -344,14 +461,20 @@ impl Log {
         Ok(None)
     }
 
-    /// Returns the aborted transactions that overlap `slice`, which starts with the batch of `from` and ends below `upper`. The result may
-    /// include a few that start just after the slice.
-    pub fn aborted_in(&self, slice: &FileSlice, from: Offset, upper: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
+    /// Returns the aborted transactions that overlap `slice`, which starts with the batch of `from`
+    /// and ends below `upper`. The result may include a few that start just after the slice.
+    pub fn aborted_in(
+        &self,
+        slice: &FileSlice,
+        from: Offset,
+        upper: Offset,
+    ) -> Result<Vec<AbortedTxn>, ReadError> {
         let mut to = upper;
         for (i, segment) in self.segments.iter().enumerate().skip(self.segment_of(from)) {
             if Arc::ptr_eq(segment.file(&self.dir)?, &slice.file) {
                 let segment_end = self.segments.get(i + 1).map_or(self.end, |next| next.base);
-                let after = segment.offset_after(slice.position + slice.bytes_len as u64, &self.dir)?;
+                let after =
+                    segment.offset_after(slice.position + slice.bytes_len as u64, &self.dir)?;
                 to = to.min(after.unwrap_or(segment_end));
                 break;
             }
@@ -361,7 +484,8 @@ impl Log {
 
     /// Returns the aborted transactions that overlap `from..to`, ordered by their markers.
     ///
-    /// Each is listed once. Clients remove one entry per abort marker, so a duplicate would make them drop later committed records.
+    /// Each is listed once. Clients remove one entry per abort marker, so a duplicate would make
+    /// them drop later committed records.
     pub fn aborted(&self, from: Offset, to: Offset) -> Result<Vec<AbortedTxn>, ReadError> {
         let mut found: Vec<AbortedTxn> = Vec::new();
         for segment in &self.segments[self.segment_of(from)..] {
@@ -371,12 +495,22 @@ impl Log {
                 }
                 segment.read_error(&Flaw::Index(FileKind::TxnIndex))
             };
-            let is_wrong = segment.health.damage.as_ref().is_some_and(|damage| damage.flaw.file() == FileKind::TxnIndex);
-            if is_wrong || !segment.aborted.is_intact(|| FileKind::TxnIndex.path(&self.dir, segment.base))? {
+            let is_wrong = segment
+                .health
+                .damage
+                .as_ref()
+                .is_some_and(|damage| damage.flaw.file() == FileKind::TxnIndex);
+            if is_wrong
+                || !segment
+                    .aborted
+                    .is_intact(|| FileKind::TxnIndex.path(&self.dir, segment.base))?
+            {
                 return Err(damaged());
             }
-            let entries = segment.aborted.entries(|| FileKind::TxnIndex.path(&self.dir, segment.base))?;
-            let ended_before = entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
+            let entries =
+                segment.aborted.entries(|| FileKind::TxnIndex.path(&self.dir, segment.base))?;
+            let ended_before =
+                entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
             for i in ended_before..entries.count() {
                 let aborted = AbortedTxn::from_bytes(&entries.get(i).ok_or_else(damaged)?);
                 // An interrupted compaction can leave an entry in two files.

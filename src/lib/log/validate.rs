@@ -1,13 +1,13 @@
-//! Validates a produced batch and converts it to the topic's codec and timestamp type, like Kafka's `LogValidator` and
-//! `ProduceRequest.validateRecords`. This runs before the partition is locked.
+//! Validates a produced batch and converts it to the topic's codec and timestamp type, like Kafka's
+//! `LogValidator` and `ProduceRequest.validateRecords`. This runs before the partition is locked.
 
 use bytes::Bytes;
 
 use super::TxnProof;
 use crate::types::{WallMs, limits};
 use crate::wire::records::{
-    BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression, DecompressedBatch, HEADER_LEN, Header, PREFIX_LEN,
-    ProducerStamp, RecordError, TimestampType,
+    BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression, DecompressedBatch,
+    HEADER_LEN, Header, PREFIX_LEN, ProducerStamp, RecordError, TimestampType,
 };
 
 /// A topic's requirements for produced batches.
@@ -40,13 +40,15 @@ pub struct ValidBatch {
     pub header: BatchHeader,
     /// The timestamp that it was given, if the topic uses `LogAppendTime`.
     pub append_time: Option<WallMs>,
-    /// How the log checks that a transactional batch belongs to an ongoing transaction (KIP-890). A client's batch starts as
-    /// [`TxnProof::OpenHere`], and gets another value if the coordinator has to verify the transaction.
+    /// How the log checks that a transactional batch belongs to an ongoing transaction (KIP-890). A
+    /// client's batch starts as [`TxnProof::OpenHere`], and gets another value if the coordinator
+    /// has to verify the transaction.
     pub proof: TxnProof,
 }
 
 impl ValidBatch {
-    /// Wraps a batch that the broker built itself, such as a coordinator's records or a marker. Only the header is parsed.
+    /// Wraps a batch that the broker built itself, such as a coordinator's records or a marker.
+    /// Only the header is parsed.
     pub fn trusted(bytes: Bytes) -> Result<ValidBatch, RecordError> {
         let header = *BatchView::first(&bytes)?.header();
         Ok(ValidBatch { bytes, header, append_time: None, proof: TxnProof::Trusted })
@@ -78,7 +80,10 @@ pub enum InvalidBatch {
         base_offset: i64,
     },
     /// The record count does not match the last offset delta.
-    #[error("invalid record count {records_count} for a batch with last offset delta {last_offset_delta}")]
+    #[error(
+        "invalid record count {records_count} for a batch with last offset delta \
+         {last_offset_delta}"
+    )]
     Count {
         /// The record count in the header.
         records_count: i32,
@@ -128,7 +133,10 @@ pub enum InvalidBatch {
         indexes: Vec<i32>,
     },
     /// Timestamps are outside the topic's bounds, or the producer marked them as `LogAppendTime`.
-    #[error("record timestamps exceed message.timestamp.before.max.ms or message.timestamp.after.max.ms, or are not of type CreateTime")]
+    #[error(
+        "record timestamps exceed message.timestamp.before.max.ms or \
+         message.timestamp.after.max.ms, or are not of type CreateTime"
+    )]
     Timestamps {
         /// The indexes of the offending records in the batch.
         indexes: Vec<i32>,
@@ -136,10 +144,13 @@ pub enum InvalidBatch {
 }
 
 impl InvalidBatch {
-    /// A failed allocation. A `bytes_max` below the real size limit distinguishes it from a batch that is too large.
-    const OUT_OF_MEMORY: InvalidBatch = InvalidBatch::Malformed(RecordError::TooLarge { bytes_max: 0 });
+    /// A failed allocation. A `bytes_max` below the real size limit distinguishes it from a batch
+    /// that is too large.
+    const OUT_OF_MEMORY: InvalidBatch =
+        InvalidBatch::Malformed(RecordError::TooLarge { bytes_max: 0 });
 
-    /// Whether validation ran out of memory before it reached the size limit. The batch may be valid, so the producer should retry.
+    /// Whether validation ran out of memory before it reached the size limit. The batch may be
+    /// valid, so the producer should retry.
     pub(crate) fn is_out_of_memory(&self) -> bool {
         matches!(self, InvalidBatch::Malformed(RecordError::TooLarge { bytes_max }) if *bytes_max < limits::FRAME_BYTES_MAX)
     }
@@ -151,11 +162,16 @@ fn allocate(capacity: usize) -> Result<Vec<u8>, InvalidBatch> {
     Ok(buffer)
 }
 
-/// Validates the records that a producer sent for one partition. The decompressed size is limited to the default maximum request size.
+/// Validates the records that a producer sent for one partition. The decompressed size is limited
+/// to the default maximum request size.
 ///
-/// It renumbers the offset deltas from 0, corrects the max timestamp, applies the topic's codec, and stamps `now` on a `LogAppendTime`
-/// topic. A batch that needs none of that is not copied.
-pub fn validate(records: &Bytes, rules: &ValidateRules, now: WallMs) -> Result<ValidBatch, InvalidBatch> {
+/// It renumbers the offset deltas from 0, corrects the max timestamp, applies the topic's codec,
+/// and stamps `now` on a `LogAppendTime` topic. A batch that needs none of that is not copied.
+pub fn validate(
+    records: &Bytes,
+    rules: &ValidateRules,
+    now: WallMs,
+) -> Result<ValidBatch, InvalidBatch> {
     let valid = validate_within(records, rules, now, usize::MAX)?;
     Ok(valid.expect("the work limit is unbounded"))
 }
@@ -163,8 +179,9 @@ pub fn validate(records: &Bytes, rules: &ValidateRules, now: WallMs) -> Result<V
 /// The cost of compressing a byte with gzip or zstd at high levels, relative to decompressing one.
 const SLOW_COMPRESSION_FACTOR: usize = 64;
 
-/// Like [`validate`], but returns `None` if that costs more than decompressing `work_bytes_max` bytes, so that the caller can use a thread
-/// pool. A few kilobytes can expand to 100 MB. A batch that needs no decompression or rebuilding is always validated.
+/// Like [`validate`], but returns `None` if that costs more than decompressing `work_bytes_max`
+/// bytes, so that the caller can use a thread pool. A few kilobytes can expand to 100 MB. A batch
+/// that needs no decompression or rebuilding is always validated.
 pub fn validate_within(
     records: &Bytes,
     rules: &ValidateRules,
@@ -183,10 +200,13 @@ pub fn validate_within(
         _ => batch.unpack(limits::FRAME_BYTES_MAX.min(work_bytes_max)),
     };
     let decompressed = match decompressed {
-        Err(RecordError::TooLarge { .. }) if work_bytes_max < limits::FRAME_BYTES_MAX => return Ok(None),
+        Err(RecordError::TooLarge { .. }) if work_bytes_max < limits::FRAME_BYTES_MAX => {
+            return Ok(None);
+        }
         decompressed => decompressed.map_err(InvalidBatch::Malformed)?,
     };
-    let summary = skim_records(&decompressed, rules, now).map_or_else(|| check_records(&decompressed, rules, now), Ok)?;
+    let summary = skim_records(&decompressed, rules, now)
+        .map_or_else(|| check_records(&decompressed, rules, now), Ok)?;
 
     let target = rules.compression.filter(|(codec, _)| *codec != source);
     let append_time = (rules.timestamp_type == TimestampType::LogAppendTime).then_some(now);
@@ -194,13 +214,24 @@ pub fn validate_within(
     let attributes = header.attributes.with_timestamp_type(rules.timestamp_type);
 
     let rebuilt = match target.or((!summary.dense).then_some((source, None))) {
-        Some((codec, _)) if compression_work(codec, decompressed.bytes().len()) > work_bytes_max => return Ok(None),
+        Some((codec, _))
+            if compression_work(codec, decompressed.bytes().len()) > work_bytes_max =>
+        {
+            return Ok(None);
+        }
         Some((codec, level)) => Some(rebuild(&decompressed, codec, level)?),
         None => None,
     };
-    let changed = rebuilt.is_some() || max_timestamp != header.max_timestamp || attributes != header.attributes;
+    let changed = rebuilt.is_some()
+        || max_timestamp != header.max_timestamp
+        || attributes != header.attributes;
     if !changed {
-        return Ok(Some(ValidBatch { bytes: records.slice(..batch.bytes().len()), header, append_time, proof: TxnProof::OpenHere }));
+        return Ok(Some(ValidBatch {
+            bytes: records.slice(..batch.bytes().len()),
+            header,
+            append_time,
+            proof: TxnProof::OpenHere,
+        }));
     }
     let mut bytes = match rebuilt {
         Some(bytes) => bytes,
@@ -228,7 +259,8 @@ fn compression_work(codec: Compression, bytes_len: usize) -> usize {
     }
 }
 
-/// The length of a header up to and including the magic byte. Like Kafka, validation treats shorter input as an incomplete batch.
+/// The length of a header up to and including the magic byte. Like Kafka, validation treats shorter
+/// input as an incomplete batch.
 const MAGIC_END: usize = 17;
 /// The smallest length field that any message format allows.
 const LENGTH_MIN: i32 = 14;
@@ -249,7 +281,8 @@ fn only_batch(records: &[u8]) -> Result<BatchView<'_>, InvalidBatch> {
     }
 }
 
-/// Returns the length of the batch at the start of `bytes`, or `None` if it is incomplete (Kafka's `ByteBufferLogInputStream`).
+/// Returns the length of the batch at the start of `bytes`, or `None` if it is incomplete (Kafka's
+/// `ByteBufferLogInputStream`).
 fn next_batch_len(bytes: &[u8]) -> Result<Option<usize>, InvalidBatch> {
     let Some(field) = bytes.get(8..PREFIX_LEN) else { return Ok(None) };
     let batch_len = i32::from_be_bytes(field.try_into().expect("the slice has four bytes"));
@@ -270,13 +303,23 @@ fn check_size(bytes_len: usize, rules: &ValidateRules) -> Result<(), InvalidBatc
         return Err(InvalidBatch::TooLarge { bytes_len, bytes_max: rules.message_bytes_max });
     }
     if bytes_len > rules.segment_bytes_max {
-        return Err(InvalidBatch::LargerThanSegment { bytes_len, bytes_max: rules.segment_bytes_max });
+        return Err(InvalidBatch::LargerThanSegment {
+            bytes_len,
+            bytes_max: rules.segment_bytes_max,
+        });
     }
     Ok(())
 }
 
 fn check_header(header: &BatchHeader) -> Result<(), InvalidBatch> {
-    let BatchHeader { base_offset, records_count, last_offset_delta, producer_id, base_sequence, .. } = *header;
+    let BatchHeader {
+        base_offset,
+        records_count,
+        last_offset_delta,
+        producer_id,
+        base_sequence,
+        ..
+    } = *header;
     if base_offset != 0 {
         return Err(InvalidBatch::BaseOffset { base_offset });
     }
@@ -294,9 +337,13 @@ fn check_header(header: &BatchHeader) -> Result<(), InvalidBatch> {
 
 fn source_codec(header: &BatchHeader, rules: &ValidateRules) -> Result<Compression, InvalidBatch> {
     match header.attributes.compression() {
-        Ok(Compression::Zstd) if !rules.zstd_allowed => Err(InvalidBatch::UnsupportedCompression { codec: Compression::Zstd.codec() }),
+        Ok(Compression::Zstd) if !rules.zstd_allowed => {
+            Err(InvalidBatch::UnsupportedCompression { codec: Compression::Zstd.codec() })
+        }
         Ok(codec) => Ok(codec),
-        Err(RecordError::UnknownCodec { codec }) => Err(InvalidBatch::UnsupportedCompression { codec }),
+        Err(RecordError::UnknownCodec { codec }) => {
+            Err(InvalidBatch::UnsupportedCompression { codec })
+        }
         Err(error) => Err(InvalidBatch::Malformed(error)),
     }
 }
@@ -308,25 +355,41 @@ struct RecordsSummary {
     dense: bool,
 }
 
-/// The fast path of [`check_records`]. Returns `None` unless a quick pass shows that all records are valid.
-fn skim_records(decompressed: &DecompressedBatch<'_>, rules: &ValidateRules, now: WallMs) -> Option<RecordsSummary> {
+/// The fast path of [`check_records`]. Returns `None` unless a quick pass shows that all records
+/// are valid.
+fn skim_records(
+    decompressed: &DecompressedBatch<'_>,
+    rules: &ValidateRules,
+    now: WallMs,
+) -> Option<RecordsSummary> {
     let header = decompressed.header();
     let skimmed = decompressed.skim()?;
-    if header.attributes.timestamp_type() == TimestampType::LogAppendTime || (rules.keys_required && skimmed.has_null_key) {
+    if header.attributes.timestamp_type() == TimestampType::LogAppendTime
+        || (rules.keys_required && skimmed.has_null_key)
+    {
         return None;
     }
     // The timestamp −1 is always allowed, so it could hide an out-of-bounds timestamp above it.
-    let oldest = header.base_timestamp.checked_add(skimmed.timestamp_delta_min).filter(|oldest| *oldest >= 0)?;
+    let oldest = header
+        .base_timestamp
+        .checked_add(skimmed.timestamp_delta_min)
+        .filter(|oldest| *oldest >= 0)?;
     let newest = header.base_timestamp.checked_add(skimmed.timestamp_delta_max)?;
     let in_bounds = timestamp_allowed(oldest, rules, now) && timestamp_allowed(newest, rules, now);
-    (in_bounds || rules.timestamp_type == TimestampType::LogAppendTime).then_some(RecordsSummary { max_timestamp: newest, dense: true })
+    (in_bounds || rules.timestamp_type == TimestampType::LogAppendTime)
+        .then_some(RecordsSummary { max_timestamp: newest, dense: true })
 }
 
-fn check_records(decompressed: &DecompressedBatch<'_>, rules: &ValidateRules, now: WallMs) -> Result<RecordsSummary, InvalidBatch> {
+fn check_records(
+    decompressed: &DecompressedBatch<'_>,
+    rules: &ValidateRules,
+    now: WallMs,
+) -> Result<RecordsSummary, InvalidBatch> {
     let mut summary = RecordsSummary { max_timestamp: -1, dense: true };
     let mut null_keys = Vec::new();
     let mut bad_times = Vec::new();
-    let stamped_by_client = decompressed.header().attributes.timestamp_type() == TimestampType::LogAppendTime;
+    let stamped_by_client =
+        decompressed.header().attributes.timestamp_type() == TimestampType::LogAppendTime;
     for (index, record) in (0..).zip(decompressed.records()) {
         let record = record.map_err(InvalidBatch::Malformed)?;
         let timestamp = decompressed.timestamp_of(&record);
@@ -360,21 +423,30 @@ fn timestamp_allowed(timestamp: i64, rules: &ValidateRules, now: WallMs) -> bool
 }
 
 /// Rebuilds the batch with consecutive offset deltas and the given codec.
-fn rebuild(decompressed: &DecompressedBatch<'_>, codec: Compression, level: Option<i32>) -> Result<Vec<u8>, InvalidBatch> {
+fn rebuild(
+    decompressed: &DecompressedBatch<'_>,
+    codec: Compression,
+    level: Option<i32>,
+) -> Result<Vec<u8>, InvalidBatch> {
     let header = decompressed.header();
     let options = BatchOptions { compression: codec, level, ..BatchOptions::default() };
-    let mut builder = BatchBuilder::with_buffer(options, allocate(HEADER_LEN + decompressed.bytes().len())?);
+    let mut builder =
+        BatchBuilder::with_buffer(options, allocate(HEADER_LEN + decompressed.bytes().len())?);
     builder.set_attributes(header.attributes);
-    builder.set_producer(ProducerStamp { id: header.producer_id, epoch: header.producer_epoch, base_sequence: header.base_sequence });
+    builder.set_producer(ProducerStamp {
+        id: header.producer_id,
+        epoch: header.producer_epoch,
+        base_sequence: header.base_sequence,
+    });
     let mut headers: Vec<Header<'_>> = Vec::new();
     for record in decompressed.records() {
         let record = record.map_err(InvalidBatch::Malformed)?;
         headers.clear();
         headers.extend(record.headers);
         let timestamp = header.base_timestamp.wrapping_add(record.timestamp_delta);
-        builder
-            .append(timestamp, record.key, record.value, &headers)
-            .map_err(|_| InvalidBatch::TooLarge { bytes_len: builder.bytes_len(), bytes_max: i32::MAX as usize })?;
+        builder.append(timestamp, record.key, record.value, &headers).map_err(|_| {
+            InvalidBatch::TooLarge { bytes_len: builder.bytes_len(), bytes_max: i32::MAX as usize }
+        })?;
     }
     builder.try_finish().ok_or(InvalidBatch::OUT_OF_MEMORY)
 }
@@ -400,9 +472,12 @@ mod tests {
     }
 
     fn batch(codec: Compression, records: &[KeyValue<'_>]) -> Vec<u8> {
-        let mut builder = BatchBuilder::new(BatchOptions { compression: codec, ..BatchOptions::default() });
+        let mut builder =
+            BatchBuilder::new(BatchOptions { compression: codec, ..BatchOptions::default() });
         for (index, (key, value)) in (0..).zip(records) {
-            builder.append(NOW.0 + index, *key, *value, &[Header { key: b"h", value: None }]).expect("fits");
+            builder
+                .append(NOW.0 + index, *key, *value, &[Header { key: b"h", value: None }])
+                .expect("fits");
         }
         builder.finish()
     }
@@ -412,7 +487,10 @@ mod tests {
     }
 
     /// Validates a batch of two records after applying `corrupt` and recomputing the CRC.
-    fn check(corrupt: impl FnOnce(&mut Vec<u8>), rules: &ValidateRules) -> Result<ValidBatch, InvalidBatch> {
+    fn check(
+        corrupt: impl FnOnce(&mut Vec<u8>),
+        rules: &ValidateRules,
+    ) -> Result<ValidBatch, InvalidBatch> {
         let mut bytes = two(Compression::None);
         corrupt(&mut bytes);
         if let Ok(mut whole) = BatchMut::new(&mut bytes) {
@@ -435,28 +513,41 @@ mod tests {
     #[test]
     fn records_must_be_exactly_one_batch() {
         let good = two(Compression::None);
-        let check = |bytes: Vec<u8>| validate(&bytes.into(), &rules(), NOW).map(|valid| valid.bytes.len());
+        let check =
+            |bytes: Vec<u8>| validate(&bytes.into(), &rules(), NOW).map(|valid| valid.bytes.len());
         assert_eq!(check(Vec::new()), Err(InvalidBatch::NoBatch));
         for cut in [1, 12, 16, 60, good.len() - 1] {
             assert_eq!(check(good[..cut].to_vec()), Err(InvalidBatch::NoBatch), "cut at {cut}");
         }
         assert_eq!(check([&good[..], &good[..]].concat()), Err(InvalidBatch::MoreThanOne));
-        assert_eq!(check([&good[..], &[0; 10]].concat()), Ok(good.len()), "a tail too short for a batch");
+        assert_eq!(
+            check([&good[..], &[0; 10]].concat()),
+            Ok(good.len()),
+            "a tail too short for a batch"
+        );
         assert!(matches!(check([&good[..], &[0; 70]].concat()), Err(InvalidBatch::Corrupt(_))));
     }
 
     #[test]
     fn invalid_headers_are_rejected() {
-        let set = |at: usize, field: &'static [u8]| move |bytes: &mut Vec<u8>| bytes[at..at + field.len()].copy_from_slice(field);
+        let set = |at: usize, field: &'static [u8]| {
+            move |bytes: &mut Vec<u8>| bytes[at..at + field.len()].copy_from_slice(field)
+        };
         let rules = rules();
         assert!(matches!(check(set(16, &[1]), &rules), Err(InvalidBatch::OldFormat { magic: 1 })));
         assert!(matches!(check(set(16, &[3]), &rules), Err(InvalidBatch::Corrupt(_))));
-        assert!(matches!(check(set(7, &[7]), &rules), Err(InvalidBatch::BaseOffset { base_offset: 7 })));
+        assert!(matches!(
+            check(set(7, &[7]), &rules),
+            Err(InvalidBatch::BaseOffset { base_offset: 7 })
+        ));
         assert!(matches!(check(set(57, &[0, 0, 0, 3]), &rules), Err(InvalidBatch::Count { .. })));
         assert!(matches!(check(set(57, &[0, 0, 0, 0]), &rules), Err(InvalidBatch::Count { .. })));
         assert!(matches!(check(set(22, &[0x20]), &rules), Err(InvalidBatch::Control)));
         assert!(matches!(check(set(43, &[0; 8]), &rules), Err(InvalidBatch::Sequence { .. })));
-        assert!(matches!(check(set(22, &[5]), &rules), Err(InvalidBatch::UnsupportedCompression { codec: 5 })));
+        assert!(matches!(
+            check(set(22, &[5]), &rules),
+            Err(InvalidBatch::UnsupportedCompression { codec: 5 })
+        ));
         assert!(matches!(check(set(22, &[1]), &rules), Err(InvalidBatch::Malformed(_))));
         let both = |bytes: &mut Vec<u8>| {
             set(57, &[0, 0, 0, 3])(bytes);
@@ -465,16 +556,25 @@ mod tests {
         assert!(matches!(check(both, &rules), Err(InvalidBatch::Malformed(_))));
         let mut bytes = two(Compression::None);
         *bytes.last_mut().expect("bytes") ^= 1;
-        assert!(matches!(validate(&bytes.into(), &rules, NOW), Err(InvalidBatch::Corrupt(RecordError::BadCrc { .. }))));
+        assert!(matches!(
+            validate(&bytes.into(), &rules, NOW),
+            Err(InvalidBatch::Corrupt(RecordError::BadCrc { .. }))
+        ));
     }
 
     #[test]
     fn errors_name_the_exceeded_limit() {
         let len = two(Compression::None).len();
         let small = ValidateRules { message_bytes_max: len - 1, ..rules() };
-        assert_eq!(check(|_| (), &small).map(|_| ()), Err(InvalidBatch::TooLarge { bytes_len: len, bytes_max: len - 1 }));
+        assert_eq!(
+            check(|_| (), &small).map(|_| ()),
+            Err(InvalidBatch::TooLarge { bytes_len: len, bytes_max: len - 1 })
+        );
         let segment = ValidateRules { segment_bytes_max: len - 1, ..rules() };
-        assert_eq!(check(|_| (), &segment).map(|_| ()), Err(InvalidBatch::LargerThanSegment { bytes_len: len, bytes_max: len - 1 }));
+        assert_eq!(
+            check(|_| (), &segment).map(|_| ()),
+            Err(InvalidBatch::LargerThanSegment { bytes_len: len, bytes_max: len - 1 })
+        );
         let old = ValidateRules { zstd_allowed: false, ..rules() };
         let zstd = validate(&two(Compression::Zstd).into(), &old, NOW).map(|_| ());
         assert_eq!(zstd, Err(InvalidBatch::UnsupportedCompression { codec: 4 }));
@@ -482,27 +582,42 @@ mod tests {
 
     #[test]
     fn compacted_topic_names_the_records_without_a_key() {
-        let bytes = Bytes::from(batch(Compression::Gzip, &[(Some(b""), None), (None, None), (Some(b"k"), None), (None, None)]));
+        let bytes = Bytes::from(batch(
+            Compression::Gzip,
+            &[(Some(b""), None), (None, None), (Some(b"k"), None), (None, None)],
+        ));
         let compacted = ValidateRules { keys_required: true, ..rules() };
-        assert_eq!(validate(&bytes, &compacted, NOW).map(|_| ()), Err(InvalidBatch::NullKeys { indexes: vec![1, 3] }));
+        assert_eq!(
+            validate(&bytes, &compacted, NOW).map(|_| ()),
+            Err(InvalidBatch::NullKeys { indexes: vec![1, 3] })
+        );
         assert!(validate(&bytes, &rules(), NOW).is_ok());
     }
 
     #[test]
     fn error_names_a_bounded_number_of_records() {
-        let bytes = Bytes::from(batch(Compression::Zstd, &vec![(None, None); 3 * REPORTED_RECORDS_MAX]));
+        let bytes =
+            Bytes::from(batch(Compression::Zstd, &vec![(None, None); 3 * REPORTED_RECORDS_MAX]));
         let compacted = ValidateRules { keys_required: true, ..rules() };
-        let Err(InvalidBatch::NullKeys { indexes }) = validate(&bytes, &compacted, NOW) else { panic!("it has no keys") };
+        let Err(InvalidBatch::NullKeys { indexes }) = validate(&bytes, &compacted, NOW) else {
+            panic!("it has no keys")
+        };
         assert!(indexes.into_iter().eq(0..REPORTED_RECORDS_MAX as i32));
         let old = ValidateRules { timestamp_after_ms_max: -(1 << 40), ..rules() };
-        let Err(InvalidBatch::Timestamps { indexes }) = validate(&bytes, &old, NOW) else { panic!("the timestamps are in the future") };
+        let Err(InvalidBatch::Timestamps { indexes }) = validate(&bytes, &old, NOW) else {
+            panic!("the timestamps are in the future")
+        };
         assert_eq!(indexes.len(), REPORTED_RECORDS_MAX);
     }
 
     #[test]
     fn timestamps_have_bounds() {
-        let narrow = ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 0, ..rules() };
-        assert_eq!(check(|_| (), &narrow).map(|_| ()), Err(InvalidBatch::Timestamps { indexes: vec![1] }));
+        let narrow =
+            ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 0, ..rules() };
+        assert_eq!(
+            check(|_| (), &narrow).map(|_| ()),
+            Err(InvalidBatch::Timestamps { indexes: vec![1] })
+        );
         assert!(timestamp_allowed(-1, &narrow, NOW), "no timestamp at all");
         assert!(!timestamp_allowed(NOW.0 - 11, &narrow, NOW));
         assert!(timestamp_allowed(-2, &rules(), NOW), "no bound backwards by default");
@@ -511,15 +626,26 @@ mod tests {
 
     #[test]
     fn out_of_bounds_timestamp_is_found_at_any_index() {
-        let narrow = ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() };
+        let narrow =
+            ValidateRules { timestamp_before_ms_max: 10, timestamp_after_ms_max: 10, ..rules() };
         let now = WallMs(100);
-        for (times, is_good) in [([100, 110, 90], true), ([100, 89, 100], false), ([100, 111, 100], false), ([100, 5, -1], false)] {
+        for (times, is_good) in [
+            ([100, 110, 90], true),
+            ([100, 89, 100], false),
+            ([100, 111, 100], false),
+            ([100, 5, -1], false),
+        ] {
             let mut builder = BatchBuilder::new(BatchOptions::default());
             for time in times {
                 builder.append(time, None, None, &[]).expect("fits");
             }
-            let result = validate(&builder.finish().into(), &narrow, now).map(|valid| valid.header.max_timestamp);
-            assert_eq!(result, if is_good { Ok(110) } else { Err(InvalidBatch::Timestamps { indexes: vec![1] }) }, "{times:?}");
+            let result = validate(&builder.finish().into(), &narrow, now)
+                .map(|valid| valid.header.max_timestamp);
+            assert_eq!(
+                result,
+                if is_good { Ok(110) } else { Err(InvalidBatch::Timestamps { indexes: vec![1] }) },
+                "{times:?}"
+            );
         }
     }
 
@@ -527,12 +653,18 @@ mod tests {
     fn validation_stops_at_the_work_limit() {
         let is_done = |source, target: Option<Compression>, work_bytes_max| {
             let topic = ValidateRules { compression: target.map(|codec| (codec, None)), ..rules() };
-            validate_within(&two(source).into(), &topic, NOW, work_bytes_max).expect("good").is_some()
+            validate_within(&two(source).into(), &topic, NOW, work_bytes_max)
+                .expect("good")
+                .is_some()
         };
         let records_len = two(Compression::None).len() - HEADER_LEN;
         assert!(is_done(Compression::None, None, 0));
         for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
-            assert_eq!([0, records_len - 1, records_len].map(|work| is_done(codec, None, work)), [false, false, true], "{codec}");
+            assert_eq!(
+                [0, records_len - 1, records_len].map(|work| is_done(codec, None, work)),
+                [false, false, true],
+                "{codec}"
+            );
         }
         assert!(is_done(Compression::None, Some(Compression::Lz4), records_len));
         assert!(!is_done(Compression::None, Some(Compression::Gzip), records_len));
@@ -540,7 +672,8 @@ mod tests {
 
     #[test]
     fn wrong_max_timestamp_is_corrected() {
-        let lie = |bytes: &mut Vec<u8>| bytes[35..43].copy_from_slice(&(NOW.0 + 1000).to_be_bytes());
+        let lie =
+            |bytes: &mut Vec<u8>| bytes[35..43].copy_from_slice(&(NOW.0 + 1000).to_be_bytes());
         let valid = check(lie, &rules()).expect("corrected");
         assert_eq!(valid.header.max_timestamp, NOW.0 + 1);
         BatchView::first(&valid.bytes).expect("a batch").check_crc().expect("with its checksum");
@@ -555,7 +688,10 @@ mod tests {
         assert_eq!(valid.header.attributes.timestamp_type(), TimestampType::LogAppendTime);
         assert_eq!(valid.header.base_timestamp, NOW.0);
         let stamped = |bytes: &mut Vec<u8>| bytes[22] |= 8;
-        assert_eq!(check(stamped, &topic).map(|_| ()), Err(InvalidBatch::Timestamps { indexes: vec![0, 1] }));
+        assert_eq!(
+            check(stamped, &topic).map(|_| ()),
+            Err(InvalidBatch::Timestamps { indexes: vec![0, 1] })
+        );
         let cleared = check(stamped, &rules()).expect("Kafka accepts this on a CreateTime topic");
         assert_eq!(cleared.header.attributes.timestamp_type(), TimestampType::CreateTime);
     }
@@ -570,8 +706,10 @@ mod tests {
         header.set_last_offset_delta(1);
         header.recompute_crc();
         let valid = validate(&bytes.into(), &rules(), NOW).expect("corrected");
-        let decompressed = BatchView::first(&valid.bytes).expect("a batch").unpack(1 << 20).expect("decompresses");
-        let deltas: Vec<i32> = decompressed.records().map(|record| record.expect("a record").offset_delta).collect();
+        let decompressed =
+            BatchView::first(&valid.bytes).expect("a batch").unpack(1 << 20).expect("decompresses");
+        let deltas: Vec<i32> =
+            decompressed.records().map(|record| record.expect("a record").offset_delta).collect();
         assert_eq!(deltas, [0, 1]);
     }
 
@@ -584,7 +722,8 @@ mod tests {
             let view = BatchView::first(&valid.bytes).expect("a batch");
             view.check_crc().expect("with its checksum");
             let decompressed = view.unpack(1 << 20).expect("decompresses");
-            let records: Vec<_> = decompressed.records().map(|record| record.expect("a record")).collect();
+            let records: Vec<_> =
+                decompressed.records().map(|record| record.expect("a record")).collect();
             assert_eq!(records.len(), 2);
             assert_eq!(records[0].value, Some(&b"a"[..]));
             assert_eq!(records[1].headers.count(), 1);

@@ -1,15 +1,21 @@
-//! Appends to a file: small writes are copied into a preallocated, mapped range called a window, and large ones use `pwrite`.
+//! Appends to a file: small writes are copied into a preallocated, mapped range called a window,
+//! and large ones use `pwrite`.
 //!
-//! Preallocation and padding make the file longer than its data. The excess after `end` is called the tail. A file is busy if it is
-//! appended to fast enough to use large windows, and cold until it has had a few appends. A folio is a unit of the page cache.
+//! Preallocation and padding make the file longer than its data. The excess after `end` is called
+//! the tail. A file is busy if it is appended to fast enough to use large windows, and cold until
+//! it has had a few appends. A folio is a unit of the page cache.
 //!
-//! Two invariants hold: bytes below `end` are never rewritten, and a mapped file is never truncated.
+//! Two invariants hold: bytes below `end` are never rewritten, and a mapped file is never
+//! truncated.
 //!
-//! Most of an append's cost is creating page cache pages. Touching a mapping costs a fault and file system bookkeeping for every 4 KiB,
-//! whereas a long write lets the kernel use large folios. A background job therefore fills a busy file's next window with zeros before it
-//! maps it. For the same reason, a busy file's `pwrite` is padded with zeros, so that it does not start and end in small folios.
+//! Most of an append's cost is creating page cache pages. Touching a mapping costs a fault and file
+//! system bookkeeping for every 4 KiB, whereas a long write lets the kernel use large folios. A
+//! background job therefore fills a busy file's next window with zeros before it maps it. For the
+//! same reason, a busy file's `pwrite` is padded with zeros, so that it does not start and end in
+//! small folios.
 //!
-//! A copy-on-write file system gets no windows. It allocates on every write despite preallocation, so a full disk would raise SIGBUS.
+//! A copy-on-write file system gets no windows. It allocates on every write despite preallocation,
+//! so a full disk would raise SIGBUS.
 #![allow(unsafe_code)]
 
 #[cfg(test)]
@@ -30,16 +36,18 @@ use super::{FullLen, LogFile};
 /// The maximum size of a window, in bytes.
 pub const WINDOW_BYTES_MAX: u64 = 8 << 20;
 const WINDOW_BYTES_MIN: u64 = 256 << 10;
-/// Smaller windows are not filled with zeros, because a slow file would write pages to disk that it never uses.
+/// Smaller windows are not filled with zeros, because a slow file would write pages to disk that it
+/// never uses.
 const FILLED_WINDOW_BYTES_MIN: u64 = 1 << 20;
 const PAGE: u64 = 4096;
-/// The maximum size of one write call. Larger folios force the kernel to compact a full page cache: with calls of 1 MiB or more, that took
-/// up to six times as long as everything else.
+/// The maximum size of one write call. Larger folios force the kernel to compact a full page cache:
+/// with calls of 1 MiB or more, that took up to six times as long as everything else.
 const RUN_BYTES: u64 = 256 << 10;
-/// Writes are padded to a multiple of this. That halves the time of 16 KiB writes, and saves a quarter for 128 KiB.
+/// Writes are padded to a multiple of this. That halves the time of 16 KiB writes, and saves a
+/// quarter for 128 KiB.
 const FOLIO_BYTES: u64 = 128 << 10;
-/// Padding starts only after this many bytes, so that many slow files waste no memory. It stops this far from the file's maximum size, so
-/// that the closed file has no tail.
+/// Padding starts only after this many bytes, so that many slow files waste no memory. It stops
+/// this far from the file's maximum size, so that the closed file has no tail.
 const UNPADDED_BYTES: u64 = 2 << 20;
 /// The maximum number of slices in one call (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
@@ -47,17 +55,19 @@ const SLICES_MAX: usize = 1024;
 const INLINE_WINDOW_BYTES_MAX: u64 = 1 << 20;
 /// From this size on, `pwrite` is faster than the mapping. `benches/` measures both.
 const PWRITE_BYTES_MIN: usize = 64 << 10;
-/// The maximum space allocated ahead of buffered appends. It is also limited to the file's current size.
+/// The maximum space allocated ahead of buffered appends. It is also limited to the file's current
+/// size.
 const RESERVED_BYTES_MAX: u64 = 16 << 20;
-/// How much of a preallocated tail is freed at a time under a lock. A disk with discard enabled takes half a second per GiB.
+/// How much of a preallocated tail is freed at a time under a lock. A disk with discard enabled
+/// takes half a second per GiB.
 const TAIL_STEP_BYTES: u64 = 64 << 20;
 /// The minimum amount of data worth starting writeback for.
 const WRITTEN_BACK_BYTES_MIN: u64 = 2 << 20;
-/// A file that will be full within this many calls of `write_back` is left to the sync after it is closed, because writeback blocks
-/// appends.
+/// A file that will be full within this many calls of `write_back` is left to the sync after it is
+/// closed, because writeback blocks appends.
 const CALLS_UNTIL_FULL_MIN: u64 = 2;
-/// A window is used only after this many consecutive unbuffered appends. For fewer it costs more than it saves, and buffered appends would
-/// only overwrite its zeros.
+/// A window is used only after this many consecutive unbuffered appends. For fewer it costs more
+/// than it saves, and buffered appends would only overwrite its zeros.
 const COLD_APPENDS: u32 = 8;
 
 /// The single writer of a file.
@@ -72,14 +82,15 @@ pub struct Appender {
     windows_end: u64,
     /// Whether the file system allows windows.
     has_windows: bool,
-    /// The budgets of mappings and of descriptors. While either is running low, a file without a window gets none, because a window needs a
-    /// mapping and keeps the file open.
+    /// The budgets of mappings and of descriptors. While either is running low, a file without a
+    /// window gets none, because a window needs a mapping and keeps the file open.
     budgets: [&'static ResourceBudget; 2],
     /// The position from which writes are padded, or `None` if the file system has no large folios.
     pads_from: Option<u64>,
     /// The end position of the last padding.
     padded: u64,
-    /// The start of the window requested from a [`PrefaultJob`]. Call `finish_prefault` before writing at or after it.
+    /// The start of the window requested from a [`PrefaultJob`]. Call `finish_prefault` before
+    /// writing at or after it.
     requested_from: Option<u64>,
     prefault: Arc<PrefaultSlot>,
     /// The end position of the space that `reserve` has allocated.
@@ -99,7 +110,8 @@ pub struct Appender {
     was_truncated: bool,
 }
 
-/// The state that an appender shares with its [`PrefaultJob`]. The job holds the lock while it works, so locking waits for the window.
+/// The state that an appender shares with its [`PrefaultJob`]. The job holds the lock while it
+/// works, so locking waits for the window.
 #[derive(Debug, Default)]
 struct PrefaultSlot {
     state: Mutex<PrefaultState>,
@@ -142,16 +154,18 @@ impl Window {
             fill(file, whole, end)?;
         }
         let len = usize::try_from(end - start).map_err(io::Error::other)?;
-        // SAFETY: the range was allocated above, so every mapped byte is within the file, whatever the page size. The file is shortened
-        // only by `Appender::cut_tail_by`, which first waits for a running job and drops all windows. No other Rust reference to these
-        // bytes exists: readers use `pread` and `sendfile`, and stay below `end`, which is never rewritten.
+        // SAFETY: the range was allocated above, so every mapped byte is within the file, whatever
+        // the page size. The file is shortened only by `Appender::cut_tail_by`, which first waits
+        // for a running job and drops all windows. No other Rust reference to these bytes exists:
+        // readers use `pread` and `sendfile`, and stay below `end`, which is never rewritten.
         let map = unsafe { MmapOptions::new().offset(start).len(len).map_mut(&file.file)? };
         if filled {
             let skipped = usize::try_from(whole - start).map_err(io::Error::other)?;
             // This is only a hint. The append faults in any page that it misses.
             sys::prefault(&map, skipped);
         } else {
-            // Otherwise the first fault reads ahead and zeroes the whole window, which a slow partition may never use.
+            // Otherwise the first fault reads ahead and zeroes the whole window, which a slow
+            // partition may never use.
             let _ = map.advise(Advice::Random);
         }
         Ok(Window { map, start, _counted: MAPPINGS.hold() })
@@ -161,17 +175,19 @@ impl Window {
         self.start + self.map.len() as u64
     }
 
-    /// Copies as much of `bytes` as fits to file position `at`, and returns that length. Returns `None` if the file no longer backs the
-    /// window.
+    /// Copies as much of `bytes` as fits to file position `at`, and returns that length. Returns
+    /// `None` if the file no longer backs the window.
     fn put(&mut self, at: u64, bytes: &[u8]) -> Option<usize> {
         let at = usize::try_from(at - self.start).expect("a window is smaller than memory");
         let space = self.map.get_mut(at..).unwrap_or_default();
         let len = space.len().min(bytes.len());
-        super::sigbus::guarded(space.as_ptr_range(), || space[..len].copy_from_slice(&bytes[..len])).then_some(len)
+        super::sigbus::guarded(space.as_ptr_range(), || space[..len].copy_from_slice(&bytes[..len]))
+            .then_some(len)
     }
 }
 
-/// Returns the end of the last window in a file of at most `bytes_max` bytes. The short remainder is written with `pwrite`.
+/// Returns the end of the last window in a file of at most `bytes_max` bytes. The short remainder
+/// is written with `pwrite`.
 fn windows_end_of(bytes_max: u64) -> u64 {
     bytes_max.saturating_sub(PWRITE_BYTES_MIN as u64) / PAGE * PAGE
 }
@@ -185,7 +201,11 @@ fn fill(file: &LogFile, from: u64, end: u64) -> io::Result<()> {
 fn zeros<'a>(bytes_len: u64) -> impl Iterator<Item = IoSlice<'a>> {
     static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
     let left = (1..=bytes_len).rev().step_by(ZEROS.len());
-    left.map(|left| IoSlice::new(usize::try_from(left).ok().and_then(|left| ZEROS.get(..left)).unwrap_or(&ZEROS)))
+    left.map(|left| {
+        IoSlice::new(
+            usize::try_from(left).ok().and_then(|left| ZEROS.get(..left)).unwrap_or(&ZEROS),
+        )
+    })
 }
 
 /// Writes all slices at position `at`, and returns the end position.
@@ -194,7 +214,8 @@ fn write_all_at(file: &LogFile, slices: &mut [IoSlice<'_>], mut at: u64) -> io::
     while left.iter().any(|slice| !slice.is_empty()) {
         let offset = i64::try_from(at).map_err(io::Error::other)?;
         // Folios are aligned to their size, so align the writes too.
-        let mut space = usize::try_from((at + 1).next_multiple_of(RUN_BYTES) - at).map_err(io::Error::other)?;
+        let mut space =
+            usize::try_from((at + 1).next_multiple_of(RUN_BYTES) - at).map_err(io::Error::other)?;
         let run = left.iter().map_while(|slice| {
             let part = (space > 0).then(|| &slice[..slice.len().min(space)])?;
             space -= part.len();
@@ -214,13 +235,15 @@ fn write_all_at(file: &LogFile, slices: &mut [IoSlice<'_>], mut at: u64) -> io::
 }
 
 impl Appender {
-    /// Creates an appender that writes after the first `end` bytes of `file`, overwriting anything there.
+    /// Creates an appender that writes after the first `end` bytes of `file`, overwriting anything
+    /// there.
     ///
-    /// `bytes_max` is the approximate size at which the file will be closed. Preallocation stops before it, because freeing a tail blocks
-    /// on a busy disk.
+    /// `bytes_max` is the approximate size at which the file will be closed. Preallocation stops
+    /// before it, because freeing a tail blocks on a busy disk.
     pub fn new(file: Arc<LogFile>, end: u64, bytes_max: u64) -> Appender {
         let has_windows = !sys::is_copied_on_write(&file.file);
-        let pads_from = (has_windows && sys::has_large_folios(&file.file)).then_some(end + UNPADDED_BYTES);
+        let pads_from =
+            (has_windows && sys::has_large_folios(&file.file)).then_some(end + UNPADDED_BYTES);
         Appender {
             file,
             has_windows,
@@ -260,17 +283,20 @@ impl Appender {
         self.end
     }
 
-    /// Whether the file was found truncated since the last call. Appends continue at their positions, after a hole.
+    /// Whether the file was found truncated since the last call. Appends continue at their
+    /// positions, after a hole.
     pub(crate) fn take_truncated(&mut self) -> bool {
         std::mem::take(&mut self.was_truncated)
     }
 
-    /// Looks for an external truncation. Must precede whatever extends the file, which would hide it.
+    /// Looks for an external truncation. Must precede whatever extends the file, which would hide
+    /// it.
     pub(crate) fn check_length(&mut self) {
         self.was_truncated |= self.file.is_shorter_than(self.end);
     }
 
-    /// Returns whether the file may be longer than [`Appender::end`], so that [`Appender::cut_tail`] has work to do.
+    /// Returns whether the file may be longer than [`Appender::end`], so that
+    /// [`Appender::cut_tail`] has work to do.
     pub fn has_tail(&self) -> bool {
         self.file.bytes_len().ok() != Some(self.end)
     }
@@ -294,22 +320,30 @@ impl Appender {
     fn append_parts(&mut self, parts: &[&[u8]], reserved: bool) -> io::Result<()> {
         let bytes_len: usize = parts.iter().map(|part| part.len()).sum();
         self.appends = self.appends.saturating_add(1);
-        self.unbuffered_appends = if reserved { 0 } else { self.unbuffered_appends.saturating_add(1) };
+        self.unbuffered_appends =
+            if reserved { 0 } else { self.unbuffered_appends.saturating_add(1) };
         let end = self.end + bytes_len as u64;
         if self.requested_from.is_some_and(|requested_from| end > requested_from) {
             self.finish_prefault();
         }
         self.used_window = false;
         let is_cold = self.unbuffered_appends < COLD_APPENDS;
-        let may_map = self.has_windows && (self.window.is_some() || !self.budgets.iter().any(|budget| budget.are_short()));
-        let written = if reserved || is_cold || !may_map || bytes_len >= PWRITE_BYTES_MIN || end > self.windows_end {
+        let may_map = self.has_windows
+            && (self.window.is_some() || !self.budgets.iter().any(|budget| budget.are_short()));
+        let written = if reserved
+            || is_cold
+            || !may_map
+            || bytes_len >= PWRITE_BYTES_MIN
+            || end > self.windows_end
+        {
             self.append_pwrite(parts, end)
         } else {
             self.used_window = true;
             self.append_copy(parts)
         };
         if let Err(error) = written {
-            // A complete but unacknowledged batch may now follow `end`, so remove it. If that fails too, the next append overwrites it.
+            // A complete but unacknowledged batch may now follow `end`, so remove it. If that fails
+            // too, the next append overwrites it.
             let _ = self.cut_tail();
             return Err(error);
         }
@@ -317,7 +351,8 @@ impl Appender {
         Ok(())
     }
 
-    /// Takes the window from a finished job, waits for a running job, or cancels a pending one. No job writes to the file afterwards.
+    /// Takes the window from a finished job, waits for a running job, or cancels a pending one. No
+    /// job writes to the file afterwards.
     fn finish_prefault(&mut self) {
         if let PrefaultState::Ready(window) = std::mem::take(&mut *self.prefault.lock()) {
             self.next = Some(window);
@@ -325,9 +360,11 @@ impl Appender {
         self.requested_from = None;
     }
 
-    /// Allocates disk space for the next `bytes_len` bytes, so that writing them cannot fail on a full disk.
+    /// Allocates disk space for the next `bytes_len` bytes, so that writing them cannot fail on a
+    /// full disk.
     ///
-    /// It allocates ahead in large steps, because each call blocks on a busy disk. Other large writes rely on delayed allocation.
+    /// It allocates ahead in large steps, because each call blocks on a busy disk. Other large
+    /// writes rely on delayed allocation.
     pub fn reserve(&mut self, bytes_len: u64) -> io::Result<()> {
         let end = self.end + bytes_len;
         if end <= self.reserved {
@@ -341,7 +378,8 @@ impl Appender {
             to
         } else {
             match sys::allocate_or_write(&self.file.file, from..end) {
-                // The append follows at once, so it overwrites the zeros in the page cache and needs no further space.
+                // The append follows at once, so it overwrites the zeros in the page cache and
+                // needs no further space.
                 Err(error) if is_unsupported(&error) => fill(&self.file, from, end)?,
                 allocated => allocated?,
             }
@@ -350,18 +388,21 @@ impl Appender {
         Ok(())
     }
 
-    /// Returns whether an append of this size allocates its space in advance. Larger ones rely on delayed allocation.
+    /// Returns whether an append of this size allocates its space in advance. Larger ones rely on
+    /// delayed allocation.
     pub fn allocates_for(bytes_len: usize) -> bool {
         bytes_len < PWRITE_BYTES_MIN
     }
 
-    /// Allocates the whole file with [`LogFile::allocate_whole`], which blocks once instead of many times. It is attempted only once until
-    /// the tail is cut.
+    /// Allocates the whole file with [`LogFile::allocate_whole`], which blocks once instead of many
+    /// times. It is attempted only once until the tail is cut.
     pub fn reserve_whole(&mut self, full: FullLen) {
         if !self.is_fully_reserved {
             self.check_length();
         }
-        if !std::mem::replace(&mut self.is_fully_reserved, true) && self.file.allocate_whole(self.reserved.max(self.end), full) {
+        if !std::mem::replace(&mut self.is_fully_reserved, true)
+            && self.file.allocate_whole(self.reserved.max(self.end), full)
+        {
             self.reserved = self.reserved.max(full.bytes_max);
         }
     }
@@ -370,7 +411,8 @@ impl Appender {
     fn append_pwrite(&mut self, parts: &[&[u8]], end: u64) -> io::Result<()> {
         self.check_length();
         let write = |padding_len| {
-            let mut slices: Vec<IoSlice<'_>> = parts.iter().map(|part| IoSlice::new(part)).chain(zeros(padding_len)).collect();
+            let mut slices: Vec<IoSlice<'_>> =
+                parts.iter().map(|part| IoSlice::new(part)).chain(zeros(padding_len)).collect();
             write_all_at(&self.file, &mut slices, self.end)
         };
         // The disk may have space for the parts but not for the padding.
@@ -384,9 +426,14 @@ impl Appender {
     /// Returns the number of zeros to write after position `end`, or `None` for no padding.
     fn padding_after(&self, end: u64) -> Option<u64> {
         let to = end.next_multiple_of(FOLIO_BYTES);
-        let filled = [&self.window, &self.next].into_iter().flatten().map(Window::end).fold(self.padded, u64::max);
+        let filled = [&self.window, &self.next]
+            .into_iter()
+            .flatten()
+            .map(Window::end)
+            .fold(self.padded, u64::max);
         let is_busy = self.end >= self.pads_from?;
-        (is_busy && filled < end && to + (end - self.end) + UNPADDED_BYTES <= self.windows_end).then_some(to - end)
+        (is_busy && filled < end && to + (end - self.end) + UNPADDED_BYTES <= self.windows_end)
+            .then_some(to - end)
     }
 
     fn append_copy(&mut self, parts: &[&[u8]]) -> io::Result<()> {
@@ -397,7 +444,10 @@ impl Appender {
                 let Some(copied) = self.window_at(at)?.put(at, rest) else {
                     self.was_truncated = true;
                     self.cut_tail()?;
-                    return self.append_pwrite(parts, self.end + parts.iter().map(|part| part.len() as u64).sum::<u64>());
+                    return self.append_pwrite(
+                        parts,
+                        self.end + parts.iter().map(|part| part.len() as u64).sum::<u64>(),
+                    );
                 };
                 rest = rest.get(copied..).unwrap_or_default();
                 at += copied as u64;
@@ -408,7 +458,8 @@ impl Appender {
 
     /// Returns the window that contains position `at`, at and after which nothing is written yet.
     ///
-    /// Each window that must be opened inline doubles the window size. A busy file soon needs few, which gives the job enough time.
+    /// Each window that must be opened inline doubles the window size. A busy file soon needs few,
+    /// which gives the job enough time.
     fn window_at(&mut self, at: u64) -> io::Result<&mut Window> {
         if self.window.as_ref().is_none_or(|window| window.end() <= at) {
             self.window = self.next.take_if(|next| next.start <= at && at < next.end());
@@ -430,8 +481,8 @@ impl Appender {
 
     /// Returns a job that prepares the next window on another thread.
     ///
-    /// Returns `None` if the current window has enough space, if the file is slow, or if appends bypass the window and would only overwrite
-    /// its zeros.
+    /// Returns `None` if the current window has enough space, if the file is slow, or if appends
+    /// bypass the window and would only overwrite its zeros.
     pub fn prefault_job(&mut self) -> Option<PrefaultJob> {
         let window = self.window.as_ref()?;
         // A large write may have gone past the window.
@@ -456,8 +507,8 @@ impl Appender {
 
     /// Returns a job that starts writeback of the new data. Call it at regular intervals.
     ///
-    /// Returns `None` if there is little data, or if the file will be closed soon. The pages being filled are left out, because writing to
-    /// a page under writeback faults again.
+    /// Returns `None` if there is little data, or if the file will be closed soon. The pages being
+    /// filled are left out, because writing to a page under writeback faults again.
     pub fn write_back(&mut self) -> Option<WriteBack> {
         // The fill rate is known from the second call on.
         let grown = self.end.saturating_sub(self.last_checked_end.replace(self.end)?);
@@ -466,17 +517,20 @@ impl Appender {
         }
         let from = self.written_back;
         let end = self.end / RUN_BYTES * RUN_BYTES;
-        let bytes_len = end.checked_sub(from).filter(|bytes_len| *bytes_len >= WRITTEN_BACK_BYTES_MIN)?;
+        let bytes_len =
+            end.checked_sub(from).filter(|bytes_len| *bytes_len >= WRITTEN_BACK_BYTES_MIN)?;
         self.written_back = end;
         Some(WriteBack { file: Arc::clone(&self.file), from, bytes_len })
     }
 
-    /// Releases the windows and frees the preallocated tail. Later appends start as on a newly opened file.
+    /// Releases the windows and frees the preallocated tail. Later appends start as on a newly
+    /// opened file.
     pub fn cut_tail(&mut self) -> io::Result<()> {
         self.cut_tail_by(u64::MAX).map(drop)
     }
 
-    /// Like [`Appender::cut_tail`], but frees only as much as is quick to free. Returns whether the whole tail is gone.
+    /// Like [`Appender::cut_tail`], but frees only as much as is quick to free. Returns whether the
+    /// whole tail is gone.
     pub fn shorten_tail(&mut self) -> io::Result<bool> {
         self.cut_tail_by(TAIL_STEP_BYTES)
     }
@@ -503,8 +557,9 @@ impl Appender {
 
     /// Finishes the file before the next segment is created, and tries to persist its length.
     ///
-    /// After a power loss, a shortened file would look complete, and its missing records like a compaction gap. With the length persisted
-    /// they show as zeros. This works only on ext4. XFS and btrfs would need a sync.
+    /// After a power loss, a shortened file would look complete, and its missing records like a
+    /// compaction gap. With the length persisted they show as zeros. This works only on ext4. XFS
+    /// and btrfs would need a sync.
     pub fn seal(&mut self) -> io::Result<()> {
         self.cut_tail()?;
         let Some(last) = self.end.checked_sub(1) else { return Ok(()) };
@@ -516,8 +571,8 @@ impl Appender {
     }
 }
 
-/// A range of appended bytes whose writeback can start. Starting early shortens a later shutdown, or a stall at the kernel's dirty page
-/// limit.
+/// A range of appended bytes whose writeback can start. Starting early shortens a later shutdown,
+/// or a stall at the kernel's dirty page limit.
 #[derive(Debug)]
 pub struct WriteBack {
     file: Arc<LogFile>,
@@ -539,7 +594,8 @@ impl Drop for Appender {
     }
 }
 
-/// Allocates, fills and maps a file's next window. Run it without any lock, because it takes several milliseconds.
+/// Allocates, fills and maps a file's next window. Run it without any lock, because it takes
+/// several milliseconds.
 #[derive(Debug)]
 pub struct PrefaultJob {
     file: Arc<LogFile>,
@@ -547,12 +603,13 @@ pub struct PrefaultJob {
 }
 
 impl PrefaultJob {
-    /// Prepares the window unless the request was cancelled. After a failure, the append that needs the window retries and reports the
-    /// error.
+    /// Prepares the window unless the request was cancelled. After a failure, the append that needs
+    /// the window retries and reports the error.
     pub fn run(self) {
         let mut state = self.slot.lock();
         if let PrefaultState::Requested { start, end } = *state {
-            *state = Window::open(&self.file, start, end).map_or(PrefaultState::Idle, PrefaultState::Ready);
+            *state = Window::open(&self.file, start, end)
+                .map_or(PrefaultState::Idle, PrefaultState::Ready);
         }
     }
 }

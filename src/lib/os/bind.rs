@@ -1,7 +1,8 @@
 //! Binds listeners so that both addresses of `localhost` reach them.
 //!
-//! Clients pick either address of `localhost`, and some never try the other. A listener on 127.0.0.1 or 0.0.0.0 therefore gets a second
-//! socket on `[::1]`. It gets none on `[::]`, which would expose it on public addresses that nobody asked for.
+//! Clients pick either address of `localhost`, and some never try the other. A listener on
+//! 127.0.0.1 or 0.0.0.0 therefore gets a second socket on `[::1]`. It gets none on `[::]`, which
+//! would expose it on public addresses that nobody asked for.
 
 use std::future::poll_fn;
 use std::io;
@@ -19,20 +20,26 @@ const FREE_PORT_ATTEMPTS_MAX: usize = 8;
 
 /// Another socket has a listener's port on `[::1]`. The listener still works over IPv4.
 #[derive(Debug, thiserror::Error)]
-#[error("port {port} is in use on [::1], so clients of localhost:{port} may reach another program; stop it, or choose another port")]
+#[error(
+    "port {port} is in use on [::1], so clients of localhost:{port} may reach another program; \
+     stop it, or choose another port"
+)]
 pub struct Ipv6LoopbackInUse {
     port: u16,
 }
 
 /// Binds a non-blocking listener to the first of `addresses` that works.
 ///
-/// 127.0.0.1 is tried first, because [`bind_ipv6_loopback`] then adds the other address of `localhost`.
+/// 127.0.0.1 is tried first, because [`bind_ipv6_loopback`] then adds the other address of
+/// `localhost`.
 pub fn bind_listener(addresses: impl ToSocketAddrs) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = addresses.to_socket_addrs()?.collect();
     addresses.order_by_key(|address| address.ip() != Ipv4Addr::LOCALHOST);
-    let mut last_error = io::Error::new(io::ErrorKind::InvalidInput, "the host name has no address");
+    let mut last_error =
+        io::Error::new(io::ErrorKind::InvalidInput, "the host name has no address");
     for address in addresses {
-        let bound = if address.port() == 0 { bind_free_port(address) } else { bind_exclusive(address) };
+        let bound =
+            if address.port() == 0 { bind_free_port(address) } else { bind_exclusive(address) };
         match bound {
             Ok(listener) => return Ok(listener),
             Err(error) => last_error = error,
@@ -43,9 +50,12 @@ pub fn bind_listener(addresses: impl ToSocketAddrs) -> io::Result<TcpListener> {
 
 /// Binds the non-blocking socket on `[::1]` for the listener at `address`.
 ///
-/// Returns `None` if that is neither 127.0.0.1 nor 0.0.0.0, if one of the process's `configured` listeners serves the port on `[::1]`, or
-/// if the system has no IPv6.
-pub fn bind_ipv6_loopback(address: SocketAddr, configured: &[SocketAddr]) -> Result<Option<TcpListener>, Ipv6LoopbackInUse> {
+/// Returns `None` if that is neither 127.0.0.1 nor 0.0.0.0, if one of the process's `configured`
+/// listeners serves the port on `[::1]`, or if the system has no IPv6.
+pub fn bind_ipv6_loopback(
+    address: SocketAddr,
+    configured: &[SocketAddr],
+) -> Result<Option<TcpListener>, Ipv6LoopbackInUse> {
     let Some(loopback) = ipv6_loopback_of(address) else { return Ok(None) };
     let wildcard = SocketAddr::from((Ipv6Addr::UNSPECIFIED, address.port()));
     if configured.contains(&loopback) || configured.contains(&wildcard) {
@@ -53,7 +63,9 @@ pub fn bind_ipv6_loopback(address: SocketAddr, configured: &[SocketAddr]) -> Res
     }
     match bind_exclusive(loopback) {
         Ok(listener) => Ok(Some(listener)),
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(Ipv6LoopbackInUse { port: address.port() }),
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+            Err(Ipv6LoopbackInUse { port: address.port() })
+        }
         // The error depends on whether the kernel, the interface or a sandbox lacks IPv6.
         Err(_) => Ok(None),
     }
@@ -76,7 +88,8 @@ impl Acceptor {
     /// Registers non-blocking sockets with the current Tokio runtime.
     pub fn new(listener: TcpListener, ipv6_loopback: Option<TcpListener>) -> io::Result<Acceptor> {
         let address = listener.local_addr()?;
-        let sockets = [listener].into_iter().chain(ipv6_loopback).map(tokio::net::TcpListener::from_std);
+        let sockets =
+            [listener].into_iter().chain(ipv6_loopback).map(tokio::net::TcpListener::from_std);
         Ok(Acceptor { address, sockets: sockets.collect::<io::Result<_>>()? })
     }
 
@@ -98,14 +111,16 @@ impl Acceptor {
         })
     }
 
-    /// Returns the sockets. Unless a connection has been awaited, the one at [`Acceptor::address`] is first.
+    /// Returns the sockets. Unless a connection has been awaited, the one at [`Acceptor::address`]
+    /// is first.
     pub(crate) fn into_sockets(self) -> Vec<tokio::net::TcpListener> {
         self.sockets
     }
 }
 
 fn ipv6_loopback_of(address: SocketAddr) -> Option<SocketAddr> {
-    let serves_localhost = address.ip() == Ipv4Addr::LOCALHOST || address.ip() == Ipv4Addr::UNSPECIFIED;
+    let serves_localhost =
+        address.ip() == Ipv4Addr::LOCALHOST || address.ip() == Ipv4Addr::UNSPECIFIED;
     serves_localhost.then_some(SocketAddr::from((Ipv6Addr::LOCALHOST, address.port())))
 }
 
@@ -120,7 +135,8 @@ fn bind_free_port(address: SocketAddr) -> io::Result<TcpListener> {
     bind_exclusive(address)
 }
 
-/// The standard library sets `SO_REUSEADDR`, so connections in TIME_WAIT from a previous process do not block the port.
+/// The standard library sets `SO_REUSEADDR`, so connections in TIME_WAIT from a previous process do
+/// not block the port.
 fn bind_exclusive(address: SocketAddr) -> io::Result<TcpListener> {
     if is_overlapped(address) {
         return Err(rustix::io::Errno::ADDRINUSE.into());
@@ -135,11 +151,14 @@ fn is_overlapped(address: SocketAddr) -> bool {
     sys::ALLOWS_OVERLAPPING_LISTENERS && address.port() != 0 && has_overlapping_socket(address)
 }
 
-/// Looks for a wildcard socket beside a specific `address`, or for a loopback socket beside a wildcard.
+/// Looks for a wildcard socket beside a specific `address`, or for a loopback socket beside a
+/// wildcard.
 fn has_overlapping_socket(address: SocketAddr) -> bool {
     let overlapping: &[IpAddr] = match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => &[IpAddr::V4(Ipv4Addr::LOCALHOST)],
-        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => &[IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)],
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => {
+            &[IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)]
+        }
         IpAddr::V4(_) => &[IpAddr::V4(Ipv4Addr::UNSPECIFIED)],
         IpAddr::V6(_) => &[IpAddr::V6(Ipv6Addr::UNSPECIFIED)],
     };
@@ -168,7 +187,9 @@ mod tests {
 
     #[test]
     fn only_listeners_that_serve_localhost_get_the_ipv6_loopback() {
-        let second = |address: &str| ipv6_loopback_of(address.parse().unwrap()).map(|loopback| loopback.to_string());
+        let second = |address: &str| {
+            ipv6_loopback_of(address.parse().unwrap()).map(|loopback| loopback.to_string())
+        };
         for address in ["127.0.0.1:7", "0.0.0.0:7"] {
             assert_eq!(second(address).as_deref(), Some("[::1]:7"));
         }
@@ -180,18 +201,28 @@ mod tests {
     /// Linux rejects an overlap by itself, so this calls the check that macOS needs.
     #[test]
     fn wildcard_and_loopback_listeners_overlap() {
-        for (held, wanted) in [(Ipv4Addr::UNSPECIFIED, Ipv4Addr::LOCALHOST), (Ipv4Addr::LOCALHOST, Ipv4Addr::UNSPECIFIED)] {
+        for (held, wanted) in [
+            (Ipv4Addr::UNSPECIFIED, Ipv4Addr::LOCALHOST),
+            (Ipv4Addr::LOCALHOST, Ipv4Addr::UNSPECIFIED),
+        ] {
             let holder = bind_listener((held, 0)).unwrap();
             let port = holder.local_addr().unwrap().port();
             assert!(has_overlapping_socket((wanted, port).into()));
-            assert!(!has_overlapping_socket((Ipv6Addr::LOCALHOST, port).into()), "the other address family is free");
+            assert!(
+                !has_overlapping_socket((Ipv6Addr::LOCALHOST, port).into()),
+                "the other address family is free"
+            );
             assert_eq!(bind_listener((wanted, port)).unwrap_err().kind(), io::ErrorKind::AddrInUse);
         }
     }
 
     #[test]
     fn localhost_is_bound_by_its_ipv4_address() {
-        let addresses: [SocketAddr; 2] = [(Ipv6Addr::LOCALHOST, 0).into(), (Ipv4Addr::LOCALHOST, 0).into()];
-        assert_eq!(bind_listener(&addresses[..]).unwrap().local_addr().unwrap().ip(), Ipv4Addr::LOCALHOST);
+        let addresses: [SocketAddr; 2] =
+            [(Ipv6Addr::LOCALHOST, 0).into(), (Ipv4Addr::LOCALHOST, 0).into()];
+        assert_eq!(
+            bind_listener(&addresses[..]).unwrap().local_addr().unwrap().ip(),
+            Ipv4Addr::LOCALHOST
+        );
     }
 }

@@ -1,7 +1,9 @@
-//! Counts the long-lived file descriptors and memory mappings of the process, so that logs can release theirs before they run out.
+//! Counts the long-lived file descriptors and memory mappings of the process, so that logs can
+//! release theirs before they run out.
 //!
-//! Without a free descriptor the broker cannot accept a client or roll a segment. Without a free mapping it cannot allocate memory, and
-//! aborts. The budgets are advisory and never deny a request.
+//! Without a free descriptor the broker cannot accept a client or roll a segment. Without a free
+//! mapping it cannot allocate memory, and aborts. The budgets are advisory and never deny a
+//! request.
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -11,11 +13,14 @@ use super::sys;
 /// The Linux default of `vm.max_map_count`.
 const MAPPINGS_MAX_DEFAULT: u64 = 65_530;
 
-/// The budget for segment files and client sockets. A quarter of the limit is left for short-lived descriptors.
-pub static DESCRIPTORS: ResourceBudget = ResourceBudget::new(|| sys::descriptor_limit().map_or(u64::MAX, |most| most / 4 * 3));
+/// The budget for segment files and client sockets. A quarter of the limit is left for short-lived
+/// descriptors.
+pub static DESCRIPTORS: ResourceBudget =
+    ResourceBudget::new(|| sys::descriptor_limit().map_or(u64::MAX, |most| most / 4 * 3));
 
 /// The budget for append windows and mapped indexes, which is half of `vm.max_map_count`.
-pub static MAPPINGS: ResourceBudget = ResourceBudget::new(|| sys::mappings_max().unwrap_or(MAPPINGS_MAX_DEFAULT) / 2);
+pub static MAPPINGS: ResourceBudget =
+    ResourceBudget::new(|| sys::mappings_max().unwrap_or(MAPPINGS_MAX_DEFAULT) / 2);
 
 /// A budget for a resource that the system limits per process.
 #[derive(Debug)]
@@ -33,10 +38,15 @@ pub struct BudgetGuard(&'static ResourceBudget);
 impl ResourceBudget {
     /// Creates an unused budget. `share` computes its size.
     pub const fn new(share: fn() -> u64) -> ResourceBudget {
-        ResourceBudget { held_count: AtomicU64::new(0), were_short: AtomicBool::new(false), share: LazyLock::new(share) }
+        ResourceBudget {
+            held_count: AtomicU64::new(0),
+            were_short: AtomicBool::new(false),
+            share: LazyLock::new(share),
+        }
     }
 
-    /// Returns whether the budget is used up. Logs then close idle files and mappings, and open only those that they need immediately.
+    /// Returns whether the budget is used up. Logs then close idle files and mappings, and open
+    /// only those that they need immediately.
     pub fn are_short(&self) -> bool {
         let are_short = self.held_count.load(Ordering::Relaxed) >= *self.share;
         if are_short {
@@ -45,7 +55,8 @@ impl ResourceBudget {
         are_short
     }
 
-    /// Returns whether the budget is exceeded by a twelfth, which only units that are in active use can cause.
+    /// Returns whether the budget is exceeded by a twelfth, which only units that are in active use
+    /// can cause.
     pub fn are_very_short(&self) -> bool {
         self.held_count.load(Ordering::Relaxed) >= self.share.saturating_add(*self.share / 12)
     }

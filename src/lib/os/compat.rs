@@ -8,8 +8,8 @@ use super::LogFile;
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use super::{
-    BudgetGuard as Held, ResourceBudget as Scarce, is_disk_failure as is_of_disk, is_disk_full as is_out_of_room, mount_id as mounting_of,
-    read_optional as read_if_sound,
+    BudgetGuard as Held, ResourceBudget as Scarce, is_disk_failure as is_of_disk,
+    is_disk_full as is_out_of_room, mount_id as mounting_of, read_optional as read_if_sound,
 };
 
 impl LogFile {

@@ -1,4 +1,5 @@
-//! The storage interface of the metadata log, and its implementation on a real directory. The simulator has another.
+//! The storage interface of the metadata log, and its implementation on a real directory. The
+//! simulator has another.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -10,7 +11,8 @@ use super::durable::{is_out_of_files, replace, sync_folder};
 use super::make_private;
 use super::sys::{self, FileLength};
 
-/// A directory of named files. Writes are durable after `sync` or `replace`. A crash may lose or tear all others.
+/// A directory of named files. Writes are durable after `sync` or `replace`. A crash may lose or
+/// tear all others.
 pub trait Disk {
     /// Reads a whole file. Returns `None` if it does not exist.
     fn read(&mut self, name: &str) -> io::Result<Option<Vec<u8>>>;
@@ -20,7 +22,8 @@ pub trait Disk {
     fn truncate(&mut self, name: &str, bytes_len: u64) -> io::Result<()>;
     /// Makes a file's appends and truncations durable, and its name if the file is new.
     fn sync(&mut self, name: &str) -> io::Result<()>;
-    /// Replaces a file atomically and durably. If this fails because the disk is full, nothing has changed.
+    /// Replaces a file atomically and durably. If this fails because the disk is full, nothing has
+    /// changed.
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()>;
 }
 
@@ -39,7 +42,8 @@ struct OpenFile {
 }
 
 impl FolderDisk {
-    /// Opens the directory. A new one is accessible only to its owner, because the metadata includes credentials.
+    /// Opens the directory. A new one is accessible only to its owner, because the metadata
+    /// includes credentials.
     pub fn open(dir: &Path) -> io::Result<FolderDisk> {
         if make_private(dir)? {
             dir.parent().map_or(Ok(()), sync_folder)?;
@@ -51,7 +55,8 @@ impl FolderDisk {
         if !self.open.contains_key(name) {
             let path = self.dir.join(name);
             let name_is_new = !path.exists();
-            let file = retry_if_out_of_files(|| OpenOptions::new().append(true).create(true).open(&path))?;
+            let file =
+                retry_if_out_of_files(|| OpenOptions::new().append(true).create(true).open(&path))?;
             self.open.insert(name.to_owned(), OpenFile { file, name_is_new });
         }
         Ok(self.open.get_mut(name).expect("inserted above"))
@@ -63,7 +68,8 @@ const DESCRIPTOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between attempts.
 const DESCRIPTOR_BACKOFF: Duration = Duration::from_millis(10);
 
-/// Retries `work` while the process is out of file descriptors. That is no disk failure, and an error here would stop the broker.
+/// Retries `work` while the process is out of file descriptors. That is no disk failure, and an
+/// error here would stop the broker.
 fn retry_if_out_of_files<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let started = Instant::now();
     loop {
@@ -76,7 +82,8 @@ fn retry_if_out_of_files<T>(mut work: impl FnMut() -> io::Result<T>) -> io::Resu
     }
 }
 
-/// A file has between one and two times this much space allocated after its end. Deleting a topic needs an append, even on a full disk.
+/// A file has between one and two times this much space allocated after its end. Deleting a topic
+/// needs an append, even on a full disk.
 const AHEAD_BYTES: u64 = 64 << 10;
 
 /// Allocates in aligned steps, so that most calls find the space already allocated.
@@ -117,7 +124,8 @@ impl Disk for FolderDisk {
     fn replace(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
         retry_if_out_of_files(|| replace(&self.dir.join(name), bytes, true))?;
         let is_appended_to = self.open.remove(name).is_some();
-        // Hide the error's kind: a "disk full" error would tell the caller that nothing has changed.
+        // Hide the error's kind: a "disk full" error would tell the caller that nothing has
+        // changed.
         retry_if_out_of_files(|| sync_folder(&self.dir)).map_err(io::Error::other)?;
         if is_appended_to {
             // Reclaim the space of the old file now, before something else takes it.
@@ -133,8 +141,11 @@ mod tests {
 
     #[test]
     fn only_descriptor_exhaustion_is_retried() {
-        let mut failures = [nix::libc::EMFILE, nix::libc::ENFILE, nix::libc::EIO, nix::libc::ENOSPC].into_iter();
-        let done = retry_if_out_of_files(|| failures.next().map_or(Ok(()), |errno| Err(io::Error::from_raw_os_error(errno))));
+        let mut failures =
+            [nix::libc::EMFILE, nix::libc::ENFILE, nix::libc::EIO, nix::libc::ENOSPC].into_iter();
+        let done = retry_if_out_of_files(|| {
+            failures.next().map_or(Ok(()), |errno| Err(io::Error::from_raw_os_error(errno)))
+        });
         assert_eq!(done.expect_err("the disk failed").raw_os_error(), Some(nix::libc::EIO));
     }
 
@@ -151,7 +162,8 @@ mod tests {
         disk.append("a", b"x").expect("writes");
         assert_eq!(disk.read("a").expect("reads").as_deref(), Some(&b"onetx"[..]));
         disk.replace("a", b"new").expect("writes");
-        let made = std::os::unix::fs::MetadataExt::blocks(&fs::metadata(inner.join("a")).expect("exists"));
+        let made =
+            std::os::unix::fs::MetadataExt::blocks(&fs::metadata(inner.join("a")).expect("exists"));
         disk.append("a", b"er").expect("writes");
         assert_eq!(
             made,

@@ -1,4 +1,5 @@
-//! Atomic file replacement, directory syncs, lock files, disk space, and the classification of I/O errors.
+//! Atomic file replacement, directory syncs, lock files, disk space, and the classification of I/O
+//! errors.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -12,7 +13,8 @@ use nix::unistd::{AccessFlags, faccessat};
 
 use super::{PAGE_BYTES, sys};
 
-/// Replaces the file at `path` atomically and durably. After a crash it has either the old or the new contents.
+/// Replaces the file at `path` atomically and durably. After a crash it has either the old or the
+/// new contents.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, true)?;
     path.parent().map_or(Ok(()), sync_folder)
@@ -23,14 +25,19 @@ pub fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, false)
 }
 
-/// Writes a file with `put`, which is [`replace_file`] or [`write_file`]. On a full disk, contents of at most one page are written in place
-/// instead, which needs no new space.
+/// Writes a file with `put`, which is [`replace_file`] or [`write_file`]. On a full disk, contents
+/// of at most one page are written in place instead, which needs no new space.
 ///
-/// A crash during that write can leave the end of the old contents after the new ones. Use it only for files whose readers detect and
-/// tolerate that.
-pub fn even_if_full(put: fn(&Path, &[u8]) -> io::Result<()>, path: &Path, content: &[u8]) -> io::Result<()> {
+/// A crash during that write can leave the end of the old contents after the new ones. Use it only
+/// for files whose readers detect and tolerate that.
+pub fn even_if_full(
+    put: fn(&Path, &[u8]) -> io::Result<()>,
+    path: &Path,
+    content: &[u8],
+) -> io::Result<()> {
     let Err(error) = put(path, content) else { return Ok(()) };
-    let has_page = fs::metadata(path).is_ok_and(|file| file.len() > 0) && content.len() <= PAGE_BYTES;
+    let has_page =
+        fs::metadata(path).is_ok_and(|file| file.len() > 0) && content.len() <= PAGE_BYTES;
     if !is_disk_full(&error) || !has_page {
         return Err(error);
     }
@@ -40,12 +47,14 @@ pub fn even_if_full(put: fn(&Path, &[u8]) -> io::Result<()>, path: &Path, conten
     file.sync_data()
 }
 
-/// Writes a temporary file and renames it, without syncing the directory. After a failure, nothing has changed.
+/// Writes a temporary file and renames it, without syncing the directory. After a failure, nothing
+/// has changed.
 pub(super) fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".tmp");
     let mut file = File::create(&name)?;
-    let written = file.write_all(content).and_then(|()| if sync { file.sync_all() } else { Ok(()) });
+    let written =
+        file.write_all(content).and_then(|()| if sync { file.sync_all() } else { Ok(()) });
     // A directory shared from Windows may not allow renaming an open file.
     drop(file);
     // A partial file would use up the last space of a full disk.
@@ -57,18 +66,22 @@ pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Returns whether files cannot be created in a directory because it is read-only, inaccessible or missing. Other errors count as writable.
+/// Returns whether files cannot be created in a directory because it is read-only, inaccessible or
+/// missing. Other errors count as writable.
 pub fn is_unwritable(dir: &Path) -> bool {
-    let access = faccessat(AT_FDCWD, dir, AccessFlags::W_OK | AccessFlags::X_OK, AtFlags::AT_EACCESS);
+    let access =
+        faccessat(AT_FDCWD, dir, AccessFlags::W_OK | AccessFlags::X_OK, AtFlags::AT_EACCESS);
     matches!(access, Err(Errno::EROFS | Errno::EACCES | Errno::ENOENT))
 }
 
-/// Returns whether the process or the system is out of file descriptors. That is no fault of the file or the disk.
+/// Returns whether the process or the system is out of file descriptors. That is no fault of the
+/// file or the disk.
 pub fn is_out_of_files(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE))
 }
 
-/// Reads an optional file. Returns `None` if it is missing or unreadable, and fails only if file descriptors have run out.
+/// Reads an optional file. Returns `None` if it is missing or unreadable, and fails only if file
+/// descriptors have run out.
 pub fn read_optional(path: &Path) -> io::Result<Option<Vec<u8>>> {
     match fs::read(path) {
         Err(error) if is_out_of_files(&error) => Err(error),
@@ -76,18 +89,25 @@ pub fn read_optional(path: &Path) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
-/// Returns whether an error means a failed device, a corrupt file system or a stale network file. Sockets never return these errors.
+/// Returns whether an error means a failed device, a corrupt file system or a stale network file.
+/// Sockets never return these errors.
 pub fn is_disk_failure(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EIO | sys::DAMAGE_ERRNO | libc::EBADMSG | libc::ESTALE))
+    matches!(
+        error.raw_os_error(),
+        Some(libc::EIO | sys::DAMAGE_ERRNO | libc::EBADMSG | libc::ESTALE)
+    )
 }
 
-/// Returns whether the file system or sandbox does not support a system call. This is no disk failure.
+/// Returns whether the file system or sandbox does not support a system call. This is no disk
+/// failure.
 pub(super) fn is_unsupported(error: &io::Error) -> bool {
-    error.raw_os_error().is_some_and(|errno| [libc::EINVAL, libc::ENOSYS, libc::EOPNOTSUPP, libc::ENOTSUP].contains(&errno))
+    error.raw_os_error().is_some_and(|errno| {
+        [libc::EINVAL, libc::ENOSYS, libc::EOPNOTSUPP, libc::ENOTSUP].contains(&errno)
+    })
 }
 
-/// Syncs a directory, which makes created, renamed and removed entries durable. It does nothing on shared or network file systems that do
-/// not support this.
+/// Syncs a directory, which makes created, renamed and removed entries durable. It does nothing on
+/// shared or network file systems that do not support this.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     match File::open(path)?.sync_all() {
         Err(error) if is_unsupported(&error) => Ok(()),
@@ -103,7 +123,8 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     }
 }
 
-/// An exclusive lock on a file or directory. The kernel releases it when the process exits for any reason.
+/// An exclusive lock on a file or directory. The kernel releases it when the process exits for any
+/// reason.
 #[derive(Debug)]
 pub struct LockFile {
     file: File,
@@ -111,7 +132,8 @@ pub struct LockFile {
 
 impl Drop for LockFile {
     fn drop(&mut self) {
-        // Closing is not enough: a child that another thread has forked shares the lock until it calls `exec`.
+        // Closing is not enough: a child that another thread has forked shares the lock until it
+        // calls `exec`.
         let _ = self.file.unlock();
     }
 }
@@ -119,18 +141,21 @@ impl Drop for LockFile {
 impl LockFile {
     /// Takes the lock, creating the file if needed. Returns `None` if another process holds it.
     pub fn take(path: &Path) -> io::Result<Option<LockFile>> {
-        let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        let file =
+            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
             Ok(()) if !sys::HAS_INDEPENDENT_LOCKS => Ok(Some(LockFile { file })),
-            // NFS and SMB merge both kinds of lock, so the POSIX lock may conflict with the `flock` just taken.
-            Ok(()) => Ok((take_posix(&file)? || file.unlock().and_then(|()| take_posix(&file))?).then_some(LockFile { file })),
+            // NFS and SMB merge both kinds of lock, so the POSIX lock may conflict with the `flock`
+            // just taken.
+            Ok(()) => Ok((take_posix(&file)? || file.unlock().and_then(|()| take_posix(&file))?)
+                .then_some(LockFile { file })),
             Err(fs::TryLockError::WouldBlock) => Ok(None),
             Err(fs::TryLockError::Error(error)) => Err(error),
         }
     }
 
-    /// Locks a directory, which unlike a lock file is not at risk of being deleted as stale. On file systems without directory locks, such
-    /// as NFS, it succeeds without locking.
+    /// Locks a directory, which unlike a lock file is not at risk of being deleted as stale. On
+    /// file systems without directory locks, such as NFS, it succeeds without locking.
     pub fn take_folder(path: &Path) -> io::Result<Option<LockFile>> {
         let dir = File::open(path)?;
         let is_held = matches!(dir.try_lock(), Err(fs::TryLockError::WouldBlock));
@@ -138,10 +163,16 @@ impl LockFile {
     }
 }
 
-/// Takes a POSIX record lock, and returns whether that succeeded. Java uses this kind, which is independent of `flock`, so it makes klog
-/// and Apache Kafka exclude each other.
+/// Takes a POSIX record lock, and returns whether that succeeded. Java uses this kind, which is
+/// independent of `flock`, so it makes klog and Apache Kafka exclude each other.
 fn take_posix(file: &File) -> io::Result<bool> {
-    let whole = libc::flock { l_type: libc::F_WRLCK as _, l_whence: libc::SEEK_SET as i16, l_start: 0, l_len: 0, l_pid: 0 };
+    let whole = libc::flock {
+        l_type: libc::F_WRLCK as _,
+        l_whence: libc::SEEK_SET as i16,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    };
     match fcntl(file, FcntlArg::F_SETLK(&whole)) {
         Ok(_) => Ok(true),
         Err(Errno::EACCES | Errno::EAGAIN) => Ok(false),

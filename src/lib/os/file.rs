@@ -1,4 +1,5 @@
-//! Segment files that readers share, and slices of them that can be sent to a socket without copying.
+//! Segment files that readers share, and slices of them that can be sent to a socket without
+//! copying.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -20,7 +21,8 @@ pub struct LogFile {
     pub(super) file: File,
     /// Whether a sync has failed. Each sync holds the read lock until it has recorded its result.
     sync_failed: RwLock<AtomicBool>,
-    /// The 1-based page at which the last non-blocking read started, or 0. [`FileSlice::is_in_memory`] takes it to save a system call.
+    /// The 1-based page at which the last non-blocking read started, or 0.
+    /// [`FileSlice::is_in_memory`] takes it to save a system call.
     page_read: AtomicU64,
     _counted: BudgetGuard,
 }
@@ -28,7 +30,13 @@ pub struct LogFile {
 impl LogFile {
     /// Opens a file for reading and writing, creating it if needed.
     pub fn open(path: &Path) -> io::Result<LogFile> {
-        OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path).map(LogFile::of)
+        OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path)
+            .map(LogFile::of)
     }
 
     /// Opens an existing file for reading and writing.
@@ -41,7 +49,8 @@ impl LogFile {
         File::open(path).map(LogFile::of)
     }
 
-    /// Whether the file has fewer than `bytes_len` bytes. Cheaper than `stat`; nothing else uses the file position.
+    /// Whether the file has fewer than `bytes_len` bytes. Cheaper than `stat`; nothing else uses
+    /// the file position.
     pub(crate) fn is_shorter_than(&self, bytes_len: u64) -> bool {
         io::Seek::seek(&mut &self.file, io::SeekFrom::End(0)).is_ok_and(|found| found < bytes_len)
     }
@@ -52,7 +61,12 @@ impl LogFile {
     }
 
     fn of(file: File) -> LogFile {
-        LogFile { file, sync_failed: RwLock::default(), page_read: AtomicU64::new(0), _counted: DESCRIPTORS.hold() }
+        LogFile {
+            file,
+            sync_failed: RwLock::default(),
+            page_read: AtomicU64::new(0),
+            _counted: DESCRIPTORS.hold(),
+        }
     }
 
     /// Returns the file's length, including preallocated bytes.
@@ -65,7 +79,8 @@ impl LogFile {
         self.file.read_exact_at(into, position)
     }
 
-    /// Like [`LogFile::read_at`], but returns `false` instead of blocking on the disk. It blocks if the file system cannot tell.
+    /// Like [`LogFile::read_at`], but returns `false` instead of blocking on the disk. It blocks if
+    /// the file system cannot tell.
     pub fn read_cached_at(&self, position: u64, into: &mut [u8]) -> io::Result<bool> {
         match sys::read_cached(&self.file, position, into) {
             Ok(bytes_len) if bytes_len == into.len() => {
@@ -73,13 +88,15 @@ impl LogFile {
                 Ok(true)
             }
             // A read past the end of the file must fail below, or the caller would retry it.
-            Ok(_) | Err(Errno::AGAIN) if position + into.len() as u64 <= self.bytes_len()? => Ok(false),
+            Ok(_) | Err(Errno::AGAIN) if position + into.len() as u64 <= self.bytes_len()? => {
+                Ok(false)
+            }
             Ok(_) | Err(_) => self.read_at(position, into).map(|()| true),
         }
     }
 
-    /// Returns whether the byte at `position` is known to be missing from the page cache. It starts no read. Kernels before 6.5 always give
-    /// `false`.
+    /// Returns whether the byte at `position` is known to be missing from the page cache. It starts
+    /// no read. Kernels before 6.5 always give `false`.
     pub fn is_uncached_at(&self, position: u64) -> bool {
         sys::is_cached(&self.file, position, position) == Some(false)
     }
@@ -123,13 +140,16 @@ impl LogFile {
         self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
-    /// Syncs the data and the length. After one failure it always fails, because the kernel may have dropped the dirty pages.
+    /// Syncs the data and the length. After one failure it always fails, because the kernel may
+    /// have dropped the dirty pages.
     pub fn sync(&self) -> io::Result<()> {
         let failed = self.sync_failed.read().unwrap_or_else(PoisonError::into_inner);
         self.file.sync_data().inspect_err(|_| failed.store(true, Ordering::Relaxed))?;
         drop(failed);
-        // If two threads sync and the disk fails, the kernel reports the error to only one. The other waits here until it is recorded.
-        let has_failed = *self.sync_failed.write().unwrap_or_else(PoisonError::into_inner).get_mut();
+        // If two threads sync and the disk fails, the kernel reports the error to only one. The
+        // other waits here until it is recorded.
+        let has_failed =
+            *self.sync_failed.write().unwrap_or_else(PoisonError::into_inner).get_mut();
         if has_failed { Err(Errno::IO.into()) } else { Ok(()) }
     }
 }
@@ -137,17 +157,23 @@ impl LogFile {
 /// The chunk size of throttled writeback. Two chunks are in flight, which keeps the disk busy.
 const WRITE_BACK_CHUNK_BYTES: u64 = 8 << 20;
 
-/// Writes a file back in chunks and waits for them, stopping if the file is deleted. A plain sync would queue the whole file at once and
-/// delay all other I/O.
+/// Writes a file back in chunks and waits for them, stopping if the file is deleted. A plain sync
+/// would queue the whole file at once and delay all other I/O.
 ///
-/// It does not guarantee durability. The kernel reports an error once per open file, so this opens its own, and an existing [`LogFile`]
-/// still gets the error in its next sync.
+/// It does not guarantee durability. The kernel reports an error once per open file, so this opens
+/// its own, and an existing [`LogFile`] still gets the error in its next sync.
 pub fn write_back_gently(path: &Path) -> io::Result<()> {
     let own = LogFile::of(File::open(path)?);
-    for part in (0..own.bytes_len()?.div_ceil(WRITE_BACK_CHUNK_BYTES)).take_while(|_| !own.is_deleted()) {
+    for part in
+        (0..own.bytes_len()?.div_ceil(WRITE_BACK_CHUNK_BYTES)).take_while(|_| !own.is_deleted())
+    {
         own.start_write_back(part * WRITE_BACK_CHUNK_BYTES, WRITE_BACK_CHUNK_BYTES)?;
         if let Some(before) = part.checked_sub(1) {
-            sys::wait_for_write_back(&own.file, before * WRITE_BACK_CHUNK_BYTES, WRITE_BACK_CHUNK_BYTES)?;
+            sys::wait_for_write_back(
+                &own.file,
+                before * WRITE_BACK_CHUNK_BYTES,
+                WRITE_BACK_CHUNK_BYTES,
+            )?;
         }
     }
     Ok(())
@@ -162,7 +188,8 @@ pub struct FileSlice {
     pub position: u64,
     /// The length in bytes.
     pub bytes_len: usize,
-    /// A token whose reference count tells the creator whether the slice, or a part of it, is still in use.
+    /// A token whose reference count tells the creator whether the slice, or a part of it, is still
+    /// in use.
     pub lease: Option<Arc<()>>,
 }
 
@@ -199,8 +226,8 @@ fn page_of(position: u64) -> u64 {
 
 /// Smaller slices are cheaper to copy than to send with `sendfile`.
 pub const SENDFILE_BYTES_MIN: usize = 32 << 10;
-/// Slices of at least this size are sent from a page boundary. That cost 7 % more CPU for responses of 41 to 100 KB, made no difference at
-/// 200 KB, and was 7 % faster at 1 MB.
+/// Slices of at least this size are sent from a page boundary. That cost 7 % more CPU for responses
+/// of 41 to 100 KB, made no difference at 200 KB, and was 7 % faster at 1 MB.
 const ALIGNED_BYTES_MIN: usize = 128 << 10;
 /// Reads of this size outrun the kernel's default readahead (`read_ahead_kb`).
 pub const LONG_READ_BYTES_MIN: usize = 128 << 10;
@@ -211,28 +238,47 @@ impl FileSlice {
     /// Returns the subslice of at most `bytes_len` bytes that starts at `from`.
     pub fn part(&self, from: usize, bytes_len: usize) -> FileSlice {
         let from = from.min(self.bytes_len);
-        FileSlice { position: self.position + from as u64, bytes_len: bytes_len.min(self.bytes_len - from), ..self.clone() }
+        FileSlice {
+            position: self.position + from as u64,
+            bytes_len: bytes_len.min(self.bytes_len - from),
+            ..self.clone()
+        }
     }
 
-    /// Copies the bytes before the slice's first page boundary into `into`, so that the rest can be sent page-aligned. Returns no bytes if
-    /// the slice is too short to benefit, or if the read fails.
+    /// Copies the bytes before the slice's first page boundary into `into`, so that the rest can be
+    /// sent page-aligned. Returns no bytes if the slice is too short to benefit, or if the read
+    /// fails.
     pub fn unaligned<'a>(&self, into: &'a mut [u8; PAGE_BYTES]) -> &'a [u8] {
         let in_page = usize::try_from(self.position % PAGE_BYTES as u64).unwrap_or(0);
-        let bytes = &mut into[..if in_page == 0 || self.bytes_len < ALIGNED_BYTES_MIN { 0 } else { PAGE_BYTES - in_page }];
+        let bytes = &mut into[..if in_page == 0 || self.bytes_len < ALIGNED_BYTES_MIN {
+            0
+        } else {
+            PAGE_BYTES - in_page
+        }];
         if self.read_at(0, bytes).is_ok() { bytes } else { &[] }
     }
 
-    /// Returns whether the slice is in the page cache, so that sending it will not block on the disk.
+    /// Returns whether the slice is in the page cache, so that sending it will not block on the
+    /// disk.
     ///
-    /// Kernels before 6.5 can check only the first and last byte. If the file system cannot tell, the result is `true`.
+    /// Kernels before 6.5 can check only the first and last byte. If the file system cannot tell,
+    /// the result is `true`.
     pub fn is_in_memory(&self) -> bool {
-        let Some(last) = self.bytes_len.checked_sub(1).map(|bytes_len| self.position + bytes_len as u64) else { return true };
-        let is_there = |position: u64| sys::read_cached(&self.file.file, position, &mut [0]) != Err(Errno::AGAIN);
+        let Some(last) =
+            self.bytes_len.checked_sub(1).map(|bytes_len| self.position + bytes_len as u64)
+        else {
+            return true;
+        };
+        let is_there = |position: u64| {
+            sys::read_cached(&self.file.file, position, &mut [0]) != Err(Errno::AGAIN)
+        };
         // The kernel evicts single pages, so any of them may be missing.
         match sys::is_cached(&self.file.file, self.position, last) {
-            // A page counts as cached as soon as its read has started, for example by readahead, so check the last one. Usually the lookup
-            // of the slice's end has just read it.
-            Some(true) => self.file.page_read.swap(0, Ordering::Relaxed) == page_of(last) || is_there(last),
+            // A page counts as cached as soon as its read has started, for example by readahead, so
+            // check the last one. Usually the lookup of the slice's end has just read it.
+            Some(true) => {
+                self.file.page_read.swap(0, Ordering::Relaxed) == page_of(last) || is_there(last)
+            }
             Some(false) => false,
             None => is_there(self.position) && is_there(last),
         }
@@ -243,18 +289,27 @@ impl FileSlice {
         self.load_uncopied().or_else(|_| self.load_copied())
     }
 
-    /// For a long slice, loads as many bytes again after it, up to the end of the file. Blocks on the disk.
+    /// For a long slice, loads as many bytes again after it, up to the end of the file. Blocks on
+    /// the disk.
     pub fn read_ahead(&self) -> io::Result<()> {
         if self.bytes_len < LONG_READ_BYTES_MIN {
             return Ok(());
         }
         let position = self.position + self.bytes_len as u64;
-        let left = usize::try_from(self.file.bytes_len()?.saturating_sub(position)).unwrap_or(usize::MAX);
+        let left =
+            usize::try_from(self.file.bytes_len()?.saturating_sub(position)).unwrap_or(usize::MAX);
         // These bytes may be preallocated space, but they are only loaded and never returned.
-        FileSlice { file: Arc::clone(&self.file), position, bytes_len: self.bytes_len.min(left), lease: None }.load()
+        FileSlice {
+            file: Arc::clone(&self.file),
+            position,
+            bytes_len: self.bytes_len.min(left),
+            lease: None,
+        }
+        .load()
     }
 
-    /// Loads by `sendfile` to `/dev/null`, which copies nothing and takes half the CPU. Some sandboxes lack that device.
+    /// Loads by `sendfile` to `/dev/null`, which copies nothing and takes half the CPU. Some
+    /// sandboxes lack that device.
     fn load_uncopied(&self) -> io::Result<()> {
         let null = OpenOptions::new().write(true).open("/dev/null")?;
         if !null.metadata()?.file_type().is_char_device() {
@@ -298,13 +353,17 @@ impl Uncached {
 
 /// Sends the slice from byte `sent` on in one call, and returns how many bytes were sent.
 ///
-/// Fails with `WouldBlock` if the socket is full, and with `UnexpectedEof` if the file is too short. If the system or the file system lacks
-/// Linux's `sendfile`, one chunk is copied instead.
+/// Fails with `WouldBlock` if the socket is full, and with `UnexpectedEof` if the file is too
+/// short. If the system or the file system lacks Linux's `sendfile`, one chunk is copied instead.
 pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::Result<usize> {
-    let Some(left) = slice.bytes_len.checked_sub(sent).filter(|left| *left > 0) else { return Ok(0) };
+    let Some(left) = slice.bytes_len.checked_sub(sent).filter(|left| *left > 0) else {
+        return Ok(0);
+    };
     match sys::send_uncopied(socket, &slice.file.file, slice.position + sent as u64, left) {
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
-        Err(error) if is_unsupported(&error) => Ok(nix::unistd::write(socket, &slice.part(sent, LOAD_BYTES).to_vec()?)?),
+        Err(error) if is_unsupported(&error) => {
+            Ok(nix::unistd::write(socket, &slice.part(sent, LOAD_BYTES).to_vec()?)?)
+        }
         sent => sent,
     }
 }
@@ -332,7 +391,9 @@ mod tests {
         let file = Arc::new(LogFile::of(tempfile::tempfile().expect("a file")));
         file.write_at(4000, &[7; 96]).expect("writes");
         let copied = |position, bytes_len| {
-            FileSlice { file: Arc::clone(&file), position, bytes_len, lease: None }.unaligned(&mut [0; PAGE_BYTES]).to_vec()
+            FileSlice { file: Arc::clone(&file), position, bytes_len, lease: None }
+                .unaligned(&mut [0; PAGE_BYTES])
+                .to_vec()
         };
         assert_eq!(copied(4000, 1 << 20), [7; 96]);
         assert_eq!(copied(4096, 1 << 20), [0; 0]);
@@ -349,15 +410,22 @@ mod tests {
             file.write_at(part * PART as u64, &[7; PART]).expect("writes");
         }
         file.sync().expect("syncs");
-        let slice = FileSlice { file: Arc::new(file), position: 0, bytes_len: 16 * PART, lease: None }.part(4097, 15 * PART);
+        let slice =
+            FileSlice { file: Arc::new(file), position: 0, bytes_len: 16 * PART, lease: None }
+                .part(4097, 15 * PART);
         assert_eq!((slice.bytes_len, slice.is_in_memory()), (15 * PART, true));
         let ways = [FileSlice::load, FileSlice::load_copied];
-        for (load, from, bytes_len) in ways.into_iter().flat_map(|load| [(load, 0, 16 * PART), (load, 8 * PART, PART)]) {
+        for (load, from, bytes_len) in
+            ways.into_iter().flat_map(|load| [(load, 0, 16 * PART), (load, 8 * PART, PART)])
+        {
             slice.file.evict(from as u64..(from + bytes_len) as u64);
             if from == 0 && slice.is_in_memory() {
                 return println!("skipped: this file system keeps everything in memory");
             }
-            assert!(!slice.is_in_memory() || sys::is_cached(&slice.file.file, 0, 0).is_none(), "{from}");
+            assert!(
+                !slice.is_in_memory() || sys::is_cached(&slice.file.file, 0, 0).is_none(),
+                "{from}"
+            );
             load(&slice).expect("loads");
             assert!(slice.is_in_memory());
         }
@@ -367,11 +435,17 @@ mod tests {
     fn slice_can_be_sent_after_the_file_is_deleted() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("a");
-        let mut appender = Appender::new(Arc::new(LogFile::open(&path).expect("opens")), 0, 1 << 30);
+        let mut appender =
+            Appender::new(Arc::new(LogFile::open(&path).expect("opens")), 0, 1 << 30);
         for _ in 0..1000 {
             appender.append(&[b"head", b"body"]).expect("appends");
         }
-        let slice = FileSlice { file: Arc::clone(appender.file()), position: 4, bytes_len: 7996, lease: None };
+        let slice = FileSlice {
+            file: Arc::clone(appender.file()),
+            position: 4,
+            bytes_len: 7996,
+            lease: None,
+        };
         std::fs::remove_file(&path).expect("removes");
         let (ours, mut theirs) = UnixStream::pair().expect("a pair");
         let mut sent = 0;

@@ -11,31 +11,44 @@ use super::sys::{is_listening, listen_again};
 
 /// Takes ownership of an inherited listening socket.
 ///
-/// The descriptor must have been passed to this process for that purpose, and must be given only once. A bound socket that was paused with
-/// [`stop_listening`](super::stop_listening) is resumed. For anything else this fails and leaves the descriptor open.
+/// The descriptor must have been passed to this process for that purpose, and must be given only
+/// once. A bound socket that was paused with [`stop_listening`](super::stop_listening) is resumed.
+/// For anything else this fails and leaves the descriptor open.
 pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     if descriptor < 0 {
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, "a file descriptor must not be negative"));
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            "a file descriptor must not be negative",
+        ));
     }
-    // SAFETY: no other part of the process owns the descriptor. `klog serve` takes it from its command line and checks that it differs from
-    // its other listeners. If it is not open, the first call below fails and ownership is released without closing it.
+    // SAFETY: no other part of the process owns the descriptor. `klog serve` takes it from its
+    // command line and checks that it differs from its other listeners. If it is not open, the
+    // first call below fails and ownership is released without closing it.
     #[allow(unsafe_code)]
     let socket = unsafe { OwnedFd::from_raw_fd(descriptor) };
     let listens = fcntl(&socket, FcntlArg::F_GETFD).and_then(|_| is_listening(&socket));
-    let stopped_at = || getsockname(descriptor).ok().as_ref().and_then(address_of).filter(|at| at.port() != 0);
+    let stopped_at =
+        || getsockname(descriptor).ok().as_ref().and_then(address_of).filter(|at| at.port() != 0);
     // `listen_again` would disconnect a connected socket.
     let is_connected = || getpeername::<SockaddrStorage>(descriptor).is_ok();
-    match listens.map(|listens| listens || (!is_connected() && stopped_at().is_some_and(|at| listen_again(&socket, at).is_ok()))) {
+    match listens.map(|listens| {
+        listens
+            || (!is_connected() && stopped_at().is_some_and(|at| listen_again(&socket, at).is_ok()))
+    }) {
         Ok(true) => (),
         rejected => {
             // Release the descriptor without closing it.
             let _ = socket.into_raw_fd();
-            let why = rejected.err().map_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "not a listening socket"), io::Error::from);
+            let why = rejected.err().map_or_else(
+                || io::Error::new(io::ErrorKind::InvalidInput, "not a listening socket"),
+                io::Error::from,
+            );
             return Err(why);
         }
     }
     fcntl(&socket, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
-    // Accepted connections inherit this option. Without it they would block the port after `stop_listening`.
+    // Accepted connections inherit this option. Without it they would block the port after
+    // `stop_listening`.
     setsockopt(&socket, sockopt::ReuseAddr, &true)?;
     let listener = TcpListener::from(socket);
     listener.set_nonblocking(true)?;
@@ -43,7 +56,10 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
 }
 
 fn address_of(address: &SockaddrStorage) -> Option<SocketAddr> {
-    address.as_sockaddr_in().map(|at| (*at).into()).or_else(|| address.as_sockaddr_in6().map(|at| (*at).into()))
+    address
+        .as_sockaddr_in()
+        .map(|at| (*at).into())
+        .or_else(|| address.as_sockaddr_in6().map(|at| (*at).into()))
 }
 
 #[cfg(test)]
@@ -76,18 +92,22 @@ mod tests {
         use crate::os::stop_listening;
         use nix::sys::socket::{AddressFamily, SockFlag, SockType, bind, socket};
         // No other test binds ports on this loopback address.
-        let address = TcpListener::bind("127.0.7.1:0").and_then(|free| free.local_addr()).expect("binds");
-        let plain = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None).expect("a socket");
+        let address =
+            TcpListener::bind("127.0.7.1:0").and_then(|free| free.local_addr()).expect("binds");
+        let plain = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None)
+            .expect("a socket");
         bind(plain.as_raw_fd(), &SockaddrStorage::from(address)).expect("binds");
         let listener = inherited_listener(plain.into_raw_fd()).expect("it has a port");
         listener.set_nonblocking(false).expect("is a socket");
-        let _old = (TcpStream::connect(address).expect("connects"), listener.accept().expect("accepts"));
+        let _old =
+            (TcpStream::connect(address).expect("connects"), listener.accept().expect("accepts"));
         stop_listening(&listener).expect("stops");
         assert!(TcpStream::connect(address).is_err() && TcpListener::bind(address).is_err());
         listen_again(&listener, address).expect("it kept its port");
         assert!(TcpStream::connect(address).is_ok());
         stop_listening(&listener).expect("stops");
-        let _next = inherited_listener(listener.into_raw_fd()).expect("a paused listener is inherited");
+        let _next =
+            inherited_listener(listener.into_raw_fd()).expect("a paused listener is inherited");
         assert!(TcpStream::connect(address).is_ok());
     }
 }

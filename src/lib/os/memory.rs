@@ -1,4 +1,5 @@
-//! The process's memory: finds its limit, configures the allocator, and returns free heap pages to the system.
+//! The process's memory: finds its limit, configures the allocator, and returns free heap pages to
+//! the system.
 #![allow(unsafe_code)]
 
 use std::io;
@@ -10,7 +11,8 @@ use super::sys;
 /// The minimum growth that triggers a trim. For a large process it is an eighth of its size.
 const TRIM_GROWTH_BYTES_MIN: u64 = 1 << 20;
 
-/// Trim after this many checks even without growth, because freed memory does not show in the resident size.
+/// Trim after this many checks even without growth, because freed memory does not show in the
+/// resident size.
 const CHECKS_PER_TRIM_MAX: u32 = 6;
 
 /// The maximum number of malloc arenas.
@@ -25,14 +27,18 @@ pub struct PrivateMemory {
 }
 
 impl PrivateMemory {
-    /// Returns free heap pages to the system if the process has grown, and occasionally otherwise. Call it periodically.
+    /// Returns free heap pages to the system if the process has grown, and occasionally otherwise.
+    /// Call it periodically.
     ///
-    /// glibc by itself frees only the end of a heap, so after a burst one small allocation can pin everything before it. A trim takes a few
-    /// milliseconds, during which allocations may block. Otherwise the call takes microseconds.
+    /// glibc by itself frees only the end of a heap, so after a burst one small allocation can pin
+    /// everything before it. A trim takes a few milliseconds, during which allocations may block.
+    /// Otherwise the call takes microseconds.
     pub fn give_back(&mut self) -> io::Result<()> {
         let bytes = private_bytes()?;
         self.checks_count += 1;
-        if bytes >= self.bytes_before + TRIM_GROWTH_BYTES_MIN.max(self.bytes_before / 8) || self.checks_count >= CHECKS_PER_TRIM_MAX {
+        if bytes >= self.bytes_before + TRIM_GROWTH_BYTES_MIN.max(self.bytes_before / 8)
+            || self.checks_count >= CHECKS_PER_TRIM_MAX
+        {
             trim();
             *self = PrivateMemory { bytes_before: private_bytes()?, checks_count: 0 };
         } else {
@@ -43,14 +49,20 @@ impl PrivateMemory {
     }
 }
 
-/// Returns the process's memory limit in bytes, from its cgroups and `ulimit -d`. Returns `None` if it has none.
+/// Returns the process's memory limit in bytes, from its cgroups and `ulimit -d`. Returns `None` if
+/// it has none.
 pub fn memory_limit() -> Option<u64> {
     sys::container_memory_limit().into_iter().chain(getrlimit(Resource::Data).current).min()
 }
 
 /// The smaller of [`memory_limit`] and the RAM of the machine, in bytes.
 pub(crate) fn usable_memory() -> usize {
-    memory_limit().into_iter().chain(sys::ram_bytes()).min().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX)
+    memory_limit()
+        .into_iter()
+        .chain(sys::ram_bytes())
+        .min()
+        .and_then(|bytes| usize::try_from(bytes).ok())
+        .unwrap_or(usize::MAX)
 }
 
 /// Returns the anonymous resident memory.
@@ -60,12 +72,15 @@ fn private_bytes() -> io::Result<u64> {
 
 /// Configures the whole process for low memory use. Failures are ignored.
 ///
-/// It disables transparent huge pages, which would refill trimmed memory. With glibc it also limits new threads to four malloc arenas,
-/// unless the environment sets a limit. The default is eight per core, and each retains megabytes that cannot be trimmed.
+/// It disables transparent huge pages, which would refill trimmed memory. With glibc it also limits
+/// new threads to four malloc arenas, unless the environment sets a limit. The default is eight per
+/// core, and each retains megabytes that cannot be trimmed.
 pub fn keep_heaps_small() {
     sys::disable_huge_pages();
     #[cfg(target_env = "gnu")]
-    if std::env::var_os("MALLOC_ARENA_MAX").is_none() && !std::env::var("GLIBC_TUNABLES").is_ok_and(|set| set.contains("arena_max")) {
+    if std::env::var_os("MALLOC_ARENA_MAX").is_none()
+        && !std::env::var("GLIBC_TUNABLES").is_ok_and(|set| set.contains("arena_max"))
+    {
         // SAFETY: `mallopt` takes no pointer, and sets one value under the main arena's lock.
         let _ = unsafe { nix::libc::mallopt(nix::libc::M_ARENA_MAX, ARENAS_MAX) };
     }
@@ -96,11 +111,16 @@ mod tests {
         result == 0 && found & 1 == 1
     }
 
-    /// Frees most of many small allocations between `before` and `after`, and asserts that their pages were released.
-    fn assert_released(before: impl FnOnce(&mut PrivateMemory), after: impl FnOnce(&mut PrivateMemory)) {
+    /// Frees most of many small allocations between `before` and `after`, and asserts that their
+    /// pages were released.
+    fn assert_released(
+        before: impl FnOnce(&mut PrivateMemory),
+        after: impl FnOnce(&mut PrivateMemory),
+    ) {
         let mut memory = PrivateMemory::default();
         let many: Vec<Vec<u8>> = (0..1 << 16).map(|_| vec![1; 1 << 10]).collect();
-        let pages: BTreeSet<usize> = many.iter().map(|one| one.as_ptr() as usize & !0xfff).collect();
+        let pages: BTreeSet<usize> =
+            many.iter().map(|one| one.as_ptr() as usize & !0xfff).collect();
         before(&mut memory);
         // Keep every thousandth allocation, including the last.
         let kept: Vec<Vec<u8>> = many.into_iter().rev().step_by(1000).collect();

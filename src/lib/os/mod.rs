@@ -1,4 +1,5 @@
-//! *Internal.* Operating system primitives: mapped appends, `sendfile`, durable files, locks, sockets and memory limits.
+//! *Internal.* Operating system primitives: mapped appends, `sendfile`, durable files, locks,
+//! sockets and memory limits.
 //!
 //! This is the only module with `unsafe` code. It treats file contents as opaque bytes.
 
@@ -20,15 +21,20 @@ pub mod sys;
 
 pub use appender::{Appender, PrefaultJob, WINDOW_BYTES_MAX, WriteBack};
 #[doc(hidden)]
-pub use bind::{Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use};
+pub use bind::{
+    Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
+};
 pub use budget::{BudgetGuard, DESCRIPTORS, MAPPINGS, ResourceBudget};
 pub use compat::*;
 pub use disk::{Disk, FolderDisk};
 pub use durable::{
-    DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files, is_unwritable, read_optional,
-    remove_tree, replace_file, sync_folder, write_file,
+    DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,
+    is_unwritable, read_optional, remove_tree, replace_file, sync_folder, write_file,
 };
-pub use file::{FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile, write_back_gently};
+pub use file::{
+    FileSlice, LONG_READ_BYTES_MIN, LogFile, PAGE_BYTES, SENDFILE_BYTES_MIN, Uncached, sendfile,
+    write_back_gently,
+};
 pub use listener::inherited_listener;
 pub use map::ReadMap;
 pub(crate) use memory::usable_memory;
@@ -36,4 +42,7 @@ pub use memory::{PrivateMemory, keep_heaps_small, memory_limit};
 pub use permissions::{check_not_planted, make_private};
 pub use preallocate::FullLen;
 #[doc(inline)]
-pub use sys::{accept_unpaced, boot_id, end_with_us, listen_again, mount_id, stop_listening, sync_all, unsent_bytes};
+pub use sys::{
+    accept_unpaced, boot_id, end_with_us, listen_again, mount_id, stop_listening, sync_all,
+    unsent_bytes,
+};

@@ -1,7 +1,8 @@
 //! Preallocates disk space for a file.
 //!
-//! Allocating or freeing space can block for a second on a busy disk, while the file system reads its tables and discards free blocks.
-//! Writing to preallocated space avoids that wait and is a quarter cheaper.
+//! Allocating or freeing space can block for a second on a busy disk, while the file system reads
+//! its tables and discards free blocks. Writing to preallocated space avoids that wait and is a
+//! quarter cheaper.
 
 use std::io;
 
@@ -23,10 +24,12 @@ pub struct FullLen {
 }
 
 impl LogFile {
-    /// Allocates all space that the file will need from position `from` on, and returns whether that succeeded.
+    /// Allocates all space that the file will need from position `from` on, and returns whether
+    /// that succeeded.
     ///
-    /// The file's length becomes `bytes_min`, and the rest is allocated past its end. A full file then needs neither truncation nor
-    /// allocation. Does nothing if free space is low or the file system is copy-on-write.
+    /// The file's length becomes `bytes_min`, and the rest is allocated past its end. A full file
+    /// then needs neither truncation nor allocation. Does nothing if free space is low or the file
+    /// system is copy-on-write.
     pub fn allocate_whole(&self, from: u64, full: FullLen) -> bool {
         let bytes_usable = fstatvfs(&self.file).map_or(0, |stat| DiskSpace::of(&stat).bytes_usable);
         let end = full.bytes_min.max(from);
@@ -36,7 +39,11 @@ impl LogFile {
             && self.allocate(FileLength::Keep, end..full.bytes_max).is_ok()
     }
 
-    pub(super) fn allocate(&self, length: FileLength, range: std::ops::Range<u64>) -> io::Result<()> {
+    pub(super) fn allocate(
+        &self,
+        length: FileLength,
+        range: std::ops::Range<u64>,
+    ) -> io::Result<()> {
         if range.is_empty() {
             return Ok(());
         }

@@ -1,8 +1,9 @@
-//! Survives the SIGBUS that an access to a mapped file raises if the file was truncated externally or cannot be read.
+//! Survives the SIGBUS that an access to a mapped file raises if the file was truncated externally
+//! or cannot be read.
 //!
-//! A thread announces the bytes that it is about to copy. If they fault, the handler maps an anonymous page over the
-//! faulting one, so that the copy completes, and the caller learns that it failed. Any other SIGBUS goes to the
-//! previous handler.
+//! A thread announces the bytes that it is about to copy. If they fault, the handler maps an
+//! anonymous page over the faulting one, so that the copy completes, and the caller learns that it
+//! failed. Any other SIGBUS goes to the previous handler.
 #![allow(unsafe_code)]
 
 use std::ops::Range;
@@ -28,14 +29,18 @@ thread_local! {
 /// The previous handler and the page size.
 static INSTALLED: OnceLock<(Option<SigAction>, usize)> = OnceLock::new();
 
-/// Runs `copy`, which accesses `bytes` of a file mapping, and returns whether the file backed all of them. If not, the
-/// mapping no longer shows the file and must not be used again.
+/// Runs `copy`, which accesses `bytes` of a file mapping, and returns whether the file backed all
+/// of them. If not, the mapping no longer shows the file and must not be used again.
 pub(super) fn guarded(bytes: Range<*const u8>, copy: impl FnOnce()) -> bool {
     INSTALLED.get_or_init(|| {
-        let action = SigAction::new(SigHandler::SigAction(handle), SaFlags::SA_ONSTACK, SigSet::empty());
+        let action =
+            SigAction::new(SigHandler::SigAction(handle), SaFlags::SA_ONSTACK, SigSet::empty());
         // SAFETY: the handler uses only atomics and system calls. `sysconf` takes no pointer.
         unsafe {
-            (sigaction(Signal::SIGBUS, &action).ok(), usize::try_from(libc::sysconf(libc::_SC_PAGESIZE)).unwrap_or(super::PAGE_BYTES))
+            (
+                sigaction(Signal::SIGBUS, &action).ok(),
+                usize::try_from(libc::sysconf(libc::_SC_PAGESIZE)).unwrap_or(super::PAGE_BYTES),
+            )
         }
     });
     ACCESS.with(|access| {
@@ -53,13 +58,20 @@ pub(super) fn guarded(bytes: Range<*const u8>, copy: impl FnOnce()) -> bool {
 extern "C" fn handle(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
     // A fault during the installation recurs after this return.
     let Some((previous, page_bytes)) = INSTALLED.get() else { return };
-    // SAFETY: the kernel passes a valid `siginfo_t` to a handler that was installed with SA_SIGINFO.
+    // SAFETY: the kernel passes a valid `siginfo_t` to a handler that was installed with
+    // SA_SIGINFO.
     let address = unsafe { (*info).si_addr() };
-    if ACCESS.with(|access| (access.start.load(Relaxed)..access.end.load(Relaxed)).contains(&address.addr())) {
+    if ACCESS.with(|access| {
+        (access.start.load(Relaxed)..access.end.load(Relaxed)).contains(&address.addr())
+    }) {
         let page = address.map_addr(|address| address / page_bytes * page_bytes);
         let flags = libc::MAP_FIXED | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
-        // SAFETY: the page belongs to the mapping that the caller of `guarded` borrows, and is unmapped along with it.
-        if unsafe { libc::mmap(page, *page_bytes, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0) } != libc::MAP_FAILED {
+        // SAFETY: the page belongs to the mapping that the caller of `guarded` borrows, and is
+        // unmapped along with it.
+        if unsafe {
+            libc::mmap(page, *page_bytes, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0)
+        } != libc::MAP_FAILED
+        {
             return ACCESS.with(|access| access.has_faulted.store(true, Relaxed));
         }
     }

@@ -16,7 +16,8 @@ pub(crate) struct AppendParams {
     /// If set, the append fails unless this is the current leader epoch.
     pub epoch: Option<LeaderEpoch>,
     pub acks: Acks,
-    /// More batches follow at once, so this one may stay in memory until [`Driver::write_buffered`].
+    /// More batches follow at once, so this one may stay in memory until
+    /// [`Driver::write_buffered`].
     pub may_buffer: bool,
 }
 
@@ -73,7 +74,11 @@ pub(crate) struct AppendJobs {
 impl AppendJobs {
     /// Collects the jobs of a log that had `segments_count` segments before the append.
     pub(super) fn collect(log: &mut Log, segments_count: usize, now: WallMs) -> AppendJobs {
-        AppendJobs { prefault: log.prefault_job(), spare: log.spare_job(now), has_rolled: log.segments_count() > segments_count }
+        AppendJobs {
+            prefault: log.prefault_job(),
+            spare: log.spare_job(now),
+            has_rolled: log.segments_count() > segments_count,
+        }
     }
 }
 
@@ -91,9 +96,14 @@ impl<O: Observer> Driver<O> {
         let epoch = self.replica.admit(params.acks)?;
         let log = self.log.as_mut().ok_or(WriteError::Gone)?;
         let segments_count = log.segments_count();
-        // The last of several pipelined batches joins the buffer too, so that they all take one write.
+        // The last of several pipelined batches joins the buffer too, so that they all take one
+        // write.
         let buffers = params.may_buffer || log.has_buffered();
-        let appended = if buffers { log.append_buffered(batch, epoch, now) } else { log.append_as_leader(batch, epoch, now) };
+        let appended = if buffers {
+            log.append_buffered(batch, epoch, now)
+        } else {
+            log.append_as_leader(batch, epoch, now)
+        };
         if let Err(AppendError::Io(error)) = &appended {
             self.observer.report(log.tp(), StorageEvent::AppendFailed(error));
         }
@@ -122,10 +132,13 @@ impl<O: Observer> Driver<O> {
         Ok((written, AppendJobs::collect(log, segments_count, now)))
     }
 
-    /// Writes the buffered appends and wakes the fetches that wait for them. A failure poisons the log.
+    /// Writes the buffered appends and wakes the fetches that wait for them. A failure poisons the
+    /// log.
     pub fn write_buffered(&mut self) -> io::Result<()> {
         if let Some(log) = &mut self.log {
-            log.write_buffered().inspect_err(|error| self.observer.report(log.tp(), StorageEvent::AppendFailed(error)))?;
+            log.write_buffered().inspect_err(|error| {
+                self.observer.report(log.tp(), StorageEvent::AppendFailed(error))
+            })?;
         }
         let DeferredWakeups { consumers, followers } = std::mem::take(&mut self.deferred);
         if consumers {
@@ -137,9 +150,16 @@ impl<O: Observer> Driver<O> {
         Ok(())
     }
 
-    /// Starts waiting for the records below `upto`, which were in the log during `epoch`, to be committed.
-    /// [`Observer::complete`] receives the outcome, possibly before this returns.
-    pub fn wait_for_commit(&mut self, tick: Tick, ticket: Ticket, upto: Offset, epoch: LeaderEpoch, deadline: Tick) {
+    /// Starts waiting for the records below `upto`, which were in the log during `epoch`, to be
+    /// committed. [`Observer::complete`] receives the outcome, possibly before this returns.
+    pub fn wait_for_commit(
+        &mut self,
+        tick: Tick,
+        ticket: Ticket,
+        upto: Offset,
+        epoch: LeaderEpoch,
+        deadline: Tick,
+    ) {
         if self.log.is_none() {
             return self.observer.complete(ticket, Outcome::LeaderChanged);
         }
@@ -147,9 +167,18 @@ impl<O: Observer> Driver<O> {
     }
 
     /// Calls [`Log::begin_verification`] if this broker is the leader (KIP-890).
-    pub fn begin_verification(&mut self, by: ProducerStamp, begins_at_zero: bool, now: WallMs) -> Result<TxnProof, WriteError> {
+    pub fn begin_verification(
+        &mut self,
+        by: ProducerStamp,
+        begins_at_zero: bool,
+        now: WallMs,
+    ) -> Result<TxnProof, WriteError> {
         self.replica.check_leader(None)?;
-        Ok(self.log.as_mut().ok_or(WriteError::Gone)?.begin_verification(by, begins_at_zero, now)?)
+        Ok(self.log.as_mut().ok_or(WriteError::Gone)?.begin_verification(
+            by,
+            begins_at_zero,
+            now,
+        )?)
     }
 
     /// Cancels a verification that the transaction coordinator rejected.

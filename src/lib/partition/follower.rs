@@ -1,4 +1,5 @@
-//! The follower side of replication: what to fetch next, and how the leader's response extends or truncates the log.
+//! The follower side of replication: what to fetch next, and how the leader's response extends or
+//! truncates the log.
 
 use crate::log::{AppendError, Log, LogError};
 use crate::replica::{Event, FollowerAction, FollowerFetch, FollowerLog, LeaderResponse};
@@ -53,7 +54,8 @@ pub enum FetcherAction {
     AskOn,
     /// Checkpoint the recovery point and high watermark, which moved back, then fetch.
     NoteRecoveryPoint,
-    /// Checkpoint the log start offset, then fetch. The fetch reports it, and the leader then acknowledges DeleteRecords.
+    /// Checkpoint the log start offset, then fetch. The fetch reports it, and the leader then
+    /// acknowledges DeleteRecords.
     NoteStart,
     /// Request the leader's log start and end offsets.
     AskRange,
@@ -76,7 +78,8 @@ pub enum CopyError {
 }
 
 impl<O: Observer> Driver<O> {
-    /// Returns the next fetch and the local log start offset; `None` unless this replica follows a leader.
+    /// Returns the next fetch and the local log start offset; `None` unless this replica follows a
+    /// leader.
     pub fn next_fetch(&self) -> Option<(FollowerFetch, Offset)> {
         let log = self.log.as_ref().filter(|_| !self.is_paused_for_repair())?;
         Some((self.replica.next_fetch(log.latest_epoch())?, log.start()))
@@ -96,15 +99,26 @@ impl<O: Observer> Driver<O> {
         let start = log.start();
         let end = log.end();
         let has_open = log.first_unstable(end).is_some();
-        let local = FollowerLog { start, last_epoch: log.latest_epoch(), has_open, compaction_reach: log.compaction_reach(high_watermark) };
-        let mut action = self.replica.handle_fetch_response(request, local, summarize(response, log));
-        if let (FollowerAction::Append, LeaderFetchResult::Records { batches, .. }) = (action, response)
-            && let Some(leader) = compaction.or_else(|| log.config().topic.compact.then(|| LeaderCompaction::from_gaps(end, batches)))
+        let local = FollowerLog {
+            start,
+            last_epoch: log.latest_epoch(),
+            has_open,
+            compaction_reach: log.compaction_reach(high_watermark),
+        };
+        let mut action =
+            self.replica.handle_fetch_response(request, local, summarize(response, log));
+        if let (FollowerAction::Append, LeaderFetchResult::Records { batches, .. }) =
+            (action, response)
+            && let Some(leader) = compaction.or_else(|| {
+                log.config().topic.compact.then(|| LeaderCompaction::from_gaps(end, batches))
+            })
         {
             action = self.check_removal_offset(request.leader_epoch, leader)?;
         }
         match (action, response) {
-            (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => self.copy_committed_tail(request.leader_epoch, from),
+            (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => {
+                self.copy_committed_tail(request.leader_epoch, from)
+            }
             // The logs diverge somewhere above the high watermark.
             (FollowerAction::StartAt(_), LeaderFetchResult::Diverging { .. }) => {
                 self.copy_committed_tail(request.leader_epoch, high_watermark)
@@ -125,7 +139,8 @@ impl<O: Observer> Driver<O> {
             FollowerAction::AskRange => return without_jobs(FetcherAction::AskRange),
             FollowerAction::Rest => return without_jobs(FetcherAction::Rest),
             FollowerAction::Append => {
-                let LeaderFetchResult::Records { batches, high_watermark, log_start } = response else {
+                let LeaderFetchResult::Records { batches, high_watermark, log_start } = response
+                else {
                     return without_jobs(FetcherAction::Ignored);
                 };
                 let jobs = self.append_fetched(request, batches, tick, now)?;
@@ -135,31 +150,50 @@ impl<O: Observer> Driver<O> {
             #[cfg(test)]
             FollowerAction::CutTo(_) if DriverBug::TruncationSkipped.is_planted() => Ok(false),
             #[cfg(test)]
-            FollowerAction::CutTo(_) if DriverBug::TruncatedToHighWatermark.is_planted() => log.truncate_to(high_watermark, now),
+            FollowerAction::CutTo(_) if DriverBug::TruncatedToHighWatermark.is_planted() => {
+                log.truncate_to(high_watermark, now)
+            }
             FollowerAction::CutTo(to) => log.truncate_to(to, now),
             FollowerAction::CopyAnew(_) => log.truncate_fully_and_start_at(start, now),
             FollowerAction::StartAt(at) => log.truncate_fully_and_start_at(at, now),
         };
         // Records below the divergence point are fetched again, so they are not reported as lost.
-        let lost_from = if let FollowerAction::CopyAnew(diverges_at) = action { diverges_at } else { log.end() };
+        let lost_from = if let FollowerAction::CopyAnew(diverges_at) = action {
+            diverges_at
+        } else {
+            log.end()
+        };
         if lost_from < end {
-            self.observer.report(log.tp(), StorageEvent::Truncated { removed: lost_from..end, high_watermark });
+            self.observer.report(
+                log.tp(),
+                StorageEvent::Truncated { removed: lost_from..end, high_watermark },
+            );
         }
         self.after_truncation(tick, recovery_point_fell.as_ref().err());
-        // After an unclean election, the next start would mistake the checkpointed high watermark for data loss.
-        let needs_checkpoint = recovery_point_fell? || self.replica.high_watermark() < high_watermark;
-        without_jobs(if needs_checkpoint { FetcherAction::NoteRecoveryPoint } else { self.continue_fetching(start) })
+        // After an unclean election, the next start would mistake the checkpointed high watermark
+        // for data loss.
+        let needs_checkpoint =
+            recovery_point_fell? || self.replica.high_watermark() < high_watermark;
+        without_jobs(if needs_checkpoint {
+            FetcherAction::NoteRecoveryPoint
+        } else {
+            self.continue_fetching(start)
+        })
     }
 
-    /// Keeps a copy of the records from offset `from` on, unless they are only the uncommitted tail that any failover leaves.
+    /// Keeps a copy of the records from offset `from` on, unless they are only the uncommitted tail
+    /// that any failover leaves.
     ///
-    /// The high watermark alone does not tell, because its checkpoint lags after a crash. Any record from before an unclean election may
-    /// have been committed. The truncation goes ahead even if the copy fails.
+    /// The high watermark alone does not tell, because its checkpoint lags after a crash. Any
+    /// record from before an unclean election may have been committed. The truncation goes ahead
+    /// even if the copy fails.
     fn copy_committed_tail(&mut self, leader_epoch: LeaderEpoch, from: Offset) {
         let Some(log) = &self.log else { return };
         let from = from.max(log.start());
-        let may_be_committed = from < self.replica.high_watermark() || log.latest_epoch() < self.unclean_epoch;
-        if from >= log.end() || !may_be_committed || self.copied_tail == Some((leader_epoch, from)) {
+        let may_be_committed =
+            from < self.replica.high_watermark() || log.latest_epoch() < self.unclean_epoch;
+        if from >= log.end() || !may_be_committed || self.copied_tail == Some((leader_epoch, from))
+        {
             return;
         }
         self.copied_tail = Some((leader_epoch, from));
@@ -167,11 +201,17 @@ impl<O: Observer> Driver<O> {
         self.observer.report(log.tp(), StorageEvent::TailCopied { from, copy });
     }
 
-    /// Decides whether the records of a compacted partition may be appended, or the log must be rebuilt first.
-    fn check_removal_offset(&mut self, epoch: LeaderEpoch, leader: LeaderCompaction) -> Result<FollowerAction, CopyError> {
+    /// Decides whether the records of a compacted partition may be appended, or the log must be
+    /// rebuilt first.
+    fn check_removal_offset(
+        &mut self,
+        epoch: LeaderEpoch,
+        leader: LeaderCompaction,
+    ) -> Result<FollowerAction, CopyError> {
         let is_stale = self.is_stale(epoch, leader);
         if is_stale && self.replica.is_in_sync() {
-            // A replica that may be elected is never emptied. It lacks committed records, so its leader will remove it from the ISR.
+            // A replica that may be elected is never emptied. It lacks committed records, so its
+            // leader will remove it from the ISR.
             return Ok(FollowerAction::Rest);
         }
         let copy = match &mut self.log {
@@ -188,8 +228,15 @@ impl<O: Observer> Driver<O> {
         Ok(FollowerAction::CopyAnew(log.end()))
     }
 
-    /// Appends the leader's batches. The replica learns the new log end offset even if only some of them were written.
-    fn append_fetched(&mut self, request: &FollowerFetch, batches: &[u8], tick: Tick, now: WallMs) -> Result<AppendJobs, CopyError> {
+    /// Appends the leader's batches. The replica learns the new log end offset even if only some of
+    /// them were written.
+    fn append_fetched(
+        &mut self,
+        request: &FollowerFetch,
+        batches: &[u8],
+        tick: Tick,
+        now: WallMs,
+    ) -> Result<AppendJobs, CopyError> {
         let log = self.log.as_mut().ok_or(CopyError::Gone)?;
         let segments_count = log.segments_count();
         let appended = log.append_as_follower(batches, request.leader_epoch, now);
@@ -210,7 +257,8 @@ impl<O: Observer> Driver<O> {
         Ok(jobs)
     }
 
-    /// Passes the log's new bounds to the replica. A truncation that failed may have changed them too.
+    /// Passes the log's new bounds to the replica. A truncation that failed may have changed them
+    /// too.
     fn after_truncation(&mut self, tick: Tick, error: Option<&LogError>) {
         let Some(log) = &self.log else { return };
         if let Some(LogError::Io { source, .. }) = error {
@@ -219,19 +267,29 @@ impl<O: Observer> Driver<O> {
         self.step(tick, Event::Cut { start: log.start(), end: log.end() });
     }
 
-    /// A new log start offset needs a checkpoint: it may lie inside a batch, so segment names do not record it.
+    /// A new log start offset needs a checkpoint: it may lie inside a batch, so segment names do
+    /// not record it.
     fn continue_fetching(&self, previous_start: Offset) -> FetcherAction {
-        if self.log.as_ref().is_some_and(|log| log.start() > previous_start) { FetcherAction::NoteStart } else { FetcherAction::AskOn }
+        if self.log.as_ref().is_some_and(|log| log.start() > previous_start) {
+            FetcherAction::NoteStart
+        } else {
+            FetcherAction::AskOn
+        }
     }
 }
 
 /// Reduces a response to what the replica state machine needs to choose an action.
 fn summarize(response: LeaderFetchResult<'_>, log: &Log) -> LeaderResponse {
     match response {
-        LeaderFetchResult::Records { log_start, .. } => LeaderResponse::Records { start: log_start },
-        LeaderFetchResult::Diverging { epoch, end, log_start } => {
-            LeaderResponse::Diverging { epoch, end, own: epoch.and_then(|epoch| log.end_of_epoch(epoch)), start: log_start }
+        LeaderFetchResult::Records { log_start, .. } => {
+            LeaderResponse::Records { start: log_start }
         }
+        LeaderFetchResult::Diverging { epoch, end, log_start } => LeaderResponse::Diverging {
+            epoch,
+            end,
+            own: epoch.and_then(|epoch| log.end_of_epoch(epoch)),
+            start: log_start,
+        },
         LeaderFetchResult::OutOfRange => LeaderResponse::OutOfRange,
         LeaderFetchResult::Range { start, end } => LeaderResponse::Range { start, end },
         LeaderFetchResult::NotNow => LeaderResponse::NotNow,

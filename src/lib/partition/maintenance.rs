@@ -1,4 +1,5 @@
-//! DeleteRecords, retention and flushes. The driver plans jobs and applies their results; its caller runs them.
+//! DeleteRecords, retention and flushes. The driver plans jobs and applies their results; its
+//! caller runs them.
 
 use crate::log::{FlushResult, Housekeeping, Log, LogError, Removal};
 use crate::replica::ReplicaError;
@@ -31,14 +32,19 @@ pub enum DeleteRecordsError {
 }
 
 impl<O: Observer> Driver<O> {
-    /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns it.
+    /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns
+    /// it.
     pub fn delete_records(&mut self, before: Option<Offset>) -> Result<Offset, DeleteRecordsError> {
         self.replica.check_leader(None)?;
         let high_watermark = self.replica.high_watermark();
         let log = self.log.as_mut().ok_or(DeleteRecordsError::Gone)?;
         let before = before.unwrap_or(high_watermark);
         if !(log.start()..=high_watermark).contains(&before) {
-            return Err(DeleteRecordsError::OutOfRange { before, start: log.start(), high_watermark });
+            return Err(DeleteRecordsError::OutOfRange {
+                before,
+                start: log.start(),
+                high_watermark,
+            });
         }
         log.advance_start(before);
         let start = log.start();
@@ -47,7 +53,8 @@ impl<O: Observer> Driver<O> {
         Ok(start)
     }
 
-    /// Returns the smallest log start offset of the live replicas; `None` until all of them have reported one.
+    /// Returns the smallest log start offset of the live replicas; `None` until all of them have
+    /// reported one.
     pub fn low_watermark(&self) -> Result<Option<Offset>, DeleteRecordsError> {
         self.replica.check_leader(None)?;
         let log = self.log.as_ref().ok_or(DeleteRecordsError::Gone)?;
@@ -67,7 +74,11 @@ impl<O: Observer> Driver<O> {
     }
 
     /// Returns the next segments to delete after a partial removal.
-    pub fn next_removal(&mut self, now: WallMs, retention: bool) -> Result<Option<Removal>, LogError> {
+    pub fn next_removal(
+        &mut self,
+        now: WallMs,
+        retention: bool,
+    ) -> Result<Option<Removal>, LogError> {
         let limit = self.retention_limit();
         self.log.as_mut().map_or(Ok(None), |log| log.retain(now, limit, retention))
     }
@@ -77,7 +88,8 @@ impl<O: Observer> Driver<O> {
         self.log.as_mut().map_or(Ok(()), |log| log.roll_active(now))
     }
 
-    /// Like [`Driver::next_removal`] with retention, and tells the followers the new log start offset at once.
+    /// Like [`Driver::next_removal`] with retention, and tells the followers the new log start
+    /// offset at once.
     pub fn expire(&mut self, now: WallMs) -> Result<Option<Removal>, LogError> {
         let removal = self.next_removal(now, true)?;
         self.wake_all();
@@ -102,18 +114,26 @@ impl<O: Observer> Driver<O> {
         }
     }
 
-    /// Returns the offset below which retention may delete segments. A follower deletes only what its leader has deleted: its own
-    /// clock or config must not decide what the partition contains once it leads.
+    /// Returns the offset below which retention may delete segments. A follower deletes only what
+    /// its leader has deleted: its own clock or config must not decide what the partition contains
+    /// once it leads.
     fn retention_limit(&mut self) -> Offset {
         let Some(log) = &mut self.log else { return Offset::ZERO };
         log.set_clock_trusted(self.observer.is_clock_trusted());
         log.set_file_lag_ms(self.observer.file_lag_ms());
-        if self.replica.is_leader() { self.replica.high_watermark() } else { log.start().min(self.replica.high_watermark()) }
+        if self.replica.is_leader() {
+            self.replica.high_watermark()
+        } else {
+            log.start().min(self.replica.high_watermark())
+        }
     }
 
-    /// Returns whether the files that a stale replica kept before its rebuild can be deleted: it is an in-sync follower again. A leader
-    /// keeps them, because after an unclean election it may have fewer records than they do.
+    /// Returns whether the files that a stale replica kept before its rebuild can be deleted: it is
+    /// an in-sync follower again. A leader keeps them, because after an unclean election it may
+    /// have fewer records than they do.
     pub(super) fn has_obsolete_copy(&self) -> bool {
-        self.log.as_ref().is_some_and(Log::has_stale_copy) && self.replica.is_in_sync() && !self.replica.is_leader()
+        self.log.as_ref().is_some_and(Log::has_stale_copy)
+            && self.replica.is_in_sync()
+            && !self.replica.is_leader()
     }
 }

@@ -1,4 +1,5 @@
-//! Translates between the controller's view of a partition and a replica's: assignments, ISR proposals and their results.
+//! Translates between the controller's view of a partition and a replica's: assignments, ISR
+//! proposals and their results.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,8 @@ use crate::controller::{BrokerRef, ClusterImage, ControllerError, IsrChange, Par
 use crate::replica::{Assignment, IsrResponse};
 use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, TopicId};
 
-/// An ISR change that a leader requests from the controller. See [`crate::replica::Effect::ProposeIsr`].
+/// An ISR change that a leader requests from the controller. See
+/// [`crate::replica::Effect::ProposeIsr`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrProposal {
     /// The topic id.
@@ -17,28 +19,41 @@ pub struct IsrProposal {
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the change applies to.
     pub partition_epoch: i32,
-    /// The new ISR, with each member's broker epoch if the leader knows it. It is empty if the leader resigns.
+    /// The new ISR, with each member's broker epoch if the leader knows it. It is empty if the
+    /// leader resigns.
     pub isr: BTreeMap<BrokerId, Option<BrokerEpoch>>,
 }
 
 impl IsrProposal {
-    /// Builds the AlterPartition entry. Broker epochs that the leader does not know come from `image`.
+    /// Builds the AlterPartition entry. Broker epochs that the leader does not know come from
+    /// `image`.
     pub(crate) fn to_change(&self, image: &ClusterImage) -> IsrChange {
         let member = |(id, epoch): (&BrokerId, &Option<BrokerEpoch>)| {
             let epoch = epoch.or_else(|| image.broker(*id).map(|broker| broker.epoch))?;
             Some(BrokerRef { broker: *id, epoch })
         };
         let IsrProposal { topic, index, leader_epoch, partition_epoch, .. } = *self;
-        IsrChange { topic, index, leader_epoch, partition_epoch, isr: self.isr.iter().filter_map(member).collect() }
+        IsrChange {
+            topic,
+            index,
+            leader_epoch,
+            partition_epoch,
+            isr: self.isr.iter().filter_map(member).collect(),
+        }
     }
 }
 
-/// Interprets the controller's response to a proposal made in `leader_epoch` (Kafka's `Partition.handleAlterPartitionError`).
-pub(crate) fn isr_answer_of(outcome: Result<Partition, ControllerError>, leader_epoch: LeaderEpoch) -> IsrResponse {
+/// Interprets the controller's response to a proposal made in `leader_epoch` (Kafka's
+/// `Partition.handleAlterPartitionError`).
+pub(crate) fn isr_answer_of(
+    outcome: Result<Partition, ControllerError>,
+    leader_epoch: LeaderEpoch,
+) -> IsrResponse {
     match outcome {
-        Ok(partition) if partition.leader_epoch == leader_epoch => {
-            IsrResponse::Accepted { isr: partition.isr.into_iter().collect(), partition_epoch: partition.partition_epoch }
-        }
+        Ok(partition) if partition.leader_epoch == leader_epoch => IsrResponse::Accepted {
+            isr: partition.isr.into_iter().collect(),
+            partition_epoch: partition.partition_epoch,
+        },
         // The change was applied and started a new leader epoch.
         Ok(_) => IsrResponse::Superseded,
         Err(
@@ -61,11 +76,19 @@ pub(crate) fn isr_answer_of(outcome: Result<Partition, ControllerError>, leader_
 
 /// Returns the brokers that may join an ISR, with their current epochs.
 pub(crate) fn active_brokers(image: &ClusterImage) -> BTreeMap<BrokerId, BrokerEpoch> {
-    image.brokers().filter(|broker| broker.is_active()).map(|broker| (broker.id, broker.epoch)).collect_map()
+    image
+        .brokers()
+        .filter(|broker| broker.is_active())
+        .map(|broker| (broker.id, broker.epoch))
+        .collect_map()
 }
 
-/// Maps a partition's metadata to the assignment of its replicas. `active` comes from [`active_brokers`].
-pub(crate) fn assignment_of(partition: &Partition, active: &BTreeMap<BrokerId, BrokerEpoch>) -> Assignment {
+/// Maps a partition's metadata to the assignment of its replicas. `active` comes from
+/// [`active_brokers`].
+pub(crate) fn assignment_of(
+    partition: &Partition,
+    active: &BTreeMap<BrokerId, BrokerEpoch>,
+) -> Assignment {
     let isr = partition.isr.iter().copied();
     #[cfg(test)]
     let isr = isr.filter(|id| !super::planted::omits_from_isr(partition, *id));
@@ -76,6 +99,10 @@ pub(crate) fn assignment_of(partition: &Partition, active: &BTreeMap<BrokerId, B
         isr: isr.collect(),
         replicas: partition.replicas.iter().copied().collect(),
         removing: partition.removing.iter().copied().collect(),
-        eligible: partition.replicas.iter().filter_map(|id| Some((*id, *active.get(id)?))).collect_map(),
+        eligible: partition
+            .replicas
+            .iter()
+            .filter_map(|id| Some((*id, *active.get(id)?)))
+            .collect_map(),
     }
 }

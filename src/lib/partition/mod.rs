@@ -1,7 +1,8 @@
-//! The partition driver: keeps one replica's [`Log`] and its [`Replica`] state machine consistent with each other.
+//! The partition driver: keeps one replica's [`Log`] and its [`Replica`] state machine consistent
+//! with each other.
 //!
-//! The driver is synchronous and has no lock, clock or task. The broker runs it behind a mutex and the simulator calls it directly, so
-//! each of these safety rules exists once:
+//! The driver is synchronous and has no lock, clock or task. The broker runs it behind a mutex and
+//! the simulator calls it directly, so each of these safety rules exists once:
 //!
 //! | rule | file |
 //! |---|---|
@@ -30,7 +31,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::log::{Log, LogConfig};
-use crate::replica::{Assignment, Effect, Event, IsrResponse, Outcome, Replica, ReplicaConfig, Ticket};
+use crate::replica::{
+    Assignment, Effect, Event, IsrResponse, Outcome, Replica, ReplicaConfig, Ticket,
+};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicPartition};
 
 pub(crate) use append::{AppendJobs, AppendParams};
@@ -41,23 +44,30 @@ pub use maintenance::DeleteRecordsError;
 pub use metadata::IsrProposal;
 pub(crate) use metadata::{active_brokers, assignment_of, isr_answer_of};
 pub(crate) use read::SpanParams;
-pub use read::{FetchResult, FetchingFollower, Isolation, PartitionOffsets, PartitionReadError, ReadParams, ReadPhase, Reader};
+pub use read::{
+    FetchResult, FetchingFollower, Isolation, PartitionOffsets, PartitionReadError, ReadParams,
+    ReadPhase, Reader,
+};
 
-/// Receives a driver's output. The broker's implementation runs under the partition lock, so no method may block.
+/// Receives a driver's output. The broker's implementation runs under the partition lock, so no
+/// method may block.
 pub(crate) trait Observer {
     /// Delayed consumer fetches should read again.
     fn wake_consumers(&mut self);
     /// Delayed follower fetches should read again.
     fn wake_followers(&mut self);
-    /// The next follower fetch must not skip this partition, but a delayed fetch need not return early.
+    /// The next follower fetch must not skip this partition, but a delayed fetch need not return
+    /// early.
     fn mark_changed_for_followers(&mut self);
-    /// Returns when the follower last sent a fetch, if that may have left out this partition because it was idle.
+    /// Returns when the follower last sent a fetch, if that may have left out this partition
+    /// because it was idle.
     fn last_fetch_of(&self, _follower: BrokerId) -> Option<Tick> {
         None
     }
     /// A wait started by [`Driver::wait_for_commit`] has ended.
     fn complete(&mut self, ticket: Ticket, outcome: Outcome);
-    /// The proposal must be sent to the controller, and the result passed to [`Driver::handle_isr_response`].
+    /// The proposal must be sent to the controller, and the result passed to
+    /// [`Driver::handle_isr_response`].
     fn propose_isr(&mut self, proposal: IsrProposal);
     /// Something happened to the log that an operator should know about.
     fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>);
@@ -80,7 +90,8 @@ pub(crate) enum StorageEvent<'a> {
     CorruptBatchFetched(Offset),
     /// A follower removed records. `high_watermark` is the value before the truncation.
     Truncated { removed: Range<Offset>, high_watermark: Offset },
-    /// A follower is about to remove the records from this offset on, which may have been committed. `copy` is their new directory.
+    /// A follower is about to remove the records from this offset on, which may have been
+    /// committed. `copy` is their new directory.
     TailCopied { from: Offset, copy: io::Result<PathBuf> },
     /// A follower's log predates the removal offset and was emptied. Its files are kept in `copy`.
     Stale { copy: PathBuf },
@@ -88,19 +99,21 @@ pub(crate) enum StorageEvent<'a> {
 
 /// One replica of one partition.
 ///
-/// After a buffered append, call [`Driver::write_buffered`] before anything other than another append.
+/// After a buffered append, call [`Driver::write_buffered`] before anything other than another
+/// append.
 #[derive(Debug)]
 pub(crate) struct Driver<O> {
     /// `None` once the partition is offline: closed, deleted or failed.
     log: Option<Log>,
     replica: Replica,
     compaction: compaction::CompactionState,
-    /// The partition epoch in which the controller rejected a proposal. In that epoch, a leader that has lost its followers shrinks the ISR
-    /// instead of resigning.
+    /// The partition epoch in which the controller rejected a proposal. In that epoch, a leader
+    /// that has lost its followers shrinks the ISR instead of resigning.
     rejected_in: Option<i32>,
     /// The leader epoch that the partition's last unclean election began.
     unclean_epoch: Option<LeaderEpoch>,
-    /// The leader epoch and first offset of the last copy of truncated records. A truncation that fails is retried without another copy.
+    /// The leader epoch and first offset of the last copy of truncated records. A truncation that
+    /// fails is retried without another copy.
     copied_tail: Option<(LeaderEpoch, Offset)>,
     /// Scratch space of [`Driver::step`], kept to avoid an allocation per event.
     effects: Vec<Effect>,
@@ -156,32 +169,46 @@ impl<O: Observer> Driver<O> {
         }
     }
 
-    /// Records the leader epoch that an unclean election began. Call it before assigning that epoch.
+    /// Records the leader epoch that an unclean election began. Call it before assigning that
+    /// epoch.
     pub fn set_unclean_epoch(&mut self, epoch: LeaderEpoch) {
         self.unclean_epoch = Some(epoch);
     }
 
     /// Applies a topic config and returns whether it differs from the previous one.
     pub fn configure(&mut self, tick: Tick, config: &Arc<LogConfig>) -> bool {
-        let Some(log) = self.log.as_mut().filter(|log| log.config() != config) else { return false };
+        let Some(log) = self.log.as_mut().filter(|log| log.config() != config) else {
+            return false;
+        };
         log.set_config(Arc::clone(config));
         let min_in_sync = config.topic.min_insync_replicas;
         let elects_uncleanly = config.topic.elects_uncleanly;
-        self.step(tick, Event::Rules(ReplicaConfig { min_in_sync, elects_uncleanly, ..self.replica.rules() }));
+        self.step(
+            tick,
+            Event::Rules(ReplicaConfig { min_in_sync, elects_uncleanly, ..self.replica.rules() }),
+        );
         true
     }
 
     /// Applies the result of the ISR proposal that was made in these epochs.
-    pub fn handle_isr_response(&mut self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, response: IsrResponse) {
+    pub fn handle_isr_response(
+        &mut self,
+        tick: Tick,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: i32,
+        response: IsrResponse,
+    ) {
         if response == IsrResponse::Refused {
             self.rejected_in = Some(partition_epoch);
         }
         self.step(tick, Event::IsrAnswered { leader_epoch, partition_epoch, answer: response });
-        // A follower that caught up in the meantime is proposed when its next fetch reads this partition.
+        // A follower that caught up in the meantime is proposed when its next fetch reads this
+        // partition.
         self.observer.mark_changed_for_followers();
     }
 
-    /// Records that another broker's process has exited, so that it leaves the ISR even if the partition is idle.
+    /// Records that another broker's process has exited, so that it leaves the ISR even if the
+    /// partition is idle.
     pub fn handle_broker_exit(&mut self, tick: Tick, id: BrokerId) {
         self.step(tick, Event::Died(id));
         if self.replica.assignment().isr.contains(&id) {
@@ -190,7 +217,8 @@ impl<O: Observer> Driver<O> {
         }
     }
 
-    /// Sets whether this broker has lost contact with the controller for so long that another leader may have been elected.
+    /// Sets whether this broker has lost contact with the controller for so long that another
+    /// leader may have been elected.
     pub fn set_isolated(&mut self, tick: Tick, is_isolated: bool) {
         #[cfg(test)]
         let is_isolated = is_isolated && !planted::DriverBug::IsolationIgnored.is_planted();
@@ -208,7 +236,8 @@ impl<O: Observer> Driver<O> {
         self.replica.next_deadline()
     }
 
-    /// Takes the partition offline and returns its log. Pending waits never complete, so the caller must fail them.
+    /// Takes the partition offline and returns its log. Pending waits never complete, so the caller
+    /// must fail them.
     ///
     /// Runs no log or replica code, which makes it safe to call after a panic in either.
     pub fn take_log(&mut self) -> Option<Log> {
@@ -216,7 +245,8 @@ impl<O: Observer> Driver<O> {
         self.log.take()
     }
 
-    /// Passes an event to the replica and executes its effects. An offline partition ignores all events.
+    /// Passes an event to the replica and executes its effects. An offline partition ignores all
+    /// events.
     fn step(&mut self, tick: Tick, event: Event) {
         let Some(log) = &mut self.log else { return };
         self.replica.step(tick, event, &mut self.effects);
@@ -235,12 +265,21 @@ impl<O: Observer> Driver<O> {
                 Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
                     let topic = log.topic_id();
                     let index = log.tp().partition;
-                    // If this leader has lost all its followers, they may still reach each other, so it resigns instead of shrinking the
-                    // ISR to itself. An empty ISR is a resignation.
+                    // If this leader has lost all its followers, they may still reach each other,
+                    // so it resigns instead of shrinking the ISR to itself. An empty ISR is a
+                    // resignation.
                     let shrinks = isr.len() < self.replica.assignment().isr.len();
-                    let resigns = shrinks && self.rejected_in != Some(partition_epoch) && self.replica.has_lost_all_followers(tick);
+                    let resigns = shrinks
+                        && self.rejected_in != Some(partition_epoch)
+                        && self.replica.has_lost_all_followers(tick);
                     let isr = if resigns { BTreeMap::new() } else { isr };
-                    self.observer.propose_isr(IsrProposal { topic, index, leader_epoch, partition_epoch, isr });
+                    self.observer.propose_isr(IsrProposal {
+                        topic,
+                        index,
+                        leader_epoch,
+                        partition_epoch,
+                        isr,
+                    });
                 }
                 Effect::RaiseStart(to) => _ = log.advance_start(to),
                 // DeleteRecords requests wait in the consumers' list.

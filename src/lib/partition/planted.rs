@@ -1,4 +1,5 @@
-//! Deliberate bugs in the driver, compiled into unit tests only. The simulator must detect each of them.
+//! Deliberate bugs in the driver, compiled into unit tests only. The simulator must detect each of
+//! them.
 
 use std::cell::Cell;
 
@@ -25,7 +26,8 @@ pub enum DriverBug {
     StaleEpochAccepted,
     /// A follower is credited with one record more than it has.
     ProgressOffByOne,
-    /// A follower is credited with everything below the high watermark, so it joins the ISR at once.
+    /// A follower is credited with everything below the high watermark, so it joins the ISR at
+    /// once.
     IsrJoinedEarly,
     /// An isolated leader keeps accepting writes.
     IsolationIgnored,
@@ -38,7 +40,8 @@ pub enum DriverBug {
 }
 
 thread_local! {
-    /// Thread-local, because a simulation runs on one thread while other tests use the driver on theirs.
+    /// Thread-local, because a simulation runs on one thread while other tests use the driver on
+    /// theirs.
     static PLANTED: Cell<Option<DriverBug>> = const { Cell::new(None) };
 }
 
@@ -64,13 +67,20 @@ pub(super) fn follower_progress(from: Offset, high_watermark: Offset, log_end: O
 
 /// Returns whether the assignment leaves out this ISR member.
 pub(super) fn omits_from_isr(partition: &Partition, member: BrokerId) -> bool {
-    DriverBug::IsrMemberOmitted.is_planted() && partition.isr.get(2) == Some(&member) && partition.leader != Some(member)
+    DriverBug::IsrMemberOmitted.is_planted()
+        && partition.isr.get(2) == Some(&member)
+        && partition.leader != Some(member)
 }
 
 /// Implements [`DriverBug::StaleEpochAccepted`].
 pub(super) fn before_fetch(driver: &mut Driver<impl Observer>, params: &ReadParams) {
     if DriverBug::StaleEpochAccepted.is_planted()
-        && let Reader::Replica(FetchingFollower { id: by, broker_epoch, log_start: start, look: ReadPhase::First { at } }) = params.by
+        && let Reader::Replica(FetchingFollower {
+            id: by,
+            broker_epoch,
+            log_start: start,
+            look: ReadPhase::First { at },
+        }) = params.by
         && let Some(end) = Offset::new(params.from).min(driver.log().map(|log| log.end()))
     {
         driver.step(at, Event::Fetched { by, broker_epoch, start, end });

@@ -1,4 +1,5 @@
-//! Fetches and offset queries: who may read, up to which offset, and whether the reader's log has diverged.
+//! Fetches and offset queries: who may read, up to which offset, and whether the reader's log has
+//! diverged.
 
 use std::ops::Range;
 
@@ -58,9 +59,11 @@ pub(crate) struct SpanParams {
 pub enum Reader {
     /// A client. It sees only committed records.
     Consumer,
-    /// A client that sent a replica id. The id must belong to a replica; the client still sees only committed records.
+    /// A client that sent a replica id. The id must belong to a replica; the client still sees only
+    /// committed records.
     Claims(BrokerId),
-    /// An authenticated follower. It reads up to the log end offset, and its fetch offset counts as its progress.
+    /// An authenticated follower. It reads up to the log end offset, and its fetch offset counts as
+    /// its progress.
     Replica(FetchingFollower),
 }
 
@@ -104,7 +107,8 @@ pub struct FetchResult {
     pub has_more: bool,
     /// The aborted transactions in `slice`, for `read_committed` only.
     pub aborted: Option<Vec<AbortedTxn>>,
-    /// Set instead of `slice` if the reader's log has diverged: the largest common epoch and its end offset here.
+    /// Set instead of `slice` if the reader's log has diverged: the largest common epoch and its
+    /// end offset here.
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
@@ -146,7 +150,8 @@ pub enum PartitionReadError {
 }
 
 impl<O: Observer> Driver<O> {
-    /// Serves a fetch. A follower's fetch also records its progress, which may advance the high watermark.
+    /// Serves a fetch. A follower's fetch also records its progress, which may advance the high
+    /// watermark.
     pub fn fetch(&mut self, params: &ReadParams) -> Result<FetchResult, PartitionReadError> {
         #[cfg(test)]
         super::planted::before_fetch(self, params);
@@ -157,27 +162,42 @@ impl<O: Observer> Driver<O> {
 
     fn fetch_batches(&mut self, params: &ReadParams) -> Result<FetchResult, PartitionReadError> {
         match params.by {
-            Reader::Consumer => self.replica.check_readable(None, params.any_replica, params.epoch)?,
-            Reader::Claims(id) => self.replica.check_readable(Some(id), params.any_replica, params.epoch)?,
-            Reader::Replica(by) => {
-                self.replica.check_follower(by.id, by.broker_epoch).and_then(|()| self.replica.check_leader(params.epoch))?
+            Reader::Consumer => {
+                self.replica.check_readable(None, params.any_replica, params.epoch)?
             }
+            Reader::Claims(id) => {
+                self.replica.check_readable(Some(id), params.any_replica, params.epoch)?
+            }
+            Reader::Replica(by) => self
+                .replica
+                .check_follower(by.id, by.broker_epoch)
+                .and_then(|()| self.replica.check_leader(params.epoch))?,
         };
         let log = self.readable_log()?;
         let start = log.start();
         let end = log.end();
-        let from = Offset::new(params.from).ok_or(ReadError::OutOfRange { from: Offset::ZERO, start, end })?;
+        let from = Offset::new(params.from).ok_or(ReadError::OutOfRange {
+            from: Offset::ZERO,
+            start,
+            end,
+        })?;
         if let Some(last_epoch) = params.last_epoch
             && let Some(diverging) = self.divergence(last_epoch, from)?
         {
             return Ok(self.empty_result(log, Some(diverging)));
         }
-        if let Reader::Replica(FetchingFollower { id: by, broker_epoch, log_start, look: ReadPhase::First { at } }) = params.by
+        if let Reader::Replica(FetchingFollower {
+            id: by,
+            broker_epoch,
+            log_start,
+            look: ReadPhase::First { at },
+        }) = params.by
             && from >= start
         {
             #[cfg(test)]
             let from = super::planted::follower_progress(from, self.replica.high_watermark(), end);
-            // Before the read, so that the response carries the high watermark that this fetch may advance.
+            // Before the read, so that the response carries the high watermark that this fetch may
+            // advance.
             self.step(at, Event::Fetched { by, broker_epoch, start: log_start, end: from });
             if self.replica.is_waiting_to_join(by) {
                 self.observer.mark_changed_for_followers();
@@ -195,44 +215,83 @@ impl<O: Observer> Driver<O> {
         let ReadParams { bytes_max, first_batch_always, source, .. } = *params;
         let is_for_consumer = !matches!(params.by, Reader::Replica(_));
         let batches = log
-            .read_within(ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer, source })
+            .read_within(ReadBounds {
+                from,
+                upper,
+                bytes_max,
+                first_batch_always,
+                is_for_consumer,
+                source,
+            })
             .map_err(|error| log.retriable_if_repairable(error))?;
         result.slice = batches.slice;
         result.has_more = batches.has_more;
         if params.isolation == Isolation::Committed {
             result.aborted = Some(match &result.slice {
-                Some(slice) => log.aborted_in(slice, batches.from, upper).map_err(|error| log.retriable_if_repairable(error))?,
+                Some(slice) => log
+                    .aborted_in(slice, batches.from, upper)
+                    .map_err(|error| log.retriable_if_repairable(error))?,
                 None => Vec::new(),
             });
         }
         Ok(result)
     }
 
-    /// Returns the committed batches that contain the requested offsets, on the leader. Offsets outside the log return nothing.
-    pub(crate) fn read_span(&mut self, params: &SpanParams) -> Result<Option<Span>, PartitionReadError> {
-        let SpanParams { epoch, bytes_max, first_batch_always, is_read_committed, source, .. } = *params;
+    /// Returns the committed batches that contain the requested offsets, on the leader. Offsets
+    /// outside the log return nothing.
+    pub(crate) fn read_span(
+        &mut self,
+        params: &SpanParams,
+    ) -> Result<Option<Span>, PartitionReadError> {
+        let SpanParams { epoch, bytes_max, first_batch_always, is_read_committed, source, .. } =
+            *params;
         let marks = self.leader_offsets(Some(epoch))?;
         let log = self.readable_log()?;
-        let Some((from, until)) = Offset::new(params.offsets.start).zip(Offset::new(params.offsets.end)) else { return Ok(None) };
+        let Some((from, until)) =
+            Offset::new(params.offsets.start).zip(Offset::new(params.offsets.end))
+        else {
+            return Ok(None);
+        };
         let upper = if is_read_committed { marks.last_stable } else { marks.high_watermark };
-        let bounds = ReadBounds { from, upper, bytes_max, first_batch_always, is_for_consumer: true, source };
-        let span = log.read_span(bounds, until, is_read_committed).map_err(|error| log.retriable_if_repairable(error));
+        let bounds = ReadBounds {
+            from,
+            upper,
+            bytes_max,
+            first_batch_always,
+            is_for_consumer: true,
+            source,
+        };
+        let span = log
+            .read_span(bounds, until, is_read_committed)
+            .map_err(|error| log.retriable_if_repairable(error));
         self.release_files(from);
         Ok(span?)
     }
 
-    /// Checks a reader whose log ends at `from` with a record of `last_epoch` (KIP-595). If it has records that this log does not have,
-    /// returns the largest common epoch and its end offset here.
-    fn divergence(&self, last_epoch: LeaderEpoch, from: Offset) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
-        let (epoch, end) = self.end_of_epoch(last_epoch)?.ok_or(PartitionReadError::EpochUnknown { epoch: last_epoch })?;
+    /// Checks a reader whose log ends at `from` with a record of `last_epoch` (KIP-595). If it has
+    /// records that this log does not have, returns the largest common epoch and its end offset
+    /// here.
+    fn divergence(
+        &self,
+        last_epoch: LeaderEpoch,
+        from: Offset,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
+        let (epoch, end) = self
+            .end_of_epoch(last_epoch)?
+            .ok_or(PartitionReadError::EpochUnknown { epoch: last_epoch })?;
         let has_diverged = epoch < last_epoch || end < from;
         #[cfg(test)]
         let has_diverged = has_diverged && !DriverBug::DivergenceIgnored.is_planted();
         Ok(has_diverged.then_some((epoch, end)))
     }
 
-    /// Returns at least one committed batch at or after `from`, on any replica; `None` at the high watermark.
-    pub fn read_below_high_watermark(&mut self, from: Offset, bytes_max: usize) -> Result<Option<FileSlice>, PartitionReadError> {
+    /// Returns at least one committed batch at or after `from`, on any replica; `None` at the high
+    /// watermark.
+    pub fn read_below_high_watermark(
+        &mut self,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<Option<FileSlice>, PartitionReadError> {
         let log = self.readable_log()?;
         let slice = log
             .read(from.max(log.start()), bytes_max, self.replica.high_watermark(), true)
@@ -242,19 +301,28 @@ impl<O: Observer> Driver<O> {
     }
 
     /// Returns the largest epoch that is not above `epoch`, and its end offset (KIP-101).
-    pub fn end_of_epoch(&self, epoch: LeaderEpoch) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
+    pub fn end_of_epoch(
+        &self,
+        epoch: LeaderEpoch,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, PartitionReadError> {
         let log = self.readable_log()?;
         Ok(self.replica.end_of_epoch(epoch, log.latest_epoch(), log.end_of_epoch(epoch)))
     }
 
     /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
-    pub fn leader_offsets(&self, epoch: Option<LeaderEpoch>) -> Result<PartitionOffsets, PartitionReadError> {
+    pub fn leader_offsets(
+        &self,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<PartitionOffsets, PartitionReadError> {
         self.replica.check_leader(epoch)?;
         Ok(self.offsets(self.readable_log()?))
     }
 
     /// Like [`Driver::leader_offsets`], but also succeeds on a follower.
-    pub fn local_offsets(&self, epoch: Option<LeaderEpoch>) -> Result<PartitionOffsets, PartitionReadError> {
+    pub fn local_offsets(
+        &self,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<PartitionOffsets, PartitionReadError> {
         self.replica.check_leader_epoch(epoch)?;
         Ok(self.offsets(self.readable_log()?))
     }
@@ -272,7 +340,15 @@ impl<O: Observer> Driver<O> {
 
     fn empty_result(&self, log: &Log, diverging: Option<(LeaderEpoch, Offset)>) -> FetchResult {
         let PartitionOffsets { high_watermark, last_stable, log_start, .. } = self.offsets(log);
-        FetchResult { high_watermark, last_stable, log_start, slice: None, has_more: false, aborted: None, diverging }
+        FetchResult {
+            high_watermark,
+            last_stable,
+            log_start,
+            slice: None,
+            has_more: false,
+            aborted: None,
+            diverging,
+        }
     }
 
     fn offsets(&self, log: &Log) -> PartitionOffsets {
@@ -280,7 +356,9 @@ impl<O: Observer> Driver<O> {
         PartitionOffsets {
             log_start: log.start(),
             high_watermark,
-            last_stable: log.first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark)),
+            last_stable: log
+                .first_unstable(high_watermark)
+                .map_or(high_watermark, |first| first.min(high_watermark)),
             log_end: log.end(),
             leader_epoch: self.replica.assignment().leader_epoch,
             latest_epoch: log.latest_epoch(),

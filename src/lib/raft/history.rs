@@ -1,14 +1,15 @@
 //! The leader terms of a metadata log, each with a random id.
 //!
-//! Raft assumes that an index and a term identify an entry. That stops being true when a majority of the voters is restored from backups,
-//! because they elect leaders for terms that were used before. Each leader therefore draws an id for its term.
+//! Raft assumes that an index and a term identify an entry. That stops being true when a majority
+//! of the voters is restored from backups, because they elect leaders for terms that were used
+//! before. Each leader therefore draws an id for its term.
 
 use super::RaftError;
 use super::message::{WireTermStart, number, to_wire};
 use super::wal::StoredState;
 
-/// The number of terms in a history. It is small because every message from a leader carries one. A node that misses more elections than
-/// this cannot be checked for divergence.
+/// The number of terms in a history. It is small because every message from a leader carries one. A
+/// node that misses more elections than this cannot be checked for divergence.
 const TERMS_MAX: usize = 100;
 
 /// The most recent terms that have entries in a log, oldest first. The last one has no end.
@@ -20,16 +21,24 @@ pub struct TermStart {
     /// The first entry that is known to have this term.
     pub index: u64,
     pub term: u64,
-    /// The random id that the term's leader drew. `None` if an older klog without term ids led the term or passed its entries on.
+    /// The random id that the term's leader drew. `None` if an older klog without term ids led the
+    /// term or passed its entries on.
     pub id: Option<i64>,
 }
 
 impl History {
-    /// Returns the history of the log in `stored`. The stored history supplies the ids and the terms of compacted entries. It may be ahead
-    /// of the log, because it is copied from the leader, or behind it, if that leader sent none.
+    /// Returns the history of the log in `stored`. The stored history supplies the ids and the
+    /// terms of compacted entries. It may be ahead of the log, because it is copied from the
+    /// leader, or behind it, if that leader sent none.
     pub fn of(stored: &StoredState) -> History {
         let start = |index, term| TermStart { index, term, id: stored.history.id_of(term) };
-        let mut terms: Vec<TermStart> = stored.history.0.iter().copied().take_while(|start| start.index <= stored.base.index).collect();
+        let mut terms: Vec<TermStart> = stored
+            .history
+            .0
+            .iter()
+            .copied()
+            .take_while(|start| start.index <= stored.base.index)
+            .collect();
         if terms.last().is_none_or(|last| last.term != stored.base.term) {
             terms = vec![start(stored.base.index, stored.base.term)];
         }
@@ -65,14 +74,19 @@ impl History {
 
     /// Whether the two histories are known to have different entries at `index`.
     pub fn differs_at(&self, other: &History, index: u64) -> bool {
-        let (Some(ours), Some(theirs)) = (self.term_at(index), other.term_at(index)) else { return false };
+        let (Some(ours), Some(theirs)) = (self.term_at(index), other.term_at(index)) else {
+            return false;
+        };
         let ids = self.id_of(ours).zip(other.id_of(theirs));
         ours != theirs || ids.is_some_and(|(ours, theirs)| ours != theirs)
     }
 
     pub fn to_wire(&self) -> Vec<WireTermStart> {
-        let encode =
-            |start: &TermStart| WireTermStart { index: to_wire(start.index), term: to_wire(start.term), id: start.id.unwrap_or(0) };
+        let encode = |start: &TermStart| WireTermStart {
+            index: to_wire(start.index),
+            term: to_wire(start.term),
+            id: start.id.unwrap_or(0),
+        };
         self.0.iter().map(encode).collect()
     }
 
@@ -81,8 +95,16 @@ impl History {
             return Err(RaftError::BadMessage { what: "a term history out of order" });
         }
         let decode = |start: &WireTermStart| -> Result<TermStart, RaftError> {
-            Ok(TermStart { index: number(start.index)?, term: number(start.term)?, id: Some(start.id).filter(|id| *id != 0) })
+            Ok(TermStart {
+                index: number(start.index)?,
+                term: number(start.term)?,
+                id: Some(start.id).filter(|id| *id != 0),
+            })
         };
-        wire[wire.len().saturating_sub(TERMS_MAX)..].iter().map(decode).collect::<Result<_, _>>().map(History)
+        wire[wire.len().saturating_sub(TERMS_MAX)..]
+            .iter()
+            .map(decode)
+            .collect::<Result<_, _>>()
+            .map(History)
     }
 }

@@ -22,7 +22,9 @@ impl Drain for ToTracing {
     fn log(&self, record: &Record<'_>, _: &OwnedKVList) -> Result<(), slog::Never> {
         let node = self.0.get();
         match record.level() {
-            Level::Critical | Level::Error => tracing::error!(target: TARGET, node, "{}", message(record)),
+            Level::Critical | Level::Error => {
+                tracing::error!(target: TARGET, node, "{}", message(record))
+            }
             Level::Warning => tracing::warn!(target: TARGET, node, "{}", message(record)),
             // Without a majority, these repeat for every election timeout.
             Level::Info => tracing::debug!(target: TARGET, node, "{}", message(record)),

@@ -1,7 +1,7 @@
 //! Encodes and validates Raft messages, entries and snapshots, for both the network and the disk.
 //!
-//! The format is klog's own: `message!` structs in the flexible encoding. The `raft` crate's protobuf types are used only in memory, and
-//! its decoder never sees external input.
+//! The format is klog's own: `message!` structs in the flexible encoding. The `raft` crate's
+//! protobuf types are used only in memory, and its decoder never sees external input.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +70,8 @@ message! {
         kind: i8 => 0..,
         node: i32 => 0..,
     }
-    /// The applied state up to an entry. Only the snapshot file has the tagged fields, which are 0 if they are unknown.
+    /// The applied state up to an entry. Only the snapshot file has the tagged fields, which are 0
+    /// if they are unknown.
     WireSnapshot {
         index: i64 => 0..,
         term: i64 => 0..,
@@ -92,13 +93,15 @@ message! {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message {
     inner: Box<eraftpb::Message>,
-    /// The term history of a leader or candidate. Empty if the sender is an older klog without term ids.
+    /// The term history of a leader or candidate. Empty if the sender is an older klog without term
+    /// ids.
     pub(super) history: History,
     /// Whether the sender is a leader that has committed an entry of its own term.
     pub(super) has_committed: bool,
     /// Whether the sender has known a leader since it started.
     pub(super) was_led: bool,
-    /// The cluster's initial voters, if the message carries the first entries of the log and the sender still knows those voters.
+    /// The cluster's initial voters, if the message carries the first entries of the log and the
+    /// sender still knows those voters.
     pub(super) founders: Vec<i32>,
     /// A leader's voters. `None` if the sender is klog 0.1.2 or earlier.
     pub(super) voter_set: Option<VoterSet>,
@@ -107,9 +110,12 @@ pub struct Message {
 }
 
 impl Message {
-    /// Wraps an outgoing message of the `raft` crate. Returns `None` for message types that klog does not exchange.
+    /// Wraps an outgoing message of the `raft` crate. Returns `None` for message types that klog
+    /// does not exchange.
     pub(super) fn new(message: eraftpb::Message) -> Option<Message> {
-        let known = KINDS.contains(&message.get_msg_type()) && node_of(message.from).is_some() && node_of(message.to).is_some();
+        let known = KINDS.contains(&message.get_msg_type())
+            && node_of(message.from).is_some()
+            && node_of(message.to).is_some();
         known.then_some(Message {
             inner: Box::new(message),
             history: History::default(),
@@ -121,7 +127,8 @@ impl Message {
         })
     }
 
-    /// Returns the sender. The transport must check that this is the node at the other end of the connection.
+    /// Returns the sender. The transport must check that this is the node at the other end of the
+    /// connection.
     pub fn from(&self) -> BrokerId {
         node_of(self.inner.from).expect("validated by `new` and `decode`")
     }
@@ -147,8 +154,12 @@ impl Message {
     /// Encodes the message.
     pub fn encode(&self) -> Bytes {
         let m = &self.inner;
-        let kind = KINDS.iter().position(|kind| *kind == m.get_msg_type()).expect("only known kinds are wrapped");
-        let snapshot = (m.get_msg_type() == MessageType::MsgSnapshot).then(|| snapshot_to_wire(m.get_snapshot()));
+        let kind = KINDS
+            .iter()
+            .position(|kind| *kind == m.get_msg_type())
+            .expect("only known kinds are wrapped");
+        let snapshot = (m.get_msg_type() == MessageType::MsgSnapshot)
+            .then(|| snapshot_to_wire(m.get_snapshot()));
         let wire = WireMessage {
             kind: i8::try_from(kind).expect("there are ten kinds"),
             to: self.to().get(),
@@ -173,11 +184,15 @@ impl Message {
         encode(&wire)
     }
 
-    /// Decodes a message, and runs the checks that need no quorum state: its type, number ranges and the order of its entries.
+    /// Decodes a message, and runs the checks that need no quorum state: its type, number ranges
+    /// and the order of its entries.
     pub fn decode(bytes: Bytes) -> Result<Message, RaftError> {
         let wire: WireMessage = decode(bytes)?;
         let bad = |what| RaftError::BadMessage { what };
-        let kind = usize::try_from(wire.kind).ok().and_then(|kind| KINDS.get(kind)).ok_or(bad("unknown message type"))?;
+        let kind = usize::try_from(wire.kind)
+            .ok()
+            .and_then(|kind| KINDS.get(kind))
+            .ok_or(bad("unknown message type"))?;
         let mut m = eraftpb::Message::default();
         m.set_msg_type(*kind);
         m.to = raft_id(wire.to)?;
@@ -225,7 +240,8 @@ impl Message {
     }
 }
 
-/// The message types that nodes exchange. The index of a type is its code on the wire. The crate's other types are local to a node.
+/// The message types that nodes exchange. The index of a type is its code on the wire. The crate's
+/// other types are local to a node.
 const KINDS: [MessageType; 10] = [
     MessageType::MsgAppend,
     MessageType::MsgAppendResponse,
@@ -239,7 +255,8 @@ const KINDS: [MessageType; 10] = [
     MessageType::MsgRequestPreVoteResponse,
 ];
 
-/// Returns the `raft` crate's id for a node. It is offset by one, because the crate reserves 0 but 0 is a valid broker id.
+/// Returns the `raft` crate's id for a node. It is offset by one, because the crate reserves 0 but
+/// 0 is a valid broker id.
 pub(super) fn raft_id_of(node: BrokerId) -> u64 {
     u64::try_from(node.get()).expect("ids are not negative") + 1
 }
@@ -280,7 +297,8 @@ pub(super) fn decode<T: Wire>(bytes: Bytes) -> Result<T, RaftError> {
     Ok(value)
 }
 
-/// Returns the membership change in an entry. klog stores it in `context`, and ignores the crate's protobuf copy in `data`.
+/// Returns the membership change in an entry. klog stores it in `context`, and ignores the crate's
+/// protobuf copy in `data`.
 pub(super) fn change_of(entry: &eraftpb::Entry) -> Option<WireChange> {
     let is_change = entry.get_entry_type() == EntryType::EntryConfChangeV2;
     is_change.then(|| decode(entry.context.clone()).expect("the context was encoded on this node"))
@@ -293,9 +311,15 @@ pub(super) fn entry_to_wire(entry: &eraftpb::Entry) -> WireEntry {
 }
 
 pub(super) fn entry_from_wire(wire: WireEntry) -> Result<eraftpb::Entry, RaftError> {
-    // Copy the data. An entry lives until the next snapshot, and a slice would pin the connection's whole buffer.
+    // Copy the data. An entry lives until the next snapshot, and a slice would pin the connection's
+    // whole buffer.
     let data = Bytes::copy_from_slice(&wire.data);
-    let mut entry = eraftpb::Entry { term: number(wire.term)?, index: number(wire.index)?, data, ..Default::default() };
+    let mut entry = eraftpb::Entry {
+        term: number(wire.term)?,
+        index: number(wire.index)?,
+        data,
+        ..Default::default()
+    };
     if entry.term == 0 || entry.index == 0 {
         return Err(RaftError::BadMessage { what: "an entry without term or index" });
     }
@@ -312,7 +336,8 @@ pub(super) fn entry_from_wire(wire: WireEntry) -> Result<eraftpb::Entry, RaftErr
 
 pub(super) fn snapshot_to_wire(snapshot: &eraftpb::Snapshot) -> WireSnapshot {
     let metadata = snapshot.get_metadata();
-    let nodes = |ids: &[u64]| ids.iter().map(|id| node_of(*id).expect("members are nodes").get()).collect();
+    let nodes =
+        |ids: &[u64]| ids.iter().map(|id| node_of(*id).expect("members are nodes").get()).collect();
     WireSnapshot {
         index: to_wire(metadata.index),
         term: to_wire(metadata.term),
@@ -335,8 +360,13 @@ pub(super) fn snapshot_from_wire(wire: WireSnapshot) -> Result<eraftpb::Snapshot
 }
 
 /// Builds the crate's membership. Fails if there is no voter or a node appears twice.
-pub(super) fn members_from_wire(voters: &[i32], learners: &[i32]) -> Result<eraftpb::ConfState, RaftError> {
-    let ids = |nodes: &[i32]| nodes.iter().map(|node| raft_id(*node)).collect::<Result<Vec<u64>, RaftError>>();
+pub(super) fn members_from_wire(
+    voters: &[i32],
+    learners: &[i32],
+) -> Result<eraftpb::ConfState, RaftError> {
+    let ids = |nodes: &[i32]| {
+        nodes.iter().map(|node| raft_id(*node)).collect::<Result<Vec<u64>, RaftError>>()
+    };
     let voters = ids(voters)?;
     let learners = ids(learners)?;
     let all: std::collections::BTreeSet<u64> = voters.iter().chain(&learners).copied().collect();
@@ -353,7 +383,9 @@ mod tests {
     #[test]
     fn decoded_entry_does_not_pin_the_receive_buffer() {
         let buffer = Bytes::from(vec![7; 8 << 10]);
-        let entry = entry_from_wire(WireEntry { term: 1, index: 1, change: None, data: buffer.slice(..2) }).expect("is an entry");
+        let entry =
+            entry_from_wire(WireEntry { term: 1, index: 1, change: None, data: buffer.slice(..2) })
+                .expect("is an entry");
         assert!(buffer.is_unique());
         assert_eq!(*entry.data, [7, 7]);
     }

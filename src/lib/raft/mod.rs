@@ -1,7 +1,9 @@
-//! *Internal.* The metadata quorum: leader election and log replication with Raft, built on the `raft` crate.
+//! *Internal.* The metadata quorum: leader election and log replication with Raft, built on the
+//! `raft` crate.
 //!
-//! Entries are opaque bytes. The caller passes messages and clock ticks to a [`Quorum`], and carries out the [`Output`]s that it returns.
-//! [`Quorum::drain`] syncs votes, entries and truncations to disk *before* it returns the messages that depend on them.
+//! Entries are opaque bytes. The caller passes messages and clock ticks to a [`Quorum`], and
+//! carries out the [`Output`]s that it returns. [`Quorum::drain`] syncs votes, entries and
+//! truncations to disk *before* it returns the messages that depend on them.
 
 mod compat;
 mod history;
@@ -35,11 +37,11 @@ use wal::SNAPSHOT as SNAPSHOT_FILE;
 pub struct QuorumConfig {
     /// This node.
     pub me: BrokerId,
-    /// The voters of a new cluster. Used only if this node has no stored state and is one of them. Any other empty node learns the
-    /// membership from the leader.
+    /// The voters of a new cluster. Used only if this node has no stored state and is one of them.
+    /// Any other empty node learns the membership from the leader.
     pub voters: BTreeSet<BrokerId>,
-    /// The minimum election timeout in ticks. The actual timeout is random and less than twice this, and grows up to fourfold during
-    /// repeated elections.
+    /// The minimum election timeout in ticks. The actual timeout is random and less than twice
+    /// this, and grows up to fourfold during repeated elections.
     pub election_ticks: u32,
     /// The leader's heartbeat interval in ticks. Must be less than `election_ticks`.
     pub heartbeat_ticks: u32,
@@ -64,7 +66,8 @@ pub enum Output {
         /// The state.
         state: Bytes,
     },
-    /// Apply a committed entry. Indexes arrive in order and without gaps. Empty entries are internal to the quorum.
+    /// Apply a committed entry. Indexes arrive in order and without gaps. Empty entries are
+    /// internal to the quorum.
     Commit {
         /// The entry's index in the log.
         index: u64,
@@ -79,7 +82,8 @@ pub enum Output {
         leader: Option<BrokerId>,
         /// The term.
         term: u64,
-        /// Whether this node is the leader and has emitted all entries that were committed in earlier terms.
+        /// Whether this node is the leader and has emitted all entries that were committed in
+        /// earlier terms.
         i_lead: bool,
     },
     /// The membership has changed.
@@ -89,11 +93,13 @@ pub enum Output {
         /// The non-voting members.
         learners: BTreeSet<BrokerId>,
     },
-    /// A follower needs a newer snapshot than the stored one. Call [`Quorum::compact`] with the current state.
+    /// A follower needs a newer snapshot than the stored one. Call [`Quorum::compact`] with the
+    /// current state.
     SnapshotWanted,
 }
 
-/// The position of a proposal in the log. If an entry of another term is committed at this index, the proposal was lost.
+/// The position of a proposal in the log. If an entry of another term is committed at this index,
+/// the proposal was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Proposed {
     /// The entry's index in the log.
@@ -119,7 +125,8 @@ pub(crate) enum DivergenceCause {
     LostByMajority,
     /// The peer has newer voters than those that committed the entries.
     OutdatedVoters { newer: BTreeSet<BrokerId> },
-    /// This node committed the entries as the only voter, which it had ceased to be. Nothing speaks for its history.
+    /// This node committed the entries as the only voter, which it had ceased to be. Nothing speaks
+    /// for its history.
     CommittedAlone { newer: BTreeSet<BrokerId> },
     /// This node has founded a cluster, although it was the only voter of the peer's cluster.
     OnlyVoterEmptied,
@@ -164,7 +171,8 @@ pub enum MembershipChangeError {
 /// Why a quorum failed to open, has stopped, or rejected a message.
 #[derive(Debug, thiserror::Error)]
 pub enum RaftError {
-    /// A read or write failed, which poisons the quorum, or a file has a newer format ([`std::io::ErrorKind::Unsupported`]).
+    /// A read or write failed, which poisons the quorum, or a file has a newer format
+    /// ([`std::io::ErrorKind::Unsupported`]).
     #[error("cannot access the files of the metadata quorum: {error}")]
     Io {
         /// The I/O error.
@@ -184,11 +192,16 @@ pub enum RaftError {
         /// The byte position of the corruption.
         position: usize,
     },
-    /// There is a gap between the snapshot and the start of the log. As leader, this node would replicate the incomplete state.
+    /// There is a gap between the snapshot and the start of the log. As leader, this node would
+    /// replicate the incomplete state.
     #[error("{SNAPSHOT_FILE} is missing, or older than {LOG_FILE}")]
     NoSnapshot,
-    /// There is a snapshot but no log, and the node would act on the snapshot's membership, which may be stale.
-    #[error("{LOG_FILE} is missing or has no valid entries, and {SNAPSHOT_FILE} alone may be out of date")]
+    /// There is a snapshot but no log, and the node would act on the snapshot's membership, which
+    /// may be stale.
+    #[error(
+        "{LOG_FILE} is missing or has no valid entries, and {SNAPSHOT_FILE} alone may be out of \
+         date"
+    )]
     NoLog,
     /// An earlier write failed, so the state on disk is unknown.
     #[error("an earlier write of the metadata quorum failed")]
@@ -217,7 +230,8 @@ pub struct Status {
     pub me: BrokerId,
     /// The leader, if one is known.
     pub leader: Option<BrokerId>,
-    /// Whether this node is the leader and has emitted all entries that were committed in earlier terms.
+    /// Whether this node is the leader and has emitted all entries that were committed in earlier
+    /// terms.
     pub i_lead: bool,
     /// The term.
     pub term: u64,
@@ -240,6 +254,7 @@ pub struct Status {
 pub struct Progress {
     /// The member's log matches the leader's up to this index.
     pub matched: u64,
-    /// Whether it has responded within the last election timeout, and is not known to have exited since.
+    /// Whether it has responded within the last election timeout, and is not known to have exited
+    /// since.
     pub active: bool,
 }

@@ -11,7 +11,8 @@ use crate::types::BrokerId;
 
 /// The contents of one node's log, including entries that it does not know to be committed.
 pub struct StoredLog {
-    /// The term and index of the last entry. The log with the highest pair has all committed entries.
+    /// The term and index of the last entry. The log with the highest pair has all committed
+    /// entries.
     pub last: (u64, u64),
     /// The snapshot, if there is one, followed by the proposed data of each later entry.
     pub contents: Vec<Bytes>,
@@ -20,14 +21,33 @@ pub struct StoredLog {
 /// Reads a log without changing it.
 pub fn read(disk: impl Disk) -> Result<StoredLog, RaftError> {
     let (_, stored) = Wal::open(disk, StoredState::default())?;
-    let snapshot_index = stored.snapshot.as_ref().map_or(0, |snapshot| snapshot.get_metadata().index);
-    let entries = stored.entries.iter().filter(|entry| entry.index > snapshot_index && change_of(entry).is_none());
-    let contents = stored.snapshot.iter().map(|snapshot| snapshot.data.clone()).chain(entries.map(|entry| entry.data.clone())).collect();
-    Ok(StoredLog { last: (stored.term(stored.last_index()).unwrap_or(0), stored.last_index()), contents })
+    let snapshot_index =
+        stored.snapshot.as_ref().map_or(0, |snapshot| snapshot.get_metadata().index);
+    let entries = stored
+        .entries
+        .iter()
+        .filter(|entry| entry.index > snapshot_index && change_of(entry).is_none());
+    let contents = stored
+        .snapshot
+        .iter()
+        .map(|snapshot| snapshot.data.clone())
+        .chain(entries.map(|entry| entry.data.clone()))
+        .collect();
+    Ok(StoredLog {
+        last: (stored.term(stored.last_index()).unwrap_or(0), stored.last_index()),
+        contents,
+    })
 }
 
-/// Writes a log that consists of the snapshot `state`, at the term and index `last`. Every member must get the same one.
-pub fn write(disk: impl Disk, last: (u64, u64), state: Bytes, voters: &[BrokerId], learners: &[BrokerId]) -> Result<(), RaftError> {
+/// Writes a log that consists of the snapshot `state`, at the term and index `last`. Every member
+/// must get the same one.
+pub fn write(
+    disk: impl Disk,
+    last: (u64, u64),
+    state: Bytes,
+    voters: &[BrokerId],
+    learners: &[BrokerId],
+) -> Result<(), RaftError> {
     let raft_ids = |nodes: &[BrokerId]| nodes.iter().copied().map(raft_id_of).collect::<Vec<_>>();
     let members: ConfState = (raft_ids(voters), raft_ids(learners)).into();
     let mut snapshot = Snapshot { data: state, ..Snapshot::default() };
@@ -35,7 +55,8 @@ pub fn write(disk: impl Disk, last: (u64, u64), state: Bytes, voters: &[BrokerId
     (metadata.term, metadata.index) = last;
     metadata.set_conf_state(members.clone());
     let base = LogBase { term: last.0, index: last.1 };
-    let mut stored = StoredState { base, snapshot: Some(snapshot), members, ..StoredState::default() };
+    let mut stored =
+        StoredState { base, snapshot: Some(snapshot), members, ..StoredState::default() };
     (stored.hard_state.term, stored.hard_state.commit) = last;
     Wal::open(disk, StoredState::default())?.0.replace(&stored)
 }

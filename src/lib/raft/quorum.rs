@@ -1,4 +1,5 @@
-//! One node of the quorum. Drives the `raft` crate's `RawNode`, persists its state and emits its outputs.
+//! One node of the quorum. Drives the `raft` crate's `RawNode`, persists its state and emits its
+//! outputs.
 
 mod divergence;
 mod newcomer;
@@ -10,7 +11,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, MessageType, Snapshot};
+use raft::eraftpb::{
+    ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, MessageType, Snapshot,
+};
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use super::message::{change_of, node_of, raft_id_of};
@@ -25,26 +28,32 @@ use startup::StartupWait;
 pub(crate) use proposals::{ChangeBasis, EntryBasis, ProposeError};
 pub(crate) use reports::ReportOrigin;
 
-/// The delay between the campaigns of nodes that learn of the leader's exit at the same time. It avoids split votes.
+/// The delay between the campaigns of nodes that learn of the leader's exit at the same time. It
+/// avoids split votes.
 const CAMPAIGN_STAGGER_TICKS: u32 = 2;
 /// The largest factor by which repeated failed elections lengthen the election timeout.
 const BACKOFF_MAX: u64 = 4;
-/// How far a message's term or index may be ahead of ours. It keeps a faulty peer from pushing them close to overflow.
+/// How far a message's term or index may be ahead of ours. It keeps a faulty peer from pushing them
+/// close to overflow.
 const AHEAD_MAX: u64 = 1 << 32;
 
 /// The local node of the metadata quorum.
 ///
-/// Most methods change only memory. [`Quorum::drain`] writes the changes to disk and returns the resulting actions.
+/// Most methods change only memory. [`Quorum::drain`] writes the changes to disk and returns the
+/// resulting actions.
 pub struct Quorum<D> {
     config: QuorumConfig,
     node: RawNode<Store>,
     wal: Wal<D>,
     random: fastrand::Rng,
-    /// The current election timeout. It overrides the one that the crate draws from an unseeded generator.
+    /// The current election timeout. It overrides the one that the crate draws from an unseeded
+    /// generator.
     timeout_ticks: usize,
-    /// The term, role and leader for which the timeout was drawn. A change in any of them draws a new one.
+    /// The term, role and leader for which the timeout was drawn. A change in any of them draws a
+    /// new one.
     timeout_for: (u64, StateRole, u64),
-    /// The last term that committed a proposal or had a stable leader. Initially the term at startup.
+    /// The last term that committed a proposal or had a stable leader. Initially the term at
+    /// startup.
     last_stable_term: u64,
     /// The number of ticks since startup.
     ticks: u64,
@@ -54,8 +63,9 @@ pub struct Quorum<D> {
     dead_leader: Option<DeadLeader>,
     /// The ticks since a snapshot was sent, for each member that has not responded to it.
     snapshot_ticks: BTreeMap<u64, u32>,
-    /// The members that responded to this leader within the last election timeout, and the tick of each one's last response. The crate's
-    /// `recent_active` flags cannot tell: every quorum check clears all of them until the next heartbeat.
+    /// The members that responded to this leader within the last election timeout, and the tick of
+    /// each one's last response. The crate's `recent_active` flags cannot tell: every quorum check
+    /// clears all of them until the next heartbeat.
     responded_at: BTreeMap<u64, u64>,
     /// The membership from each index on, back to the last snapshot.
     members: BTreeMap<u64, ConfState>,
@@ -66,18 +76,22 @@ pub struct Quorum<D> {
     /// Whether this node has known a leader since it started.
     was_led: bool,
     snapshot_wanted: bool,
-    /// Whether this node, if it started without files (see `newcomer.rs`), has caught up. The log file may not record that yet.
+    /// Whether this node, if it started without files (see `newcomer.rs`), has caught up. The log
+    /// file may not record that yet.
     caught_up: bool,
-    /// Whether this node has evidence of an existing cluster. A newcomer then does not bootstrap one.
+    /// Whether this node has evidence of an existing cluster. A newcomer then does not bootstrap
+    /// one.
     has_seen_cluster: bool,
-    /// The votes that newcomers granted to this candidate. They count only together with enough other votes.
+    /// The votes that newcomers granted to this candidate. They count only together with enough
+    /// other votes.
     newcomer_votes: Vec<raft::eraftpb::Message>,
     startup: Option<StartupWait>,
     term_ids: fastrand::Rng,
     /// See [`Quorum::assume_committed`].
     assumed_commit: u64,
     divergence: Option<Divergence>,
-    /// The diverged candidates and leaders that were already logged, so that each causes only one warning.
+    /// The diverged candidates and leaders that were already logged, so that each causes only one
+    /// warning.
     diverged_peers: BTreeSet<BrokerId>,
     reports: Reports,
     /// When the voters last changed, according to the leader that sent the last snapshot.
@@ -87,8 +101,8 @@ pub struct Quorum<D> {
     failed: Option<RaftError>,
 }
 
-/// A leader that is reported to have exited. Its messages that are still in flight must not delay the election. The entry expires, because
-/// the report may be wrong.
+/// A leader that is reported to have exited. Its messages that are still in flight must not delay
+/// the election. The entry expires, because the report may be wrong.
 #[derive(Clone, Copy, Debug)]
 struct DeadLeader {
     id: u64,
@@ -101,29 +115,42 @@ struct DeadLeader {
 struct FastElection {
     ticks_left: u32,
     next_in: u32,
-    /// The ticks to wait after the next campaign. It doubles each time, so that a node with a slow disk can finish an election.
+    /// The ticks to wait after the next campaign. It doubles each time, so that a node with a slow
+    /// disk can finish an election.
     pause: u32,
 }
 
 impl<D: Disk> Quorum<D> {
     /// Opens the stored log and snapshot.
     ///
-    /// The first [`Quorum::drain`] emits the snapshot and the entries committed since. A sole voter is the leader after that call.
+    /// The first [`Quorum::drain`] emits the snapshot and the entries committed since. A sole voter
+    /// is the leader after that call.
     pub fn open(disk: D, config: QuorumConfig) -> Result<Quorum<D>, RaftError> {
         if config.heartbeat_ticks == 0 || config.election_ticks <= config.heartbeat_ticks {
-            return Err(RaftError::BadConfig { what: "the election timeout must be longer than the heartbeat interval" });
+            return Err(RaftError::BadConfig {
+                what: "the election timeout must be longer than the heartbeat interval",
+            });
         }
         let (wal, stored) = Wal::open(disk, initial_state(&config))?;
-        // A snapshot without a log is normal only for a joining node that crashed between writing the two.
-        if wal.is_empty() && stored.snapshot.is_some() && (!stored.newcomer || stored.members.get_voters() == [raft_id_of(config.me)]) {
+        // A snapshot without a log is normal only for a joining node that crashed between writing
+        // the two.
+        if wal.is_empty()
+            && stored.snapshot.is_some()
+            && (!stored.newcomer || stored.members.get_voters() == [raft_id_of(config.me)])
+        {
             return Err(RaftError::NoLog);
         }
-        let applied = stored.snapshot.as_ref().map_or(stored.base.index, |snapshot| snapshot.get_metadata().index);
-        let election_ticks = usize::try_from(config.election_ticks).expect("a usize has at least 32 bits");
+        let applied = stored
+            .snapshot
+            .as_ref()
+            .map_or(stored.base.index, |snapshot| snapshot.get_metadata().index);
+        let election_ticks =
+            usize::try_from(config.election_ticks).expect("a usize has at least 32 bits");
         let settings = raft::Config {
             id: raft_id_of(config.me),
             election_tick: election_ticks,
-            heartbeat_tick: usize::try_from(config.heartbeat_ticks).expect("a usize has at least 32 bits"),
+            heartbeat_tick: usize::try_from(config.heartbeat_ticks)
+                .expect("a usize has at least 32 bits"),
             applied,
             max_size_per_msg: limits::RAFT_MESSAGE_BYTES_MAX,
             max_inflight_msgs: limits::RAFT_MESSAGES_IN_FLIGHT_MAX,
@@ -132,10 +159,14 @@ impl<D: Disk> Quorum<D> {
             ..raft::Config::default()
         };
         let members = BTreeMap::from([(applied, stored.members.clone())]);
-        let state = stored.snapshot.as_ref().map(|snapshot| Output::Restore { index: applied, state: snapshot.data.clone() });
+        let state = stored
+            .snapshot
+            .as_ref()
+            .map(|snapshot| Output::Restore { index: applied, state: snapshot.data.clone() });
         let logger = super::logging::logger(config.me);
-        let node = RawNode::new(&settings, Store::new(stored), &logger)
-            .map_err(|_| RaftError::BadConfig { what: "the stored members do not form a valid quorum" })?;
+        let node = RawNode::new(&settings, Store::new(stored), &logger).map_err(|_| {
+            RaftError::BadConfig { what: "the stored members do not form a valid quorum" }
+        })?;
         let mut quorum = Quorum {
             random: fastrand::Rng::with_seed(config.seed),
             term_ids: fastrand::Rng::with_seed(!config.seed),
@@ -182,7 +213,8 @@ impl<D: Disk> Quorum<D> {
             let due = self.node.tick();
             self.set_timeout(due);
         } else {
-            // The time still counts, so that this node stops waiting for a silent leader and grants its vote.
+            // The time still counts, so that this node stops waiting for a silent leader and grants
+            // its vote.
             let raft = &mut self.node.raft;
             raft.election_elapsed = raft.election_timeout().min(raft.election_elapsed + 1);
         }
@@ -196,30 +228,41 @@ impl<D: Disk> Quorum<D> {
         self.tick_reports();
     }
 
-    /// Lengthens the election timeout with each term that commits no proposal, until a leader outlasts the longest timeout.
+    /// Lengthens the election timeout with each term that commits no proposal, until a leader
+    /// outlasts the longest timeout.
     ///
-    /// Otherwise elections would fail forever if a round trip takes longer than the timeout, or if heartbeats queue behind a large entry
-    /// that every new leader sends again. The crate's timeouts are fixed, so this slows down its election clock. Heartbeats are unaffected.
+    /// Otherwise elections would fail forever if a round trip takes longer than the timeout, or if
+    /// heartbeats queue behind a large entry that every new leader sends again. The crate's
+    /// timeouts are fixed, so this slows down its election clock. Heartbeats are unaffected.
     fn back_off(&mut self) {
         let raft = &mut self.node.raft;
         self.ticks += 1;
         if raft.leader_id == raft::INVALID_ID || self.led_since.0 != raft.term {
             self.led_since = (raft.term, self.ticks);
         }
-        let has_lasted = self.ticks - self.led_since.1 >= 2 * BACKOFF_MAX * u64::from(self.config.election_ticks);
-        // The first entry of a term is the leader's empty one, so a proposal is committed if the entry before the commit index has this
-        // term.
-        if has_lasted || raft.raft_log.match_term(raft.raft_log.committed.saturating_sub(1), raft.term) {
+        let has_lasted = self.ticks - self.led_since.1
+            >= 2 * BACKOFF_MAX * u64::from(self.config.election_ticks);
+        // The first entry of a term is the leader's empty one, so a proposal is committed if the
+        // entry before the commit index has this term.
+        if has_lasted
+            || raft.raft_log.match_term(raft.raft_log.committed.saturating_sub(1), raft.term)
+        {
             self.last_stable_term = raft.term;
         }
-        if !self.ticks.is_multiple_of(raft.term.saturating_sub(self.last_stable_term).clamp(1, BACKOFF_MAX)) {
+        if !self
+            .ticks
+            .is_multiple_of(raft.term.saturating_sub(self.last_stable_term).clamp(1, BACKOFF_MAX))
+        {
             raft.election_elapsed = raft.election_elapsed.saturating_sub(1);
         }
     }
 
-    /// Reports unacknowledged snapshots as failed. The crate would wait forever for the response to a lost one.
+    /// Reports unacknowledged snapshots as failed. The crate would wait forever for the response to
+    /// a lost one.
     fn tick_snapshots(&mut self) {
-        let waiting = |(id, progress): (&u64, &raft::Progress)| (progress.state == ProgressState::Snapshot).then_some(*id);
+        let waiting = |(id, progress): (&u64, &raft::Progress)| {
+            (progress.state == ProgressState::Snapshot).then_some(*id)
+        };
         let waiting: BTreeSet<u64> = match self.node.raft.state {
             StateRole::Leader => self.node.raft.prs().iter().filter_map(waiting).collect(),
             StateRole::Follower | StateRole::Candidate | StateRole::PreCandidate => BTreeSet::new(),
@@ -243,7 +286,8 @@ impl<D: Disk> Quorum<D> {
         fast_election.ticks_left -= 1;
         fast_election.next_in = fast_election.next_in.saturating_sub(1);
         if fast_election.next_in == 0 {
-            fast_election.next_in = fast_election.pause + self.random.u32(0..CAMPAIGN_STAGGER_TICKS + 1);
+            fast_election.next_in =
+                fast_election.pause + self.random.u32(0..CAMPAIGN_STAGGER_TICKS + 1);
             fast_election.pause = fast_election.pause.saturating_mul(2);
             self.campaign_now();
         }
@@ -252,32 +296,45 @@ impl<D: Disk> Quorum<D> {
 
     /// Handles a message from another node.
     ///
-    /// An error means that the message was dropped. The quorum remains usable unless it is poisoned.
+    /// An error means that the message was dropped. The quorum remains usable unless it is
+    /// poisoned.
     pub fn receive(&mut self, message: Message) -> Result<(), RaftError> {
         self.wal.check()?;
         let kind = message.inner().get_msg_type();
         if let Some(what) = self.validate(&message) {
             return Err(RaftError::BadMessage { what });
         }
-        // Check the history before stepping, because a majority that was restored from backups can elect a second leader for a term.
+        // Check the history before stepping, because a majority that was restored from backups can
+        // elect a second leader for a term.
         if !self.accepts_history(&message) {
             return Ok(());
         }
         let raft = &self.node.raft;
-        if is_from_leader(kind) && message.term() == raft.term && ![raft::INVALID_ID, message.inner().from].contains(&raft.leader_id) {
+        if is_from_leader(kind)
+            && message.term() == raft.term
+            && ![raft::INVALID_ID, message.inner().from].contains(&raft.leader_id)
+        {
             return Err(RaftError::BadMessage { what: "a second leader in one term" });
         }
-        let is_dead = |dead: DeadLeader| (dead.id, dead.term) == (message.inner().from, message.term());
+        let is_dead =
+            |dead: DeadLeader| (dead.id, dead.term) == (message.inner().from, message.term());
         if is_from_leader(kind) && self.dead_leader.is_some_and(is_dead) {
             return Ok(());
         }
-        // These messages can make this node the leader immediately, and a leader's log must be on disk.
-        if matches!(kind, MessageType::MsgRequestVoteResponse | MessageType::MsgRequestPreVoteResponse | MessageType::MsgTimeoutNow)
-            && !self.ensure_persisted()
+        // These messages can make this node the leader immediately, and a leader's log must be on
+        // disk.
+        if matches!(
+            kind,
+            MessageType::MsgRequestVoteResponse
+                | MessageType::MsgRequestPreVoteResponse
+                | MessageType::MsgTimeoutNow
+        ) && !self.ensure_persisted()
         {
             return Ok(());
         }
-        if (self.is_newcomer() && self.ignores_as_newcomer(message.inner())) || self.report_lost_log(message.inner()) {
+        if (self.is_newcomer() && self.ignores_as_newcomer(message.inner()))
+            || self.report_lost_log(message.inner())
+        {
             return Ok(());
         }
         if self.request_snapshot_if_needed(&message) {
@@ -295,32 +352,50 @@ impl<D: Disk> Quorum<D> {
     fn step(&mut self, message: Message) {
         let kind = message.inner().get_msg_type();
         let Some(message) = self.hold_newcomer_vote(message) else { return };
-        let (from, term, commit, queued_count) = (message.inner().from, message.term(), message.inner().commit, self.node.raft.msgs.len());
-        let is_unchecked_heartbeat = kind == MessageType::MsgHeartbeat && message.history.terms().is_empty();
+        let (from, term, commit, queued_count) = (
+            message.inner().from,
+            message.term(),
+            message.inner().commit,
+            self.node.raft.msgs.len(),
+        );
+        let is_unchecked_heartbeat =
+            kind == MessageType::MsgHeartbeat && message.history.terms().is_empty();
         // The crate returns an error for a response from a member that was just removed.
         if self.node.step(message.into_inner()).is_ok() {
             self.set_timeout(false);
-            if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse) && term == self.node.raft.term {
+            if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse)
+                && term == self.node.raft.term
+            {
                 self.responded_at.insert(from, self.ticks);
             }
         }
         self.mark_votes(queued_count);
         self.count_newcomer_votes();
         if is_unchecked_heartbeat {
-            // Do not echo the new commit index. A leader drops a response whose commit index is past its log, and would then never send the
-            // entries that reveal a divergence.
-            let responses =
-                self.node.raft.msgs.iter_mut().skip(queued_count).filter(|m| m.get_msg_type() == MessageType::MsgHeartbeatResponse);
+            // Do not echo the new commit index. A leader drops a response whose commit index is
+            // past its log, and would then never send the entries that reveal a divergence.
+            let responses = self
+                .node
+                .raft
+                .msgs
+                .iter_mut()
+                .skip(queued_count)
+                .filter(|m| m.get_msg_type() == MessageType::MsgHeartbeatResponse);
             responses.for_each(|response| response.commit = response.commit.min(commit));
         }
         let raft = &self.node.raft;
         let led_by = (raft.leader_id, raft.term);
         let log = &raft.raft_log;
-        // An entry of the leader's own term comes after all entries that were committed in earlier terms.
-        self.caught_up |= kind == MessageType::MsgAppend && led_by == (from, term) && log.last_term() == term && commit <= log.committed;
+        // An entry of the leader's own term comes after all entries that were committed in earlier
+        // terms.
+        self.caught_up |= kind == MessageType::MsgAppend
+            && led_by == (from, term)
+            && log.last_term() == term
+            && commit <= log.committed;
     }
 
-    /// Returns why a message is invalid, if it is. The crate trusts its peers, and would panic or count entries that were never written.
+    /// Returns why a message is invalid, if it is. The crate trusts its peers, and would panic or
+    /// count entries that were never written.
     fn validate(&self, message: &Message) -> Option<&'static str> {
         let (m, raft) = (message.inner(), &self.node.raft);
         let last_index = raft.raft_log.last_index();
@@ -337,11 +412,17 @@ impl<D: Disk> Quorum<D> {
             MessageType::MsgAppend if m.index == 0 || m.log_term == 0 || m.log_term > m.term => {
                 Some("entries without a valid previous index and term")
             }
-            MessageType::MsgSnapshot if m.get_snapshot().get_metadata().term > m.term => Some("a snapshot of a later term"),
-            MessageType::MsgSnapshot if m.get_snapshot().get_metadata().index > last_index.saturating_add(AHEAD_MAX) => {
+            MessageType::MsgSnapshot if m.get_snapshot().get_metadata().term > m.term => {
+                Some("a snapshot of a later term")
+            }
+            MessageType::MsgSnapshot
+                if m.get_snapshot().get_metadata().index > last_index.saturating_add(AHEAD_MAX) =>
+            {
                 Some("its index is too far ahead")
             }
-            MessageType::MsgAppendResponse if m.term == raft.term && m.index.max(m.commit) > last_index => {
+            MessageType::MsgAppendResponse
+                if m.term == raft.term && m.index.max(m.commit) > last_index =>
+            {
                 Some("a response for entries that do not exist")
             }
             MessageType::MsgHeartbeatResponse if m.term == raft.term && m.commit > last_index => {
@@ -359,34 +440,49 @@ impl<D: Disk> Quorum<D> {
         self.node.raft.raft_log.last_index() + 1
     }
 
-    /// Campaigns now, and repeatedly for two election timeouts. For use when it is known that there is no leader.
+    /// Campaigns now, and repeatedly for two election timeouts. For use when it is known that there
+    /// is no leader.
     pub(super) fn campaign(&mut self) {
         let pause = CAMPAIGN_STAGGER_TICKS;
-        self.fast_election = Some(FastElection { ticks_left: self.config.election_ticks.saturating_mul(2), next_in: pause, pause });
+        self.fast_election = Some(FastElection {
+            ticks_left: self.config.election_ticks.saturating_mul(2),
+            next_in: pause,
+            pause,
+        });
         self.campaign_now();
     }
 
-    /// Reports which nodes are reachable, so that nodes that start together need not wait for an election timeout.
+    /// Reports which nodes are reachable, so that nodes that start together need not wait for an
+    /// election timeout.
     ///
-    /// The reachable voter with the lowest id campaigns as soon as there is a majority. Bootstrapping a cluster this early needs all
-    /// voters, because a late one may belong to an existing cluster.
+    /// The reachable voter with the lowest id campaigns as soon as there is a majority.
+    /// Bootstrapping a cluster this early needs all voters, because a late one may belong to an
+    /// existing cluster.
     pub fn peers_reached(&mut self, reached: &BTreeSet<BrokerId>) {
         let me = self.config.me;
         let voters = self.voters();
-        let reachable: Vec<BrokerId> = voters.iter().copied().filter(|voter| *voter == me || reached.contains(voter)).collect();
+        let reachable: Vec<BrokerId> = voters
+            .iter()
+            .copied()
+            .filter(|voter| *voter == me || reached.contains(voter))
+            .collect();
         let needed = if self.would_bootstrap() { voters.len() } else { voters.len() / 2 + 1 };
         if let Some(wait) = &mut self.startup {
             wait.has_majority = reachable.len() > voters.len() / 2;
         }
-        if !self.was_led && self.node.raft.leader_id == raft::INVALID_ID && reachable.len() >= needed && reachable.first() == Some(&me) {
+        if !self.was_led
+            && self.node.raft.leader_id == raft::INVALID_ID
+            && reachable.len() >= needed
+            && reachable.first() == Some(&me)
+        {
             self.campaign();
         }
     }
 
     /// Reports that the leader's process has exited.
     ///
-    /// This node forgets the leader, so that it grants votes again. It campaigns immediately if it is the first of the remaining voters,
-    /// and otherwise after a short delay.
+    /// This node forgets the leader, so that it grants votes again. It campaigns immediately if it
+    /// is the first of the remaining voters, and otherwise after a short delay.
     pub fn leader_gone(&mut self) {
         let raft = &self.node.raft;
         let leader = raft.leader_id;
@@ -394,17 +490,28 @@ impl<D: Disk> Quorum<D> {
         if leader == raft::INVALID_ID || leader == raft.id || !self.ensure_persisted() {
             return;
         }
-        self.dead_leader = Some(DeadLeader { id: leader, term, ticks_left: self.config.election_ticks.saturating_mul(2) });
+        self.dead_leader = Some(DeadLeader {
+            id: leader,
+            term,
+            ticks_left: self.config.election_ticks.saturating_mul(2),
+        });
         self.node.raft.become_follower(term, raft::INVALID_ID);
         self.set_timeout(false);
-        let before_me = self.voters().iter().filter(|voter| **voter < self.config.me && raft_id_of(**voter) != leader).count();
+        let before_me = self
+            .voters()
+            .iter()
+            .filter(|voter| **voter < self.config.me && raft_id_of(**voter) != leader)
+            .count();
         let rank = u32::try_from(before_me).unwrap_or(u32::MAX);
         match rank {
             0 => self.campaign(),
             _ => {
                 let next_in = rank.saturating_mul(CAMPAIGN_STAGGER_TICKS);
-                self.fast_election =
-                    Some(FastElection { ticks_left: self.config.election_ticks.saturating_mul(2), next_in, pause: CAMPAIGN_STAGGER_TICKS });
+                self.fast_election = Some(FastElection {
+                    ticks_left: self.config.election_ticks.saturating_mul(2),
+                    next_in,
+                    pause: CAMPAIGN_STAGGER_TICKS,
+                });
             }
         }
     }
@@ -423,8 +530,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Starts a leadership transfer, which takes at most the current election timeout. Proposals are rejected in the meantime. A target
-    /// that is not a voter is ignored.
+    /// Starts a leadership transfer, which takes at most the current election timeout. Proposals
+    /// are rejected in the meantime. A target that is not a voter is ignored.
     pub fn transfer_to(&mut self, to: BrokerId) -> Result<(), NotLeader> {
         self.check_is_leader()?;
         self.node.transfer_leader(raft_id_of(to));
@@ -433,15 +540,20 @@ impl<D: Disk> Quorum<D> {
 
     /// Returns the best target for a leadership transfer: the active voter with the longest log.
     ///
-    /// Ties go to the next id in cyclic order, so that two nodes that cannot lead do not pass leadership back and forth.
+    /// Ties go to the next id in cyclic order, so that two nodes that cannot lead do not pass
+    /// leadership back and forth.
     pub fn best_heir(&self) -> Option<BrokerId> {
         let status = self.status();
-        let candidates =
-            status.progress.iter().filter(|(node, progress)| **node != status.me && progress.active && status.voters.contains(node));
-        candidates.max_by_key(|(node, progress)| (progress.matched, **node > status.me, Reverse(**node))).map(|(node, _)| *node)
+        let candidates = status.progress.iter().filter(|(node, progress)| {
+            **node != status.me && progress.active && status.voters.contains(node)
+        });
+        candidates
+            .max_by_key(|(node, progress)| (progress.matched, **node > status.me, Reverse(**node)))
+            .map(|(node, _)| *node)
     }
 
-    /// Persists pending changes, usually with a single sync, and then appends the resulting actions to `out`.
+    /// Persists pending changes, usually with a single sync, and then appends the resulting actions
+    /// to `out`.
     ///
     /// After an error, the quorum never emits anything again.
     pub fn drain(&mut self, out: &mut Vec<Output>) -> Result<(), RaftError> {
@@ -453,7 +565,8 @@ impl<D: Disk> Quorum<D> {
         Ok(())
     }
 
-    /// Stores `state` as the snapshot at `index`, and drops the older entries except for a short tail.
+    /// Stores `state` as the snapshot at `index`, and drops the older entries except for a short
+    /// tail.
     ///
     /// # Panics
     ///
@@ -461,13 +574,21 @@ impl<D: Disk> Quorum<D> {
     pub fn compact(&mut self, index: u64, state: Bytes) -> Result<(), RaftError> {
         self.wal.check()?;
         assert!(index <= self.emitted_index, "a snapshot covers only emitted entries");
-        // Reset this even if the snapshot is not newer than the last one, so that a later need for one is reported again.
+        // Reset this even if the snapshot is not newer than the last one, so that a later need for
+        // one is reported again.
         self.snapshot_wanted = false;
         let stored = self.node.store().stored();
-        let newest = stored.snapshot.as_ref().map_or(INITIAL_BASE.index, |snapshot| snapshot.get_metadata().index);
+        let newest = stored
+            .snapshot
+            .as_ref()
+            .map_or(INITIAL_BASE.index, |snapshot| snapshot.get_metadata().index);
         let Some(term) = stored.term(index).filter(|_| index > newest) else { return Ok(()) };
         let mut snapshot = Snapshot { data: state, ..Default::default() };
-        let (_, members) = self.members.range(..=index).next_back().expect("the members at the last snapshot are kept");
+        let (_, members) = self
+            .members
+            .range(..=index)
+            .next_back()
+            .expect("the members at the last snapshot are kept");
         let metadata = snapshot.mut_metadata();
         metadata.index = index;
         metadata.term = term;
@@ -475,13 +596,18 @@ impl<D: Disk> Quorum<D> {
         let voters_since = self.voters_since(index);
         let first_kept = self.members.range(..=index).next_back().map_or(index, |(at, _)| *at);
         self.members = self.members.split_off(&first_kept);
-        let compacted = self.node.store().compacted(snapshot, voters_since, limits::RAFT_ENTRIES_KEPT_BYTES_MAX);
+        let compacted = self.node.store().compacted(
+            snapshot,
+            voters_since,
+            limits::RAFT_ENTRIES_KEPT_BYTES_MAX,
+        );
         self.wal.compact(&compacted)?;
         self.node.mut_store().replace(compacted);
         Ok(())
     }
 
-    /// Returns how many bytes the log has grown by since it was last compacted. After a restart, this counts the whole file.
+    /// Returns how many bytes the log has grown by since it was last compacted. After a restart,
+    /// this counts the whole file.
     pub fn log_grown_bytes(&self) -> u64 {
         self.wal.grown_len()
     }
@@ -504,7 +630,11 @@ impl<D: Disk> Quorum<D> {
             last_index: raft.raft_log.last_index(),
             voters: self.voters(),
             learners: self.learners(),
-            progress: if leads { raft.prs().iter().filter_map(progress).collect_map() } else { BTreeMap::new() },
+            progress: if leads {
+                raft.prs().iter().filter_map(progress).collect_map()
+            } else {
+                BTreeMap::new()
+            },
         }
     }
 
@@ -535,14 +665,17 @@ impl<D: Disk> Quorum<D> {
         if leads { Ok(()) } else { Err(self.not_leader()) }
     }
 
-    /// Whether this node is the leader and has emitted the first entry of its term, and with it all entries of earlier terms.
+    /// Whether this node is the leader and has emitted the first entry of its term, and with it all
+    /// entries of earlier terms.
     fn is_ready_leader(&self) -> bool {
         let raft = &self.node.raft;
-        raft.state == StateRole::Leader && raft.raft_log.term(self.emitted_index).is_ok_and(|term| term == raft.term)
+        raft.state == StateRole::Leader
+            && raft.raft_log.term(self.emitted_index).is_ok_and(|term| term == raft.term)
     }
 
     fn campaign_now(&mut self) {
-        if self.ensure_persisted() && self.voters().contains(&self.config.me) && self.may_campaign() {
+        if self.ensure_persisted() && self.voters().contains(&self.config.me) && self.may_campaign()
+        {
             // This fails only if the node is already the leader.
             let _ = self.node.campaign();
             self.set_timeout(true);
@@ -555,17 +688,19 @@ impl<D: Disk> Quorum<D> {
         let present = (raft.term, raft.state, raft.leader_id);
         if redraw || present != self.timeout_for {
             let ticks = self.config.election_ticks;
-            self.timeout_ticks = usize::try_from(ticks + self.random.u32(0..ticks)).expect("a usize has at least 32 bits");
+            self.timeout_ticks = usize::try_from(ticks + self.random.u32(0..ticks))
+                .expect("a usize has at least 32 bits");
             self.timeout_for = present;
         }
         raft.set_randomized_election_timeout(self.timeout_ticks);
     }
 
-    /// Persists entries and snapshots received from a leader, which must happen before this node can be elected. Returns false on failure.
+    /// Persists entries and snapshots received from a leader, which must happen before this node
+    /// can be elected. Returns false on failure.
     fn ensure_persisted(&mut self) -> bool {
         let log = &self.node.raft.raft_log;
-        let is_unpersisted =
-            self.node.raft.state != StateRole::Leader && (!log.unstable_entries().is_empty() || log.unstable_snapshot().is_some());
+        let is_unpersisted = self.node.raft.state != StateRole::Leader
+            && (!log.unstable_entries().is_empty() || log.unstable_snapshot().is_some());
         if is_unpersisted && let Err(error) = self.process_ready() {
             self.failed = Some(error);
         }
@@ -581,8 +716,10 @@ impl<D: Disk> Quorum<D> {
                 self.process_one_ready()?;
             }
             let raft = &self.node.raft;
-            let alone =
-                raft.state == StateRole::Follower && raft.leader_id == raft::INVALID_ID && self.is_only_voter() && self.may_campaign();
+            let alone = raft.state == StateRole::Follower
+                && raft.leader_id == raft::INVALID_ID
+                && self.is_only_voter()
+                && self.may_campaign();
             if !alone || std::mem::replace(&mut campaigned, true) {
                 break;
             }
@@ -591,21 +728,26 @@ impl<D: Disk> Quorum<D> {
         self.set_timeout(false);
         self.emit_role();
         self.check_reports();
-        if self.node.store().take_snapshot_wanted() && !std::mem::replace(&mut self.snapshot_wanted, true) {
+        if self.node.store().take_snapshot_wanted()
+            && !std::mem::replace(&mut self.snapshot_wanted, true)
+        {
             self.out.push(Output::SnapshotWanted);
         }
         Ok(())
     }
 
-    /// Processes one `Ready` of the crate: persists it, then emits its messages, then its committed entries.
+    /// Processes one `Ready` of the crate: persists it, then emits its messages, then its committed
+    /// entries.
     fn process_one_ready(&mut self) -> Result<(), RaftError> {
         let mut ready = self.node.ready();
         let must_sync = ready.must_sync();
         let entries = ready.take_entries();
         let hard_state = ready.hs().cloned();
         let snapshot = Some(ready.snapshot()).filter(|snapshot| !snapshot.is_empty()).cloned();
-        // A newcomer that wins an election has caught up by definition, even if only newcomers voted for it.
-        let caught_up = self.is_newcomer() && (self.caught_up || self.node.raft.state == StateRole::Leader);
+        // A newcomer that wins an election has caught up by definition, even if only newcomers
+        // voted for it.
+        let caught_up =
+            self.is_newcomer() && (self.caught_up || self.node.raft.state == StateRole::Leader);
         let store = self.node.mut_store();
         if caught_up {
             store.set_caught_up();
@@ -622,7 +764,8 @@ impl<D: Disk> Quorum<D> {
         if snapshot.is_some() || caught_up {
             self.wal.replace(self.node.store().stored())?;
         } else if must_sync {
-            // The commit index may have advanced in an earlier step that needed no write. It shows which entries a leader must have.
+            // The commit index may have advanced in an earlier step that needed no write. It shows
+            // which entries a leader must have.
             let stored = self.node.store().stored();
             self.wal.append(Some(&stored.hard_state), &entries, stored)?;
         }
@@ -644,7 +787,8 @@ impl<D: Disk> Quorum<D> {
         }
         self.node.advance_apply_to(self.emitted_index);
         if changes_members {
-            // Persist the commit index. Otherwise a restart would revert to the old membership, and could wait for a removed voter.
+            // Persist the commit index. Otherwise a restart would revert to the old membership, and
+            // could wait for a removed voter.
             let stored = self.node.store().stored();
             self.wal.append(Some(&stored.hard_state), &[], stored)?;
         }
@@ -656,7 +800,9 @@ impl<D: Disk> Quorum<D> {
         for mut message in messages.into_iter().filter_map(Message::new) {
             self.attach_history(&mut message);
             message.was_led = self.was_led;
-            if message.inner().get_msg_type() == MessageType::MsgAppend && message.inner().index == INITIAL_BASE.index {
+            if message.inner().get_msg_type() == MessageType::MsgAppend
+                && message.inner().index == INITIAL_BASE.index
+            {
                 message.founders = self.founders();
             }
             self.out.push(Output::Send { to: message.to(), message });
@@ -678,7 +824,10 @@ impl<D: Disk> Quorum<D> {
         let data = if change.is_some() { Bytes::new() } else { entry.data };
         self.out.push(Output::Commit { index: entry.index, term: entry.term, entry: data });
         let Some(change) = change else { return };
-        let change = to_conf_change(kind_from_wire(change.kind), BrokerId::new(change.node).expect("the decoder checked it"));
+        let change = to_conf_change(
+            kind_from_wire(change.kind),
+            BrokerId::new(change.node).expect("the decoder checked it"),
+        );
         // The crate rejects the removal of the last voter, consistently on all nodes.
         if let Ok(members) = self.node.apply_conf_change(&change) {
             self.members.insert(entry.index, members);
@@ -710,7 +859,14 @@ impl<D: Disk> Quorum<D> {
 impl<D> std::fmt::Debug for Quorum<D> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let raft = &self.node.raft;
-        write!(f, "Quorum({}, term {}, {:?}, leader {:?})", self.config.me, raft.term, raft.state, node_of(raft.leader_id))
+        write!(
+            f,
+            "Quorum({}, term {}, {:?}, leader {:?})",
+            self.config.me,
+            raft.term,
+            raft.state,
+            node_of(raft.leader_id)
+        )
     }
 }
 
@@ -723,7 +879,8 @@ fn initial_state(config: &QuorumConfig) -> StoredState {
     let mut stored = StoredState { base: INITIAL_BASE, newcomer, ..StoredState::default() };
     stored.hard_state.term = INITIAL_BASE.term;
     stored.hard_state.commit = INITIAL_BASE.index;
-    stored.members = (config.voters.iter().copied().map(raft_id_of).collect::<Vec<_>>(), Vec::new()).into();
+    stored.members =
+        (config.voters.iter().copied().map(raft_id_of).collect::<Vec<_>>(), Vec::new()).into();
     stored
 }
 

@@ -1,4 +1,5 @@
-//! The in-memory copy of the log, hard state and snapshot, which implements the `raft` crate's `Storage`.
+//! The in-memory copy of the log, hard state and snapshot, which implements the `raft` crate's
+//! `Storage`.
 
 use std::cell::Cell;
 
@@ -69,18 +70,30 @@ impl Store {
         self.stored.snapshot = Some(snapshot);
     }
 
-    /// Returns the state after taking a local snapshot. Up to `bytes_max` of the entries that it covers are retained for lagging followers.
-    pub fn compacted(&self, snapshot: Snapshot, voters_since: u64, bytes_max: usize) -> StoredState {
+    /// Returns the state after taking a local snapshot. Up to `bytes_max` of the entries that it
+    /// covers are retained for lagging followers.
+    pub fn compacted(
+        &self,
+        snapshot: Snapshot,
+        voters_since: u64,
+        bytes_max: usize,
+    ) -> StoredState {
         let index = snapshot.get_metadata().index;
-        let end = self.position(index + 1).expect("what was applied is kept, or a snapshot is at least as new");
+        let end = self
+            .position(index + 1)
+            .expect("what was applied is kept, or a snapshot is at least as new");
         let mut bytes_len = 0;
         let fit = |entry: &&Entry| {
             bytes_len += entry.data.len() + size_of::<Entry>();
             bytes_len <= bytes_max
         };
         let retained_count = self.stored.entries.iter().take(end).rev().take_while(fit).count();
-        let base_index = index - u64::try_from(retained_count).expect("a usize has at most 64 bits");
-        let base = LogBase { index: base_index, term: self.stored.term(base_index).expect("it lies inside of the log") };
+        let base_index =
+            index - u64::try_from(retained_count).expect("a usize has at most 64 bits");
+        let base = LogBase {
+            index: base_index,
+            term: self.stored.term(base_index).expect("it lies inside of the log"),
+        };
         StoredState {
             base,
             entries: self.stored.entries.iter().skip(end - retained_count).cloned().collect(),
@@ -94,7 +107,11 @@ impl Store {
     }
 
     pub fn replace(&mut self, stored: StoredState) {
-        assert_eq!(stored.last_index(), self.stored.last_index(), "compaction removes only a prefix");
+        assert_eq!(
+            stored.last_index(),
+            self.stored.last_index(),
+            "compaction removes only a prefix"
+        );
         self.stored = stored;
     }
 
@@ -109,10 +126,18 @@ impl Storage for Store {
         Ok(RaftState::new(self.stored.hard_state.clone(), members))
     }
 
-    fn entries(&self, low: u64, high: u64, max_size: impl Into<Option<u64>>, _: GetEntriesContext) -> raft::Result<Vec<Entry>> {
+    fn entries(
+        &self,
+        low: u64,
+        high: u64,
+        max_size: impl Into<Option<u64>>,
+        _: GetEntriesContext,
+    ) -> raft::Result<Vec<Entry>> {
         let compacted = Error::Store(StorageError::Compacted);
         let unavailable = Error::Store(StorageError::Unavailable);
-        let (Some(from), Some(to)) = (self.position(low), self.position(high)) else { return Err(compacted) };
+        let (Some(from), Some(to)) = (self.position(low), self.position(high)) else {
+            return Err(compacted);
+        };
         let mut entries = self.stored.entries.get(from..to).ok_or(unavailable)?.to_vec();
         raft::util::limit_size(&mut entries, max_size.into());
         Ok(entries)
@@ -138,7 +163,8 @@ impl Storage for Store {
             let metadata = snapshot.get_metadata();
             let members = metadata.get_conf_state();
             // A node rejects a snapshot that does not list it as a member.
-            metadata.index >= request_index && (members.voters.contains(&to) || members.learners.contains(&to))
+            metadata.index >= request_index
+                && (members.voters.contains(&to) || members.learners.contains(&to))
         };
         match self.stored.snapshot.as_ref().filter(is_usable) {
             Some(snapshot) => Ok(snapshot.clone()),

@@ -1,6 +1,7 @@
 //! The voters of a metadata log, and the report in which a node describes them to another.
 //!
-//! A node that is restored from a backup may have voters that the cluster has since replaced. It would count majorities that are none.
+//! A node that is restored from a backup may have voters that the cluster has since replaced. It
+//! would count majorities that are none.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,8 @@ use crate::types::BrokerId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct VoterSet {
     pub voters: BTreeSet<BrokerId>,
-    /// The entry of the last change. If a snapshot of an older klog hides that entry, this is the snapshot's last one.
+    /// The entry of the last change. If a snapshot of an older klog hides that entry, this is the
+    /// snapshot's last one.
     pub since: u64,
 }
 
@@ -38,7 +40,8 @@ impl VoterSet {
     }
 }
 
-/// What a node knows of its quorum. Unlike Raft messages, reports also pass between nodes that are not members of the same quorum.
+/// What a node knows of its quorum. Unlike Raft messages, reports also pass between nodes that are
+/// not members of the same quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuorumReport {
     pub(super) voter_set: VoterSet,
@@ -53,7 +56,11 @@ impl QuorumReport {
 
     pub(crate) fn encode(&self) -> Bytes {
         let learners = nodes_to_wire(&self.learners);
-        message::encode(&WireReport { voter_set: self.voter_set.to_wire(), learners, history: self.history.to_wire() })
+        message::encode(&WireReport {
+            voter_set: self.voter_set.to_wire(),
+            learners,
+            history: self.history.to_wire(),
+        })
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Result<QuorumReport, RaftError> {

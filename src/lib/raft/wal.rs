@@ -1,6 +1,7 @@
 //! The write-ahead log `raft.log` and the snapshot file `raft.snapshot`, including crash recovery.
 //!
-//! `raft.log` starts with [`MAGIC`], or with [`NEWCOMER_MAGIC`] while [`StoredState::newcomer`] is set. One frame follows for each sync:
+//! `raft.log` starts with [`MAGIC`], or with [`NEWCOMER_MAGIC`] while [`StoredState::newcomer`] is
+//! set. One frame follows for each sync:
 //!
 //! | Bytes | Content |
 //! |---|---|
@@ -9,11 +10,12 @@
 //! | 4 | CRC-32C of the previous eight bytes, which allows finding the next frame after a corrupt one |
 //! | … | The body, a `message!` struct: the base (first frame only), the hard state and entries |
 //!
-//! An entry overwrites all entries from its index on. A frame includes the term history as a tagged field if that has changed. Versions
-//! without term ids skip the field.
+//! An entry overwrites all entries from its index on. A frame includes the term history as a tagged
+//! field if that has changed. Versions without term ids skip the field.
 //!
-//! Each frame is synced before the next is written, so a crash can tear only the last one, which is truncated. An invalid frame before a
-//! valid one is corruption. `raft.snapshot` is [`SNAPSHOT_MAGIC`] and a single frame, and is replaced atomically.
+//! Each frame is synced before the next is written, so a crash can tear only the last one, which is
+//! truncated. An invalid frame before a valid one is corruption. `raft.snapshot` is
+//! [`SNAPSHOT_MAGIC`] and a single frame, and is replaced atomically.
 
 use bytes::Bytes;
 use crc_fast::crc32_iscsi as crc32c;
@@ -29,13 +31,14 @@ use crate::wire::codec::message;
 pub const LOG: &str = crate::types::files::QUORUM_LOG;
 /// The name of the snapshot's file.
 pub const SNAPSHOT: &str = "raft.snapshot";
-/// The implicit entry after which a new cluster's log starts. Nodes that join later lack it, so they get a snapshot with the membership.
+/// The implicit entry after which a new cluster's log starts. Nodes that join later lack it, so
+/// they get a snapshot with the membership.
 pub const INITIAL_BASE: LogBase = LogBase { index: 1, term: 1 };
 const MAGIC: &[u8; 16] = b"klog raft log 1\n";
 const NEWCOMER_MAGIC: &[u8; 16] = b"klog raft new 1\n";
 const SNAPSHOT_MAGIC: &[u8; 16] = b"klog raft snap1\n";
-/// The byte position of the decimal format version in each magic line. Every version must keep the bytes before it and the newline after
-/// it.
+/// The byte position of the decimal format version in each magic line. Every version must keep the
+/// bytes before it and the newline after it.
 const VERSION_AT: usize = 14;
 const VERSION: u32 = 1;
 const FRAME_HEADER_LEN: usize = 12;
@@ -48,7 +51,8 @@ message! {
         entries: Vec<WireEntry> => 0..,
         history: Vec<WireTermStart> => 0..; tag 0,
     }
-    /// The entry that precedes the first stored one, and the initial membership, which applies if there is no snapshot.
+    /// The entry that precedes the first stored one, and the initial membership, which applies if
+    /// there is no snapshot.
     WireBase {
         index: i64 => 0..,
         term: i64 => 0..,
@@ -78,16 +82,19 @@ pub struct StoredState {
     pub members: ConfState,
     /// The snapshot's voters have not changed after this entry. 0 if there is no snapshot.
     pub voters_since: u64,
-    /// Whether the node started without files and has not caught up yet. It may have lost committed entries with a replaced disk.
+    /// Whether the node started without files and has not caught up yet. It may have lost committed
+    /// entries with a replaced disk.
     pub newcomer: bool,
-    /// The term history of the last leader that sent one. [`History::of`] adjusts it to the entries in the log.
+    /// The term history of the last leader that sent one. [`History::of`] adjusts it to the entries
+    /// in the log.
     pub history: History,
 }
 
 /// The contents of the snapshot file.
 struct SnapshotFile {
     snapshot: Snapshot,
-    /// The id of the snapshot's last term. It shows whether the log file belongs to the same history.
+    /// The id of the snapshot's last term. It shows whether the log file belongs to the same
+    /// history.
     term_id: Option<i64>,
     /// See [`StoredState::voters_since`].
     voters_since: u64,
@@ -109,22 +116,33 @@ pub struct Wal<D> {
     history: History,
 }
 
-/// A repair of the log file. It is deferred to the first write, so that a startup which fails changes no file.
+/// A repair of the log file. It is deferred to the first write, so that a startup which fails
+/// changes no file.
 #[derive(Debug)]
 enum Repair {
     /// Truncate the file after the last valid frame.
     Truncate,
-    /// Replace the file with these bytes, because the snapshot has superseded its entries and new ones would not be contiguous.
+    /// Replace the file with these bytes, because the snapshot has superseded its entries and new
+    /// ones would not be contiguous.
     Replace(Vec<u8>),
 }
 
 impl<D: Disk> Wal<D> {
-    /// Reads the files without modifying them, and ignores a torn last frame. A node without files starts from `fresh`.
+    /// Reads the files without modifying them, and ignores a torn last frame. A node without files
+    /// starts from `fresh`.
     pub fn open(mut disk: D, fresh: StoredState) -> Result<(Wal<D>, StoredState), RaftError> {
         let snapshot = read_snapshot(&mut disk)?;
         let bytes = disk.read(LOG).map_err(io)?.map(Bytes::from).unwrap_or_default();
-        let mut wal = Wal { disk, bytes_len: 0, rewritten_len: 0, poisoned: false, pending_repair: None, history: History::default() };
-        // A file with only part of the magic never completed its first sync, so the node has not acknowledged anything.
+        let mut wal = Wal {
+            disk,
+            bytes_len: 0,
+            rewritten_len: 0,
+            poisoned: false,
+            pending_repair: None,
+            history: History::default(),
+        };
+        // A file with only part of the magic never completed its first sync, so the node has not
+        // acknowledged anything.
         let begins_with = |magic: &[u8; 16]| bytes.starts_with(magic) || magic.starts_with(&bytes);
         let newcomer = begins_with(NEWCOMER_MAGIC);
         if !newcomer && !begins_with(MAGIC) {
@@ -146,11 +164,14 @@ impl<D: Disk> Wal<D> {
             wal.pending_repair = (!bytes.is_empty()).then_some(Repair::Truncate);
             return Ok((wal, fresh.with_snapshot(snapshot)));
         };
-        // The previous process may have crashed between a write and its sync, and this one is about to acknowledge those entries.
+        // The previous process may have crashed between a write and its sync, and this one is about
+        // to acknowledge those entries.
         wal.disk.sync(LOG).map_err(io)?;
         wal.history = stored.history.clone();
         let base = stored.base;
-        if snapshot.as_ref().map_or(INITIAL_BASE.index, |file| file.snapshot.get_metadata().index) < base.index {
+        if snapshot.as_ref().map_or(INITIAL_BASE.index, |file| file.snapshot.get_metadata().index)
+            < base.index
+        {
             return Err(RaftError::NoSnapshot);
         }
         if let Some(file) = &snapshot {
@@ -160,18 +181,27 @@ impl<D: Disk> Wal<D> {
         if stored.hard_state.commit > stored.last_index() {
             return Err(RaftError::Damaged { file: LOG, position: at });
         }
-        (wal.bytes_len, wal.pending_repair) = (to_u64(at), (at < bytes.len()).then_some(Repair::Truncate));
+        (wal.bytes_len, wal.pending_repair) =
+            (to_u64(at), (at < bytes.len()).then_some(Repair::Truncate));
         if stored.base != base {
             let bytes = to_file(&stored);
-            (wal.bytes_len, wal.pending_repair) = (to_u64(bytes.len()), Some(Repair::Replace(bytes)));
+            (wal.bytes_len, wal.pending_repair) =
+                (to_u64(bytes.len()), Some(Repair::Replace(bytes)));
         }
         Ok((wal, stored))
     }
 
-    /// Writes and syncs one frame. `stored` must already include the changes, because the first frame of a file holds the whole state.
-    pub fn append(&mut self, hard_state: Option<&HardState>, entries: &[Entry], stored: &StoredState) -> Result<(), RaftError> {
+    /// Writes and syncs one frame. `stored` must already include the changes, because the first
+    /// frame of a file holds the whole state.
+    pub fn append(
+        &mut self,
+        hard_state: Option<&HardState>,
+        entries: &[Entry],
+        stored: &StoredState,
+    ) -> Result<(), RaftError> {
         self.check()?;
-        let is_history_new = std::mem::replace(&mut self.history, stored.history.clone()) != stored.history;
+        let is_history_new =
+            std::mem::replace(&mut self.history, stored.history.clone()) != stored.history;
         if self.bytes_len == 0 {
             return self.write(&to_file(stored));
         }
@@ -197,12 +227,15 @@ impl<D: Disk> Wal<D> {
     fn repair(&mut self) -> std::io::Result<()> {
         match self.pending_repair.take() {
             None => Ok(()),
-            Some(Repair::Truncate) => self.disk.truncate(LOG, self.bytes_len).and_then(|()| self.disk.sync(LOG)),
+            Some(Repair::Truncate) => {
+                self.disk.truncate(LOG, self.bytes_len).and_then(|()| self.disk.sync(LOG))
+            }
             Some(Repair::Replace(bytes)) => self.disk.replace(LOG, &bytes),
         }
     }
 
-    /// Replaces the snapshot file, then the log file. A crash in between leaves the new snapshot and the old log.
+    /// Replaces the snapshot file, then the log file. A crash in between leaves the new snapshot
+    /// and the old log.
     pub fn replace(&mut self, stored: &StoredState) -> Result<(), RaftError> {
         self.check()?;
         self.poisoned = true;
@@ -226,8 +259,8 @@ impl<D: Disk> Wal<D> {
 
     /// Like [`Wal::replace`], but a full disk is not an error.
     ///
-    /// The old log is still complete, and must remain writable, because deleting a topic to free space needs new entries. The growth
-    /// counter is reset, which delays the next attempt.
+    /// The old log is still complete, and must remain writable, because deleting a topic to free
+    /// space needs new entries. The growth counter is reset, which delays the next attempt.
     pub fn compact(&mut self, stored: &StoredState) -> Result<(), RaftError> {
         match self.replace(stored) {
             Err(RaftError::Io { error }) if is_disk_full(&error) => {
@@ -249,7 +282,8 @@ impl<D: Disk> Wal<D> {
         if self.poisoned { Err(RaftError::Poisoned) } else { Ok(()) }
     }
 
-    /// Returns how much the log file has grown since the last rewrite or attempt at one. Before the first, this is its whole length.
+    /// Returns how much the log file has grown since the last rewrite or attempt at one. Before the
+    /// first, this is its whole length.
     pub fn grown_len(&self) -> u64 {
         self.bytes_len - self.rewritten_len
     }
@@ -266,11 +300,14 @@ impl StoredState {
         let at = index.checked_sub(self.base.index)?;
         match at.checked_sub(1) {
             None => Some(self.base.term),
-            Some(at) => usize::try_from(at).ok().and_then(|at| self.entries.get(at)).map(|entry| entry.term),
+            Some(at) => {
+                usize::try_from(at).ok().and_then(|at| self.entries.get(at)).map(|entry| entry.term)
+            }
         }
     }
 
-    /// Reconciles the log with the snapshot, which is written first. A log that contradicts the snapshot or ends before it is discarded.
+    /// Reconciles the log with the snapshot, which is written first. A log that contradicts the
+    /// snapshot or ends before it is discarded.
     fn with_snapshot(mut self, file: Option<SnapshotFile>) -> StoredState {
         let Some(SnapshotFile { snapshot, voters_since, .. }) = file else { return self };
         self.voters_since = voters_since;
@@ -292,14 +329,16 @@ impl StoredState {
 }
 
 impl SnapshotFile {
-    /// Fails if the log would continue this snapshot, although another leader wrote it under the same term.
+    /// Fails if the log would continue this snapshot, although another leader wrote it under the
+    /// same term.
     fn check_history(&self, log: &StoredState) -> Result<(), RaftError> {
         let metadata = self.snapshot.get_metadata();
         let is_continued = log.term(metadata.index) == Some(metadata.term);
         let ids = self.term_id.zip(log.history.id_of(metadata.term));
         if is_continued && ids.is_some_and(|(ours, theirs)| ours != theirs) {
             let message = format!(
-                "{LOG} is inconsistent with earlier entries in {SNAPSHOT}: restore all files in klog-quorum from the same backup of this node"
+                "{LOG} is inconsistent with earlier entries in {SNAPSHOT}: restore all files in \
+                 klog-quorum from the same backup of this node"
             );
             return Err(io(std::io::Error::new(std::io::ErrorKind::InvalidData, message)));
         }
@@ -307,13 +346,19 @@ impl SnapshotFile {
     }
 }
 
-/// The error for a file that starts with none of `magics`. A newer file is intact, so the operator must not be advised to replace it.
+/// The error for a file that starts with none of `magics`. A newer file is intact, so the operator
+/// must not be advised to replace it.
 fn unknown_format(file: &'static str, bytes: &[u8], magics: &[&[u8; 16]]) -> RaftError {
     let rest = magics.iter().find_map(|magic| bytes.strip_prefix(&magic[..VERSION_AT]));
-    let version = rest.and_then(|rest| str::from_utf8(rest.split(|byte| *byte == b'\n').next()?).ok()?.parse::<u32>().ok());
-    let Some(version) = version.filter(|version| *version > VERSION) else { return RaftError::Foreign { file } };
+    let version = rest.and_then(|rest| {
+        str::from_utf8(rest.split(|byte| *byte == b'\n').next()?).ok()?.parse::<u32>().ok()
+    });
+    let Some(version) = version.filter(|version| *version > VERSION) else {
+        return RaftError::Foreign { file };
+    };
     let message = format!(
-        "{file} was written by a newer version of klog (format {version}; this version reads format {VERSION}): start the newer version"
+        "{file} was written by a newer version of klog (format {version}; this version reads \
+         format {VERSION}): start the newer version"
     );
     io(std::io::Error::new(std::io::ErrorKind::Unsupported, message))
 }
@@ -341,7 +386,8 @@ fn read_snapshot<D: Disk>(disk: &mut D) -> Result<Option<SnapshotFile>, RaftErro
     Ok(Some(SnapshotFile { snapshot, term_id, voters_since }))
 }
 
-/// Applies one frame to `stored`. Returns `None` if the frame is inconsistent with the earlier ones.
+/// Applies one frame to `stored`. Returns `None` if the frame is inconsistent with the earlier
+/// ones.
 fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
     if let Some(base) = read.base {
         // Only the first frame of a file has a base.
@@ -352,7 +398,10 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
             true => ConfState::default(),
             false => message::members_from_wire(&base.voters, &base.learners).ok()?,
         };
-        let base = LogBase { index: message::number(base.index).ok()?, term: message::number(base.term).ok()? };
+        let base = LogBase {
+            index: message::number(base.index).ok()?,
+            term: message::number(base.term).ok()?,
+        };
         *stored = Some(StoredState { base, members, ..StoredState::default() });
     }
     let stored = stored.as_mut()?;
@@ -386,7 +435,9 @@ fn hard_state_to_wire(state: &HardState) -> WireHardState {
 }
 
 fn to_file(stored: &StoredState) -> Vec<u8> {
-    let nodes = |ids: &[u64]| ids.iter().map(|id| message::node_of(*id).expect("members are nodes").get()).collect();
+    let nodes = |ids: &[u64]| {
+        ids.iter().map(|id| message::node_of(*id).expect("members are nodes").get()).collect()
+    };
     let base = WireBase {
         index: message::to_wire(stored.base.index),
         term: message::to_wire(stored.base.term),
@@ -407,7 +458,11 @@ fn to_file(stored: &StoredState) -> Vec<u8> {
 fn to_frame(body: &impl crate::wire::codec::Wire) -> Vec<u8> {
     let body = message::encode(body);
     let mut frame = Vec::with_capacity(FRAME_HEADER_LEN + body.len());
-    frame.extend(u32::try_from(body.len()).expect("entries and snapshots of metadata are far below 4 GiB").to_be_bytes());
+    frame.extend(
+        u32::try_from(body.len())
+            .expect("entries and snapshots of metadata are far below 4 GiB")
+            .to_be_bytes(),
+    );
     frame.extend(crc32c(&body).to_be_bytes());
     frame.extend(crc32c(&frame).to_be_bytes());
     frame.extend(body);

@@ -8,7 +8,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::config::{Authorizer, RegistryConfig};
-use super::model::{CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, integer, qualify, split_context, string};
+use super::model::{
+    CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, integer, qualify,
+    split_context, string,
+};
 use super::references;
 use crate::client::http::{HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method};
 use crate::client::{ConnectFailure, Password};
@@ -16,8 +19,12 @@ use crate::schema::Schema;
 use crate::types::visible;
 
 /// The timeout is longer than a klog registry retries a write, so that its error arrives.
-const HTTP_POLICY: HttpPolicy =
-    HttpPolicy { timeout: Duration::from_secs(45), retries: 3, backoff: Duration::from_millis(250), response_bytes_max: 256 << 20 };
+const HTTP_POLICY: HttpPolicy = HttpPolicy {
+    timeout: Duration::from_secs(45),
+    retries: 3,
+    backoff: Duration::from_millis(250),
+    response_bytes_max: 256 << 20,
+};
 const CACHED_SCHEMAS_MAX: usize = 4096;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
@@ -72,10 +79,15 @@ pub enum RegistryError {
 
 impl RegistryError {
     fn unreachable(url: &str, error: &std::io::Error) -> RegistryError {
-        RegistryError::Unreachable { url: url.to_owned(), reason: error.to_string(), cause: ConnectFailure::from_io(error) }
+        RegistryError::Unreachable {
+            url: url.to_owned(),
+            reason: error.to_string(),
+            cause: ConnectFailure::from_io(error),
+        }
     }
 
-    /// Whether the subject, version, schema or config does not exist. A plain 404, as from a wrong URL, does not count.
+    /// Whether the subject, version, schema or config does not exist. A plain 404, as from a wrong
+    /// URL, does not count.
     pub fn is_not_found(&self) -> bool {
         matches!(self, RegistryError::Rejected { code: 40401..=40499, .. })
     }
@@ -90,18 +102,26 @@ struct Shared {
     config: RegistryConfig,
     http: HttpClient,
     authorizer: Option<Authorizer>,
-    /// Schemas by the path of their id or GUID, with the subject as a query. Versions are not cached, because a hard delete frees their
-    /// numbers.
+    /// Schemas by the path of their id or GUID, with the subject as a query. Versions are not
+    /// cached, because a hard delete frees their numbers.
     cache: Mutex<HashMap<String, SchemaText>>,
 }
 
 impl RegistryClient {
     /// Loads the TLS files, if any. Does not connect.
     pub fn new(config: RegistryConfig) -> Result<RegistryClient> {
-        let http = HttpClient::with_proxy(config.endpoints(), &config.client.security, HTTP_POLICY, config.options.proxy.as_ref())
-            .map_err(|error| RegistryError::unreachable(config.url(), &error))?;
-        let authorizer =
-            config.authorizer().map_err(|reason| RegistryError::NoCredentials { url: config.url().to_owned(), reason, cause: None })?;
+        let http = HttpClient::with_proxy(
+            config.endpoints(),
+            &config.client.security,
+            HTTP_POLICY,
+            config.options.proxy.as_ref(),
+        )
+        .map_err(|error| RegistryError::unreachable(config.url(), &error))?;
+        let authorizer = config.authorizer().map_err(|reason| RegistryError::NoCredentials {
+            url: config.url().to_owned(),
+            reason,
+            cause: None,
+        })?;
         Ok(RegistryClient(Arc::new(Shared { config, http, authorizer, cache: Mutex::default() })))
     }
 
@@ -120,30 +140,41 @@ impl RegistryClient {
         self.schema_by_id_for(id, None)
     }
 
-    /// Like [`RegistryClient::schema_by_id`], but prefers the context in which `subject` has this id. The references of the result name
-    /// their context.
+    /// Like [`RegistryClient::schema_by_id`], but prefers the context in which `subject` has this
+    /// id. The references of the result name their context.
     pub fn schema_by_id_for(&self, id: i32, subject: Option<&str>) -> Result<SchemaText> {
         let path = format!("/schemas/ids/{id}");
         let query = subject_query(subject);
         let requested_context = subject.map_or(DEFAULT_CONTEXT, |subject| split_context(subject).0);
         self.cached(format!("{path}{query}"), &|| {
             let response = match self.get(&format!("{path}{query}")) {
-                // Some registries find an id only under its own subjects, and a topic's records may use any subject's schemas.
-                Err(error) if error.is_not_found() && subject.is_some() && requested_context == DEFAULT_CONTEXT => {
+                // Some registries find an id only under its own subjects, and a topic's records may
+                // use any subject's schemas.
+                Err(error)
+                    if error.is_not_found()
+                        && subject.is_some()
+                        && requested_context == DEFAULT_CONTEXT =>
+                {
                     return self.schema_by_id(id);
                 }
                 response => response?,
             };
             let mut text = self.well_formed(SchemaText::from_json(&response))?;
             let owner = match response["subject"].as_str() {
-                // Older registries omit the subject. Without one in the request, they search only the default context.
-                None if subject.is_some() && !text.references.is_empty() => {
-                    string(&self.get_if_available(&format!("{path}/versions{query}"))?[0], "subject").ok()
-                }
+                // Older registries omit the subject. Without one in the request, they search only
+                // the default context.
+                None if subject.is_some() && !text.references.is_empty() => string(
+                    &self.get_if_available(&format!("{path}/versions{query}"))?[0],
+                    "subject",
+                )
+                .ok(),
                 owner => owner.map(str::to_owned),
             };
-            let context = owner.as_deref().map_or(requested_context, |owner| split_context(owner).0);
-            for reference in text.references.iter_mut().filter(|reference| !reference.subject.starts_with(":.")) {
+            let context =
+                owner.as_deref().map_or(requested_context, |owner| split_context(owner).0);
+            for reference in
+                text.references.iter_mut().filter(|reference| !reference.subject.starts_with(":."))
+            {
                 reference.subject = qualify(context, &reference.subject);
             }
             Ok(text)
@@ -155,8 +186,9 @@ impl RegistryClient {
         self.schema_by_guid_for(guid, None)
     }
 
-    /// Like [`RegistryClient::schema_by_guid`]. A GUID covers only the names of the references, so it can exist in several contexts with
-    /// different meanings. The first of them that has `subject` is used.
+    /// Like [`RegistryClient::schema_by_guid`]. A GUID covers only the names of the references, so
+    /// it can exist in several contexts with different meanings. The first of them that has
+    /// `subject` is used.
     pub fn schema_by_guid_for(&self, guid: Guid, subject: Option<&str>) -> Result<SchemaText> {
         let path = format!("/schemas/guids/{guid}");
         self.cached(format!("{path}{}", subject_query(subject)), &|| {
@@ -166,25 +198,36 @@ impl RegistryClient {
             }
             // The first context that has the subject, or else the first of all.
             let mut chosen = None;
-            for holder in self.get_if_available(&format!("{path}/ids"))?.as_array().into_iter().flatten() {
+            for holder in
+                self.get_if_available(&format!("{path}/ids"))?.as_array().into_iter().flatten()
+            {
                 let context = self.well_formed(string(holder, "context"))?;
                 let id = self.well_formed(integer(holder, "id"))?;
                 let subject = subject.map(|subject| qualify(&context, subject));
                 if let Some(subject) = subject
-                    && self.get_if_available(&format!("{}/versions?deleted=true", subject_path(&subject)))?.is_array()
+                    && self
+                        .get_if_available(&format!(
+                            "{}/versions?deleted=true",
+                            subject_path(&subject)
+                        ))?
+                        .is_array()
                 {
                     return self.schema_by_id_for(id, Some(&subject));
                 }
                 chosen.get_or_insert((id, qualify(&context, "")));
             }
-            chosen.map_or(Ok(text), |(id, prefix)| self.schema_by_id_for(id, Some(prefix.as_str()).filter(|prefix| !prefix.is_empty())))
+            chosen.map_or(Ok(text), |(id, prefix)| {
+                self.schema_by_id_for(id, Some(prefix.as_str()).filter(|prefix| !prefix.is_empty()))
+            })
         })
     }
 
-    /// Fetches the direct and indirect references of `text`, including soft-deleted ones, and parses it.
+    /// Fetches the direct and indirect references of `text`, including soft-deleted ones, and
+    /// parses it.
     pub fn parse(&self, text: &SchemaText) -> Result<Schema> {
         references::parse(text, DEFAULT_CONTEXT, &|subject, version| {
-            let path = format!("{}/versions/{version}?deleted={}", subject_path(subject), version > 0);
+            let path =
+                format!("{}/versions/{version}?deleted={}", subject_path(subject), version > 0);
             self.well_formed(SchemaText::from_json(&self.get(&path)?))
         })
     }
@@ -195,8 +238,16 @@ impl RegistryClient {
     }
 
     /// Like [`RegistryClient::version`]; `deleted` includes soft-deleted versions.
-    pub fn find_version(&self, subject: &str, version: Version, deleted: bool) -> Result<SubjectVersion> {
-        self.well_formed(SubjectVersion::from_json(&self.get(&format!("{}/versions/{version}?deleted={deleted}", subject_path(subject)))?))
+    pub fn find_version(
+        &self,
+        subject: &str,
+        version: Version,
+        deleted: bool,
+    ) -> Result<SubjectVersion> {
+        self.well_formed(SubjectVersion::from_json(
+            &self
+                .get(&format!("{}/versions/{version}?deleted={deleted}", subject_path(subject)))?,
+        ))
     }
 
     /// Returns the sorted subjects; `deleted` includes soft-deleted ones.
@@ -212,31 +263,62 @@ impl RegistryClient {
     /// Returns the latest version of each subject, sorted by subject.
     pub fn latest_versions(&self) -> Result<Vec<SubjectVersion>> {
         let subjects = self.subjects(false)?;
-        // Some registries lack this route and others truncate its result, so it only saves requests.
+        // Some registries lack this route and others truncate its result, so it only saves
+        // requests.
         let listed = self.get("/schemas?latestOnly=true").unwrap_or_default();
         let listed = listed.as_array().into_iter().flatten().flat_map(SubjectVersion::from_json);
-        let mut listed: HashMap<_, _> = listed.map(|version| (version.subject.clone(), version)).collect();
-        let latest =
-            |subject: &String| listed.remove(subject).map(Ok).or_else(|| optional(self.version(subject, Version::Latest)).transpose());
+        let mut listed: HashMap<_, _> =
+            listed.map(|version| (version.subject.clone(), version)).collect();
+        let latest = |subject: &String| {
+            listed
+                .remove(subject)
+                .map(Ok)
+                .or_else(|| optional(self.version(subject, Version::Latest)).transpose())
+        };
         subjects.iter().filter_map(latest).collect()
     }
 
     /// Registers a schema, unless the subject already has it, and returns its id.
     pub fn register(&self, subject: &str, text: &SchemaText, normalize: bool) -> Result<i32> {
-        self.well_formed(integer(&self.post(&format!("{}/versions?normalize={normalize}", subject_path(subject)), text)?, "id"))
+        self.well_formed(integer(
+            &self
+                .post(&format!("{}/versions?normalize={normalize}", subject_path(subject)), text)?,
+            "id",
+        ))
     }
 
     /// Returns the version of `subject` that has this schema.
-    pub fn lookup(&self, subject: &str, text: &SchemaText, normalize: bool) -> Result<Option<SubjectVersion>> {
-        let found = optional(self.post(&format!("{}?normalize={normalize}", subject_path(subject)), text))?;
+    pub fn lookup(
+        &self,
+        subject: &str,
+        text: &SchemaText,
+        normalize: bool,
+    ) -> Result<Option<SubjectVersion>> {
+        let found =
+            optional(self.post(&format!("{}?normalize={normalize}", subject_path(subject)), text))?;
         found.map(|found| self.well_formed(SubjectVersion::from_json(&found))).transpose()
     }
 
-    /// Returns why `text` is incompatible with `version`, or without one, why registering it would fail. Empty means compatible.
-    pub fn check(&self, subject: &str, version: Option<Version>, text: &SchemaText) -> Result<Vec<String>> {
+    /// Returns why `text` is incompatible with `version`, or without one, why registering it would
+    /// fail. Empty means compatible.
+    pub fn check(
+        &self,
+        subject: &str,
+        version: Option<Version>,
+        text: &SchemaText,
+    ) -> Result<Vec<String>> {
         let version = version.map(|version| format!("/{version}")).unwrap_or_default();
-        let response = self.post(&format!("/compatibility{}/versions{version}?verbose=true", subject_path(subject)), text)?;
-        let reasons: Vec<String> = response["messages"].as_array().into_iter().flatten().filter_map(Value::as_str).map(visible).collect();
+        let response = self.post(
+            &format!("/compatibility{}/versions{version}?verbose=true", subject_path(subject)),
+            text,
+        )?;
+        let reasons: Vec<String> = response["messages"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .map(visible)
+            .collect();
         match response["is_compatible"].as_bool() {
             Some(true) => Ok(Vec::new()),
             Some(false) if reasons.is_empty() => Ok(vec!["the registry gave no reason".to_owned()]),
@@ -245,26 +327,40 @@ impl RegistryClient {
         }
     }
 
-    /// Deletes one version or a whole subject, and returns the versions. Only what is soft-deleted can be deleted permanently.
-    pub fn delete(&self, subject: &str, version: Option<Version>, permanent: bool) -> Result<Vec<i32>> {
+    /// Deletes one version or a whole subject, and returns the versions. Only what is soft-deleted
+    /// can be deleted permanently.
+    pub fn delete(
+        &self,
+        subject: &str,
+        version: Option<Version>,
+        permanent: bool,
+    ) -> Result<Vec<i32>> {
         let version = version.map(|version| format!("/versions/{version}")).unwrap_or_default();
-        let response = self.call(Method::DELETE, &format!("{}{version}?permanent={permanent}", subject_path(subject)), None)?;
+        let response = self.call(
+            Method::DELETE,
+            &format!("{}{version}?permanent={permanent}", subject_path(subject)),
+            None,
+        )?;
         self.sorted(if response.is_array() { response } else { json!([response]) })
     }
 
     /// Returns the compatibility level in effect for a subject, or the global one.
     pub fn compatibility(&self, subject: Option<&str>) -> Result<String> {
-        let config = optional(self.get(&format!("{}?defaultToGlobal=true", config_path(subject))))?.unwrap_or_default();
+        let config = optional(self.get(&format!("{}?defaultToGlobal=true", config_path(subject))))?
+            .unwrap_or_default();
         match string(&config, "compatibilityLevel") {
             Err(_) if subject.is_some() => self.compatibility(None),
             level => self.well_formed(level),
         }
     }
 
-    /// Sets the compatibility level of a subject, or the global one. Without a level, deletes that config.
+    /// Sets the compatibility level of a subject, or the global one. Without a level, deletes that
+    /// config.
     pub fn set_compatibility(&self, subject: Option<&str>, level: Option<&str>) -> Result<()> {
         match level {
-            Some(level) => self.call(Method::PUT, &config_path(subject), Some(&json!({ "compatibility": level }))).map(drop),
+            Some(level) => self
+                .call(Method::PUT, &config_path(subject), Some(&json!({ "compatibility": level })))
+                .map(drop),
             None => optional(self.call(Method::DELETE, &config_path(subject), None)).map(drop),
         }
     }
@@ -303,7 +399,12 @@ impl RegistryClient {
         let text = body.map(Value::to_string);
         let body = text.as_deref().map(|text| HttpBody { content_type: CONTENT_TYPE, text });
         let send = |authorization: Option<&Password>| {
-            let response = self.0.http.send_request(HttpRequest { method: &method, path, body, authorization });
+            let response = self.0.http.send_request(HttpRequest {
+                method: &method,
+                path,
+                body,
+                authorization,
+            });
             response.map_err(|error| RegistryError::unreachable(self.url(), &error))
         };
         let Some(authorizer) = &self.0.authorizer else { return self.decode(&send(None)?) };
@@ -324,13 +425,20 @@ impl RegistryClient {
 
     fn decode(&self, response: &HttpResponse) -> Result<Value> {
         let status = response.status;
-        let body = if response.body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&response.body) };
+        let body = if response.body.is_empty() {
+            Ok(Value::Null)
+        } else {
+            serde_json::from_slice(&response.body)
+        };
         if status.is_success() {
-            return self.well_formed(body.map_err(|error| format!("the body is not JSON: {error}")));
+            return self
+                .well_formed(body.map_err(|error| format!("the body is not JSON: {error}")));
         }
         let body = body.unwrap_or_default();
-        let mut message =
-            body["message"].as_str().map_or_else(|| format!("HTTP {status} from {}", self.url()), |text| visible(&format!("{text:.4000}")));
+        let mut message = body["message"].as_str().map_or_else(
+            || format!("HTTP {status} from {}", self.url()),
+            |text| visible(&format!("{text:.4000}")),
+        );
         if let Some(delay) = response.retry_after {
             message += &format!("; retry after {} s", delay.as_secs());
         }
@@ -339,13 +447,17 @@ impl RegistryClient {
     }
 
     fn sorted<T: serde::de::DeserializeOwned + Ord>(&self, list: Value) -> Result<Vec<T>> {
-        let mut items: Vec<T> = self.well_formed(serde_json::from_value(list).map_err(|error| error.to_string()))?;
+        let mut items: Vec<T> =
+            self.well_formed(serde_json::from_value(list).map_err(|error| error.to_string()))?;
         items.sort_unstable();
         Ok(items)
     }
 
     fn well_formed<T>(&self, decoded: Result<T, String>) -> Result<T> {
-        decoded.map_err(|reason| RegistryError::Malformed { url: self.url().to_owned(), reason: visible(&format!("{reason:.300}")) })
+        decoded.map_err(|reason| RegistryError::Malformed {
+            url: self.url().to_owned(),
+            reason: visible(&format!("{reason:.300}")),
+        })
     }
 }
 
@@ -354,11 +466,16 @@ fn subject_path(subject: &str) -> String {
 }
 
 fn subject_query(subject: Option<&str>) -> String {
-    subject.map(|subject| format!("?subject={}", utf8_percent_encode(subject, ESCAPED))).unwrap_or_default()
+    subject
+        .map(|subject| format!("?subject={}", utf8_percent_encode(subject, ESCAPED)))
+        .unwrap_or_default()
 }
 
 fn config_path(subject: Option<&str>) -> String {
-    subject.map_or_else(|| "/config".to_owned(), |subject| format!("/config/{}", utf8_percent_encode(subject, ESCAPED)))
+    subject.map_or_else(
+        || "/config".to_owned(),
+        |subject| format!("/config/{}", utf8_percent_encode(subject, ESCAPED)),
+    )
 }
 
 fn optional<T>(result: Result<T>) -> Result<Option<T>> {

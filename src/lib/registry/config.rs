@@ -12,8 +12,8 @@ use crate::client::blocking::block_on;
 use crate::client::http::HttpEndpoint;
 use crate::client::sasl::{CredentialProvider, Secret};
 use crate::client::{
-    ClientConfig, ClientError, ConfigError, ConnectFailure, ConnectOptions, ConnectProperty, OAuthConfig, PROPERTIES, Password, Property,
-    SecurityConfig,
+    ClientConfig, ClientError, ConfigError, ConnectFailure, ConnectOptions, ConnectProperty,
+    OAuthConfig, PROPERTIES, Password, Property, SecurityConfig,
 };
 
 /// The property with the registry's URLs.
@@ -80,10 +80,15 @@ const ROWS: &[Row] = &[
     },
     Row {
         key: ISSUER_PROPERTY,
-        expects: "the token endpoint: an https:// or http:// URL without credentials, or file:/… for a token file",
+        expects: "the token endpoint: an https:// or http:// URL without credentials, or file:/… \
+             for a token file",
         is_secret: false,
         apply: |config, value| {
-            config.client.set("sasl.oauthbearer.token.endpoint.url", value).ok().map(|()| config.use_oauth(!value.is_empty()))
+            config
+                .client
+                .set("sasl.oauthbearer.token.endpoint.url", value)
+                .ok()
+                .map(|()| config.use_oauth(!value.is_empty()))
         },
     },
     Row {
@@ -104,7 +109,12 @@ const ROWS: &[Row] = &[
         is_secret: true,
         apply: |config, value| config.set_header(AUTHORIZATION, "Bearer ", value),
     },
-    Row { key: URL_PROPERTY, expects: "http[s]://HOST[:PORT][/PATH], comma-separated", is_secret: false, apply: RegistryConfig::set_urls },
+    Row {
+        key: URL_PROPERTY,
+        expects: "http[s]://HOST[:PORT][/PATH], comma-separated",
+        is_secret: false,
+        apply: RegistryConfig::set_urls,
+    },
 ];
 
 /// Describes a property that [`RegistryConfig::set`] accepts.
@@ -124,21 +134,32 @@ pub struct RegistryProperty {
 impl RegistryProperty {
     /// Returns all properties.
     pub fn all() -> impl Iterator<Item = RegistryProperty> {
-        let own = |row: &Row| RegistryProperty { key: row.key.to_owned(), expects: row.expects, is_secret: row.is_secret, is_file: false };
+        let own = |row: &Row| RegistryProperty {
+            key: row.key.to_owned(),
+            expects: row.expects,
+            is_secret: row.is_secret,
+            is_file: false,
+        };
         let tls = |property: &Property| RegistryProperty {
             key: format!("{PREFIX}{}", property.key),
             expects: property.expects,
             is_secret: property.is_secret(),
             is_file: property.is_file(),
         };
-        ROWS.iter()
-            .map(own)
-            .chain(PROPERTIES.iter().filter(|property| property.key.contains("ssl.") || property.key.starts_with("https.")).map(tls))
+        ROWS.iter().map(own).chain(
+            PROPERTIES
+                .iter()
+                .filter(|property| {
+                    property.key.contains("ssl.") || property.key.starts_with("https.")
+                })
+                .map(tls),
+        )
     }
 
     /// Looks up a property by either of its spellings.
     pub fn find(key: &str) -> Option<RegistryProperty> {
-        RegistryProperty::all().find(|property| property.key == key || key.strip_prefix(PREFIX) == Some(&property.key))
+        RegistryProperty::all()
+            .find(|property| property.key == key || key.strip_prefix(PREFIX) == Some(&property.key))
     }
 }
 
@@ -177,7 +198,8 @@ pub(super) struct Authorizer {
 }
 
 impl Authorizer {
-    /// Returns the header, and the secret in it. Blocks while a token endpoint or a command supplies a new one.
+    /// Returns the header, and the secret in it. Blocks while a token endpoint or a command
+    /// supplies a new one.
     pub fn header(&self) -> Result<(Password, Secret), ClientError> {
         Ok(match self.scheme {
             Scheme::Basic => {
@@ -198,8 +220,8 @@ impl Authorizer {
 }
 
 impl RegistryConfig {
-    /// Takes one URL, or several of the same registry separated by commas. A URL may contain `USER:PASSWORD@`, which is
-    /// sent only to that URL.
+    /// Takes one URL, or several of the same registry separated by commas. A URL may contain
+    /// `USER:PASSWORD@`, which is sent only to that URL.
     pub fn new(url: &str) -> Result<RegistryConfig, ConfigError> {
         let mut config = RegistryConfig::default();
         config.set(URL_PROPERTY, url).map(|()| config)
@@ -207,7 +229,8 @@ impl RegistryConfig {
 
     /// Sets a [`RegistryProperty`]. The credentials that are set last are used.
     pub fn set(&mut self, key: &str, value: &str) -> Result<(), ConfigError> {
-        let property = RegistryProperty::find(key).ok_or_else(|| ConfigError::Unknown { key: key.to_owned(), near: None })?;
+        let property = RegistryProperty::find(key)
+            .ok_or_else(|| ConfigError::Unknown { key: key.to_owned(), near: None })?;
         let Some(row) = ROWS.iter().find(|row| row.key == property.key) else {
             return self.client.set(key.trim_start_matches(PREFIX), value);
         };
@@ -248,7 +271,8 @@ impl RegistryConfig {
         }
     }
 
-    /// Uses the credentials of a Kafka client: its token for `SASL_OAUTHBEARER_INHERIT`, and otherwise its user and password.
+    /// Uses the credentials of a Kafka client: its token for `SASL_OAUTHBEARER_INHERIT`, and
+    /// otherwise its user and password.
     pub fn inherit_sasl(&mut self, security: SecurityConfig, options: ConnectOptions) {
         let scheme = self.inherits.unwrap_or(Scheme::Basic);
         self.url_credentials.clear();
@@ -269,10 +293,14 @@ impl RegistryConfig {
                 let OAuthConfig { endpoint, client_id, client_secret, .. } = &own.oauth;
                 let has_client = !client_id.is_empty() && !client_secret.reveal().is_empty();
                 if !endpoint.as_ref().is_some_and(|url| has_client || url.starts_with("file:")) {
-                    return Err(format!("OAuth needs {ISSUER_PROPERTY}, bearer.auth.client.id and bearer.auth.client.secret"));
+                    return Err(format!(
+                        "OAuth needs {ISSUER_PROPERTY}, bearer.auth.client.id and \
+                         bearer.auth.client.secret"
+                    ));
                 }
                 let mut security = own.clone();
-                // As in Confluent's client, the registry's truststore also verifies the token endpoint.
+                // As in Confluent's client, the registry's truststore also verifies the token
+                // endpoint.
                 if security.oauth.trusted.source.is_none() {
                     security.oauth.trusted = own.trusted.clone();
                 }
@@ -294,7 +322,11 @@ impl RegistryConfig {
                 headers.remove(AUTHORIZATION);
             }
             headers.insert("accept", Password::new(format!("{CONTENT_TYPE}, application/json")));
-            headers.extend(self.url_credentials.get(url).map(|credentials| (AUTHORIZATION, credentials.clone())));
+            headers.extend(
+                self.url_credentials
+                    .get(url)
+                    .map(|credentials| (AUTHORIZATION, credentials.clone())),
+            );
             HttpEndpoint { url: url.to_owned(), headers: headers.into_iter().collect() }
         };
         self.url.split(',').map(endpoint).collect()
@@ -319,7 +351,9 @@ impl RegistryConfig {
     }
 
     fn set_bearer_source(&mut self, value: &str) -> Option<()> {
-        ["STATIC_TOKEN", "OAUTHBEARER", "SASL_OAUTHBEARER_INHERIT"].contains(&value).then(|| self.use_oauth(value != "STATIC_TOKEN"))?;
+        ["STATIC_TOKEN", "OAUTHBEARER", "SASL_OAUTHBEARER_INHERIT"]
+            .contains(&value)
+            .then(|| self.use_oauth(value != "STATIC_TOKEN"))?;
         if value == "SASL_OAUTHBEARER_INHERIT" {
             self.inherits = Some(Scheme::Bearer);
         }
@@ -327,7 +361,11 @@ impl RegistryConfig {
     }
 
     fn set_user_info(&mut self, value: &str) -> Option<()> {
-        if value.is_empty() { Some(()) } else { value.split_once(':').map(|(user, password)| self.set_basic_auth(user, password)) }
+        if value.is_empty() {
+            Some(())
+        } else {
+            value.split_once(':').map(|(user, password)| self.set_basic_auth(user, password))
+        }
     }
 
     fn set_header(&mut self, name: &'static str, prefix: &str, value: &str) -> Option<()> {
@@ -343,12 +381,14 @@ impl RegistryConfig {
     fn set_urls(&mut self, value: &str) -> Option<()> {
         let mut urls = Vec::new();
         for url in value.split(',').map(str::trim) {
-            let (scheme, rest) = url.split_once("://").filter(|(scheme, _)| ["http", "https"].contains(scheme))?;
+            let (scheme, rest) =
+                url.split_once("://").filter(|(scheme, _)| ["http", "https"].contains(scheme))?;
             // Generated secrets often contain a slash and are pasted without escaping.
             let (user_info, location) = rest.rsplit_once('@').unwrap_or(("", rest));
             let url = format!("{scheme}://{}", location.trim_end_matches('/'));
             let authority = url.parse::<Uri>().ok()?.into_parts().authority?;
-            let has_valid_port = authority.port_u16().is_some() || authority.as_str() == authority.host();
+            let has_valid_port =
+                authority.port_u16().is_some() || authority.as_str() == authority.host();
             if authority.host().is_empty() || !has_valid_port || rest.contains(['?', '#']) {
                 return None;
             }
@@ -375,16 +415,27 @@ mod tests {
 
     #[test]
     fn credentials_move_from_the_url_to_a_header() {
-        let config = RegistryConfig::new("https://key:a/b%40@one/path/, http://[::1]:8081").unwrap();
+        let config =
+            RegistryConfig::new("https://key:a/b%40@one/path/, http://[::1]:8081").unwrap();
         assert_eq!(config.url(), "https://one/path,http://[::1]:8081");
-        assert_eq!(config.url_credentials["https://one/path"].reveal(), format!("Basic {}", STANDARD.encode("key:a/b@")));
+        assert_eq!(
+            config.url_credentials["https://one/path"].reveal(),
+            format!("Basic {}", STANDARD.encode("key:a/b@"))
+        );
     }
 
     #[test]
     fn invalid_urls_are_rejected_without_showing_passwords() {
-        for url in
-            ["", "host:8081", "ftp://host", "http://", "http://:1", "http://u:secret@host:99999", "http://host?key=secret", "http://a b"]
-        {
+        for url in [
+            "",
+            "host:8081",
+            "ftp://host",
+            "http://",
+            "http://:1",
+            "http://u:secret@host:99999",
+            "http://host?key=secret",
+            "http://a b",
+        ] {
             assert!(!RegistryConfig::new(url).unwrap_err().to_string().contains("secret"), "{url}");
         }
     }

@@ -1,4 +1,5 @@
-//! A client and a server for the REST API of Confluent Schema Registry. `README.md` has the design notes.
+//! A client and a server for the REST API of Confluent Schema Registry. `README.md` has the design
+//! notes.
 
 mod client;
 mod config;
@@ -9,6 +10,10 @@ mod server;
 
 pub use crate::http::ServerTls;
 pub use client::{RegistryClient, RegistryError};
-pub use config::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
-pub use model::{COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version, relative_to};
+pub use config::{
+    ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY,
+};
+pub use model::{
+    COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version, relative_to,
+};
 pub use server::{RegistryServer, RegistryServerConfig, RegistryStartError};

@@ -11,8 +11,15 @@ use crate::schema::SchemaType;
 pub(super) const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 
 /// The names of the compatibility levels.
-pub const COMPATIBILITY_LEVELS: [&str; 7] =
-    ["NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"];
+pub const COMPATIBILITY_LEVELS: [&str; 7] = [
+    "NONE",
+    "BACKWARD",
+    "BACKWARD_TRANSITIVE",
+    "FORWARD",
+    "FORWARD_TRANSITIVE",
+    "FULL",
+    "FULL_TRANSITIVE",
+];
 
 /// An unparsed schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,25 +78,35 @@ impl SchemaText {
     pub(super) fn from_json(object: &Value) -> Result<SchemaText, String> {
         let schema_type = match &object["schemaType"] {
             name if name.is_null() || name == "" => SchemaType::Avro,
-            name => (name.as_str().and_then(SchemaType::from_name))
-                .ok_or_else(|| format!("unknown schemaType {name}: expected AVRO, PROTOBUF or JSON"))?,
+            name => (name.as_str().and_then(SchemaType::from_name)).ok_or_else(|| {
+                format!("unknown schemaType {name}: expected AVRO, PROTOBUF or JSON")
+            })?,
         };
         let reference = |item: &Value| {
-            Ok(Reference { name: string(item, "name")?, subject: string(item, "subject")?, version: integer(item, "version")? })
+            Ok(Reference {
+                name: string(item, "name")?,
+                subject: string(item, "subject")?,
+                version: integer(item, "version")?,
+            })
         };
         let references = match &object["references"] {
             Value::Null => Vec::new(),
-            Value::Array(items) => {
-                items.iter().map(reference).collect::<Result<_, String>>().map_err(|why| format!("references: {why}"))?
-            }
+            Value::Array(items) => items
+                .iter()
+                .map(reference)
+                .collect::<Result<_, String>>()
+                .map_err(|why| format!("references: {why}"))?,
             _ => return Err("'references' must be an array".to_owned()),
         };
         Ok(SchemaText { schema_type, schema: string(object, "schema")?, references })
     }
 
-    /// Returns the schema with references that have the same meaning everywhere as they have in `subject`.
+    /// Returns the schema with references that have the same meaning everywhere as they have in
+    /// `subject`.
     pub fn relative_to(mut self, subject: &str) -> SchemaText {
-        self.references.iter_mut().for_each(|reference| reference.subject = relative_to(subject, &reference.subject));
+        self.references
+            .iter_mut()
+            .for_each(|reference| reference.subject = relative_to(subject, &reference.subject));
         self
     }
 
@@ -134,8 +151,12 @@ impl FromStr for Guid {
 
     fn from_str(text: &str) -> Result<Guid, String> {
         let hex = text.replace('-', "");
-        let number = u128::from_str_radix(&hex, 16).ok().filter(|_| hex.len() == 32 && !hex.starts_with('+'));
-        number.map(|number| Guid(number.to_be_bytes())).ok_or_else(|| format!("invalid GUID '{text}': expected a UUID"))
+        let number = u128::from_str_radix(&hex, 16)
+            .ok()
+            .filter(|_| hex.len() == 32 && !hex.starts_with('+'));
+        number
+            .map(|number| Guid(number.to_be_bytes()))
+            .ok_or_else(|| format!("invalid GUID '{text}': expected a UUID"))
     }
 }
 
@@ -171,7 +192,8 @@ pub(super) fn split_context(subject: &str) -> (&str, &str) {
     }
 }
 
-/// A subject as a request or a reference names it. Its canonical name, which `Display` writes, parses to the same value.
+/// A subject as a request or a reference names it. Its canonical name, which `Display` writes,
+/// parses to the same value.
 ///
 /// An empty name stands for a whole context, or for the global scope.
 #[derive(Clone, Copy)]
@@ -183,8 +205,10 @@ pub(super) struct Subject<'a> {
 impl<'a> Subject<'a> {
     /// Parses a subject that is in `context` unless it names its own.
     pub fn parse(context: &'a str, text: &'a str) -> Subject<'a> {
-        let (mut context, mut name) = if text.starts_with(":.") { split_context(text) } else { (context, text) };
-        // The default context has no prefix in a canonical name, so a prefix that follows `:.:` names the context.
+        let (mut context, mut name) =
+            if text.starts_with(":.") { split_context(text) } else { (context, text) };
+        // The default context has no prefix in a canonical name, so a prefix that follows `:.:`
+        // names the context.
         while context == DEFAULT_CONTEXT && name.starts_with(":.") {
             (context, name) = split_context(name);
         }
@@ -199,7 +223,11 @@ impl<'a> Subject<'a> {
 
 impl std::fmt::Display for Subject<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.context == DEFAULT_CONTEXT { f.write_str(self.name) } else { write!(f, ":{}:{}", self.context, self.name) }
+        if self.context == DEFAULT_CONTEXT {
+            f.write_str(self.name)
+        } else {
+            write!(f, ":{}:{}", self.context, self.name)
+        }
     }
 }
 
@@ -208,9 +236,14 @@ pub(super) fn qualify(context: &str, subject: &str) -> String {
     Subject::parse(context, subject).to_string()
 }
 
-/// Puts `subject` into the context of `parent`, unless it names its own. `:.:` is kept, because a registry's URL can name a context too.
+/// Puts `subject` into the context of `parent`, unless it names its own. `:.:` is kept, because a
+/// registry's URL can name a context too.
 pub fn relative_to(parent: &str, subject: &str) -> String {
-    if subject.starts_with(":.") { subject.to_owned() } else { qualify(split_context(parent).0, subject) }
+    if subject.starts_with(":.") {
+        subject.to_owned()
+    } else {
+        qualify(split_context(parent).0, subject)
+    }
 }
 
 pub(super) fn string(object: &Value, field: &str) -> Result<String, String> {
@@ -218,5 +251,8 @@ pub(super) fn string(object: &Value, field: &str) -> Result<String, String> {
 }
 
 pub(super) fn integer(object: &Value, field: &str) -> Result<i32, String> {
-    object[field].as_i64().and_then(|number| number.try_into().ok()).ok_or_else(|| format!("'{field}' must be a 32-bit integer"))
+    object[field]
+        .as_i64()
+        .and_then(|number| number.try_into().ok())
+        .ok_or_else(|| format!("'{field}' must be a 32-bit integer"))
 }

@@ -6,8 +6,9 @@ use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch};
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use super::{
-    FollowerAction as Todo, FollowerFetch as CopyAsk, IsrResponse as IsrAnswer, LeaderResponse as LeaderSaid, LogOffsets as LogMarks,
-    ReplicaConfig as ReplicaRules, ReplicaError as Refusal,
+    FollowerAction as Todo, FollowerFetch as CopyAsk, IsrResponse as IsrAnswer,
+    LeaderResponse as LeaderSaid, LogOffsets as LogMarks, ReplicaConfig as ReplicaRules,
+    ReplicaError as Refusal,
 };
 
 impl Replica {
@@ -19,13 +20,22 @@ impl Replica {
 
     #[doc(hidden)]
     #[deprecated = "use `handle_fetch_response`"]
-    pub fn copied(&self, request: &FollowerFetch, log: FollowerLog, response: LeaderResponse) -> FollowerAction {
+    pub fn copied(
+        &self,
+        request: &FollowerFetch,
+        log: FollowerLog,
+        response: LeaderResponse,
+    ) -> FollowerAction {
         self.handle_fetch_response(request, log, response)
     }
 
     #[doc(hidden)]
     #[deprecated = "use `check_follower`"]
-    pub fn follower(&self, by: BrokerId, broker_epoch: Option<BrokerEpoch>) -> Result<(), ReplicaError> {
+    pub fn follower(
+        &self,
+        by: BrokerId,
+        broker_epoch: Option<BrokerEpoch>,
+    ) -> Result<(), ReplicaError> {
         self.check_follower(by, broker_epoch)
     }
 
@@ -37,7 +47,12 @@ impl Replica {
 
     #[doc(hidden)]
     #[deprecated = "use `check_readable`"]
-    pub fn serve(&self, as_node: Option<BrokerId>, any_replica: bool, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, ReplicaError> {
+    pub fn serve(
+        &self,
+        as_node: Option<BrokerId>,
+        any_replica: bool,
+        claimed: Option<LeaderEpoch>,
+    ) -> Result<LeaderEpoch, ReplicaError> {
         self.check_readable(as_node, any_replica, claimed)
     }
 

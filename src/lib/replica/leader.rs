@@ -24,8 +24,8 @@ pub(super) struct FollowerState {
 impl FollowerState {
     /// Records a fetch (Kafka's `Replica.updateFetchStateOrThrow`).
     ///
-    /// Under steady load a follower never reaches the current log end. If it reaches the end that the leader had at its previous fetch, it
-    /// counts as caught up at the time of that fetch.
+    /// Under steady load a follower never reaches the current log end. If it reaches the end that
+    /// the leader had at its previous fetch, it counts as caught up at the time of that fetch.
     fn record_fetch(&mut self, now: Tick, end: Offset, leader_end: Offset) {
         let caught_up_at = match self.last_fetch {
             _ if end >= leader_end => Some(now),
@@ -39,28 +39,42 @@ impl FollowerState {
         self.last_fetch = Some((now, furthest));
     }
 
-    /// Returns whether it has the whole log, or had it within `lag_ms_max` (Kafka's `ReplicaState.isCaughtUp`).
+    /// Returns whether it has the whole log, or had it within `lag_ms_max` (Kafka's
+    /// `ReplicaState.isCaughtUp`).
     pub(super) fn is_caught_up(&self, now: Tick, leader_end: Offset, lag_ms_max: u64) -> bool {
-        self.end == Some(leader_end) || self.caught_up_at.is_some_and(|at| now.ms_since(at) <= lag_ms_max)
+        self.end == Some(leader_end)
+            || self.caught_up_at.is_some_and(|at| now.ms_since(at) <= lag_ms_max)
     }
 }
 
 impl Replica {
-    /// Checks that a broker may fetch as a follower: it must be another replica of the partition, and its broker epoch must not be stale.
-    pub fn check_follower(&self, by: BrokerId, broker_epoch: Option<BrokerEpoch>) -> Result<(), ReplicaError> {
+    /// Checks that a broker may fetch as a follower: it must be another replica of the partition,
+    /// and its broker epoch must not be stale.
+    pub fn check_follower(
+        &self,
+        by: BrokerId,
+        broker_epoch: Option<BrokerEpoch>,
+    ) -> Result<(), ReplicaError> {
         if by == self.me || !self.assignment.replicas.contains(&by) {
-            return Err(ReplicaError::NotLeader { leader: self.assignment.leader, epoch: self.assignment.leader_epoch });
+            return Err(ReplicaError::NotLeader {
+                leader: self.assignment.leader,
+                epoch: self.assignment.leader_epoch,
+            });
         }
         match (self.assignment.eligible.get(&by), broker_epoch) {
-            (Some(current), Some(epoch)) if epoch < *current => Err(ReplicaError::StaleReplica { current: *current }),
+            (Some(current), Some(epoch)) if epoch < *current => {
+                Err(ReplicaError::StaleReplica { current: *current })
+            }
             (Some(_) | None, Some(_) | None) => Ok(()),
         }
     }
 
-    /// Returns the highest epoch at or below `requested` and its end offset, or `None` if that is unknown (KIP-101).
+    /// Returns the highest epoch at or below `requested` and its end offset, or `None` if that is
+    /// unknown (KIP-101).
     ///
-    /// `found` is the log's own result for `requested`, and `latest` is the newest epoch in the log. A leader's epoch starts at its
-    /// election even if it has written nothing yet, so the previous epoch ends there.
+    /// `found` is the log's own result for `requested`, and `latest` is the newest epoch in the
+    /// log. A leader's epoch starts at its election even if it has written nothing yet, so the
+    /// previous epoch ends there.
     pub fn end_of_epoch(
         &self,
         requested: LeaderEpoch,
@@ -80,17 +94,22 @@ impl Replica {
         }
     }
 
-    /// Returns the lowest log start offset of the leader and its followers, or `None` until each follower has reported one.
+    /// Returns the lowest log start offset of the leader and its followers, or `None` until each
+    /// follower has reported one.
     ///
     /// Fenced followers are ignored, as in Kafka's `lowWatermarkIfLeader`.
     pub fn low_watermark(&self, own_start: Offset) -> Option<Offset> {
-        let eligible = self.followers.iter().filter(|(id, _)| self.assignment.eligible.contains_key(id));
-        eligible.map(|(_, follower)| follower.start).try_fold(own_start, |low, start| Some(low.min(start?)))
+        let eligible =
+            self.followers.iter().filter(|(id, _)| self.assignment.eligible.contains_key(id));
+        eligible
+            .map(|(_, follower)| follower.start)
+            .try_fold(own_start, |low, start| Some(low.min(start?)))
     }
 
     /// Returns whether an offset is within a follower's log, according to its last fetch.
     pub fn has(&self, follower: BrokerId, at: Offset) -> bool {
-        let ends = self.followers.get(&follower).and_then(|follower| follower.start.zip(follower.end));
+        let ends =
+            self.followers.get(&follower).and_then(|follower| follower.start.zip(follower.end));
         ends.is_some_and(|(start, end)| (start..=end).contains(&at))
     }
 
@@ -99,28 +118,40 @@ impl Replica {
         self.followers.keys().copied()
     }
 
-    /// The offset that each follower may fetch next. It is 0 for one that has not fetched from this leader.
+    /// The offset that each follower may fetch next. It is 0 for one that has not fetched from this
+    /// leader.
     pub(crate) fn fetch_offsets(&self) -> impl Iterator<Item = (BrokerId, Offset)> {
         self.followers.iter().map(|(id, follower)| (*id, follower.end.unwrap_or_default()))
     }
 
-    /// The lowest offset that a follower may fetch next, in or out of the ISR. It is the log end offset if there is no follower.
+    /// The lowest offset that a follower may fetch next, in or out of the ISR. It is the log end
+    /// offset if there is no follower.
     pub(crate) fn lowest_fetch_offset(&self) -> Offset {
         self.fetch_offsets().map(|(_, offset)| offset).fold(self.log_end, Offset::min)
     }
 
-    /// Whether this leader seems to be isolated from its ISR: all in-sync followers are behind and have stopped fetching, although they and
-    /// this broker reach the controller. It takes at least two, because with a single follower either side may be at fault.
+    /// Whether this leader seems to be isolated from its ISR: all in-sync followers are behind and
+    /// have stopped fetching, although they and this broker reach the controller. It takes at least
+    /// two, because with a single follower either side may be at fault.
     pub(crate) fn has_lost_all_followers(&self, now: Tick) -> bool {
         let is_silent = |id: &BrokerId| {
-            let Some(follower) = self.followers.get(id).filter(|_| self.assignment.eligible.contains_key(id)) else { return false };
-            let has_fetched = follower.last_fetch.is_some_and(|(at, _)| now.ms_since(at) < self.rules.lag_ms_max / 2);
+            let Some(follower) =
+                self.followers.get(id).filter(|_| self.assignment.eligible.contains_key(id))
+            else {
+                return false;
+            };
+            let has_fetched = follower
+                .last_fetch
+                .is_some_and(|(at, _)| now.ms_since(at) < self.rules.lag_ms_max / 2);
             follower.end != Some(self.log_end) && follower.dead_since.is_none() && !has_fetched
         };
-        !self.is_isolated && self.assignment.isr.len() > 2 && self.assignment.isr.iter().filter(|id| **id != self.me).all(is_silent)
+        !self.is_isolated
+            && self.assignment.isr.len() > 2
+            && self.assignment.isr.iter().filter(|id| **id != self.me).all(is_silent)
     }
 
-    /// Updates the set of followers from the assignment. A new epoch resets their progress, and ISR members start as caught up.
+    /// Updates the set of followers from the assignment. A new epoch resets their progress, and ISR
+    /// members start as caught up.
     pub(super) fn update_followers(&mut self, now: Tick, new_epoch: bool) {
         if new_epoch || !self.is_leader() {
             self.followers.clear();
@@ -139,9 +170,11 @@ impl Replica {
         }
     }
 
-    /// Counts each in-sync follower that has the whole log as caught up at the time of its broker's last fetch. Call before an append.
+    /// Counts each in-sync follower that has the whole log as caught up at the time of its broker's
+    /// last fetch. Call before an append.
     ///
-    /// A fetch session does not read an idle partition. Without this, the first append would make the follower look long overdue.
+    /// A fetch session does not read an idle partition. Without this, the first append would make
+    /// the follower look long overdue.
     pub(crate) fn confirm_idle_followers(&mut self, last_fetch: impl Fn(BrokerId) -> Option<Tick>) {
         // A pending proposal may be adding a follower that has been idle since it caught up.
         let isr = &self.assignment.isr;
@@ -153,7 +186,8 @@ impl Replica {
         }
     }
 
-    /// Returns whether a follower is out of the ISR, and could be proposed for it when it next fetches.
+    /// Returns whether a follower is out of the ISR, and could be proposed for it when it next
+    /// fetches.
     pub(crate) fn is_waiting_to_join(&self, id: BrokerId) -> bool {
         !self.assignment.isr.contains(&id) && self.proposal.is_none() && self.may_join(id)
     }
@@ -172,8 +206,10 @@ impl Replica {
         (start, end): (Option<Offset>, Offset),
         out: &mut Vec<Effect>,
     ) {
-        // A follower whose log is longer than the leader's has diverged, so its fetch offset proves nothing.
-        if !self.is_leader() || self.check_follower(by, broker_epoch).is_err() || end > self.log_end {
+        // A follower whose log is longer than the leader's has diverged, so its fetch offset proves
+        // nothing.
+        if !self.is_leader() || self.check_follower(by, broker_epoch).is_err() || end > self.log_end
+        {
             return;
         }
         let leader_end = self.log_end;
@@ -190,19 +226,24 @@ impl Replica {
             follower.start = start;
             out.push(Effect::LowWatermarkMoved);
         }
-        // While the high watermark is stalled, even a follower that makes no progress has reached it. It would join and leave forever.
+        // While the high watermark is stalled, even a follower that makes no progress has reached
+        // it. It would join and leave forever.
         if may_stay || has_progressed {
             self.maybe_expand_isr(now, by, out);
         }
         self.advance_high_watermark(now, out);
     }
 
-    /// Returns the lowest log end offset in the maximal ISR (KIP-497) and among the followers that are about to join, as in Kafka's
-    /// `maybeIncrementLeaderHW`. Returns `None` until each of them has fetched.
+    /// Returns the lowest log end offset in the maximal ISR (KIP-497) and among the followers that
+    /// are about to join, as in Kafka's `maybeIncrementLeaderHW`. Returns `None` until each of them
+    /// has fetched.
     pub(super) fn lowest_log_end(&self, now: Tick) -> Option<Offset> {
         let mut lowest_log_end = self.log_end;
         for (id, follower) in &self.followers {
-            let joins = || follower.is_caught_up(now, self.log_end, self.rules.lag_ms_max) && self.may_join(*id);
+            let joins = || {
+                follower.is_caught_up(now, self.log_end, self.rules.lag_ms_max)
+                    && self.may_join(*id)
+            };
             if self.is_in_maximal_isr(*id) || joins() {
                 lowest_log_end = lowest_log_end.min(follower.end?);
             }

@@ -1,10 +1,13 @@
-//! *Internal.* The replication state machine of one partition: leadership, ISR, high watermark and pending acknowledgements.
+//! *Internal.* The replication state machine of one partition: leadership, ISR, high watermark and
+//! pending acknowledgements.
 //!
-//! It has no I/O or clock. [`Replica::step`] takes the time and an [`Event`], and produces [`Effect`]s for the caller to perform.
+//! It has no I/O or clock. [`Replica::step`] takes the time and an [`Event`], and produces
+//! [`Effect`]s for the caller to perform.
 //!
-//! The high watermark is the lowest log end offset in the ISR. It never decreases within a leader epoch (invariant I3 in ARCHITECTURE.md),
-//! and it stalls while the ISR is smaller than `min.insync.replicas` (KIP-966). `leader.rs` tracks the followers, `isr.rs` changes the ISR,
-//! and `follower.rs` handles fetch responses.
+//! The high watermark is the lowest log end offset in the ISR. It never decreases within a leader
+//! epoch (invariant I3 in ARCHITECTURE.md), and it stalls while the ISR is smaller than
+//! `min.insync.replicas` (KIP-966). `leader.rs` tracks the followers, `isr.rs` changes the ISR, and
+//! `follower.rs` handles fetch responses.
 
 mod compat;
 mod follower;
@@ -39,8 +42,8 @@ pub struct Assignment {
     pub replicas: BTreeSet<BrokerId>,
     /// The replicas that a reassignment removes once all others are in sync.
     pub removing: BTreeSet<BrokerId>,
-    /// The replicas that may join the ISR, with their broker epochs. They are neither fenced nor shutting down (KIP-841, KIP-903). These
-    /// are not the eligible leader replicas of KIP-966.
+    /// The replicas that may join the ISR, with their broker epochs. They are neither fenced nor
+    /// shutting down (KIP-841, KIP-903). These are not the eligible leader replicas of KIP-966.
     pub eligible: BTreeMap<BrokerId, BrokerEpoch>,
 }
 
@@ -49,9 +52,11 @@ pub struct Assignment {
 pub struct ReplicaConfig {
     /// `min.insync.replicas` of the topic.
     pub min_in_sync: u32,
-    /// `replica.lag.time.max.ms`: how long a follower may take to catch up before it leaves the ISR.
+    /// `replica.lag.time.max.ms`: how long a follower may take to catch up before it leaves the
+    /// ISR.
     pub lag_ms_max: u64,
-    /// `unclean.leader.election.enable` of the topic: whether an out-of-sync replica can become the leader.
+    /// `unclean.leader.election.enable` of the topic: whether an out-of-sync replica can become the
+    /// leader.
     pub elects_uncleanly: bool,
 }
 
@@ -142,8 +147,8 @@ pub enum Event {
         /// The leader's log start offset.
         start: Offset,
     },
-    /// Sets whether this broker is isolated: it has been out of contact with the controller for so long that another broker may be the
-    /// leader.
+    /// Sets whether this broker is isolated: it has been out of contact with the controller for so
+    /// long that another broker may be the leader.
     CutOff(bool),
     /// A producer starts waiting until all records below `upto` are committed.
     Await {
@@ -151,7 +156,8 @@ pub enum Event {
         ticket: Ticket,
         /// The offset after the producer's last record.
         upto: Offset,
-        /// The leader epoch in which the records were appended or found. After a leader change, their offsets may hold other records.
+        /// The leader epoch in which the records were appended or found. After a leader change,
+        /// their offsets may hold other records.
         epoch: LeaderEpoch,
         /// When the request times out.
         deadline: Tick,
@@ -185,7 +191,8 @@ pub enum Effect {
         /// The result of the wait.
         outcome: Outcome,
     },
-    /// Send an ISR change to the controller, and report the result as [`Event::IsrAnswered`]. At most one is in flight.
+    /// Send an ISR change to the controller, and report the result as [`Event::IsrAnswered`]. At
+    /// most one is in flight.
     ProposeIsr {
         /// The current leader epoch.
         leader_epoch: LeaderEpoch,
@@ -239,8 +246,12 @@ pub enum ReplicaError {
         /// The follower's current broker epoch.
         current: BrokerEpoch,
     },
-    /// A new leader's high watermark may still be lower than one that the previous leader reported (KIP-207).
-    #[error("offsets are not available yet: the new leader's high watermark {high_watermark} has not reached {upto}")]
+    /// A new leader's high watermark may still be lower than one that the previous leader reported
+    /// (KIP-207).
+    #[error(
+        "offsets are not available yet: the new leader's high watermark {high_watermark} has not \
+         reached {upto}"
+    )]
     MarkBehind {
         /// The current high watermark.
         high_watermark: Offset,
@@ -249,7 +260,8 @@ pub enum ReplicaError {
     },
 }
 
-/// The offset below which records are committed. It moves back only if a follower truncates its log.
+/// The offset below which records are committed. It moves back only if a follower truncates its
+/// log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HighWatermark(Offset);
 
@@ -259,7 +271,8 @@ impl HighWatermark {
         self.0
     }
 
-    /// Advances to `candidate` if that is higher, and returns whether it was. Panics if it is past `log_end` (I3).
+    /// Advances to `candidate` if that is higher, and returns whether it was. Panics if it is past
+    /// `log_end` (I3).
     fn advance_to(&mut self, candidate: Offset, log_end: Offset) -> bool {
         assert!(candidate <= log_end, "I3: the watermark stays within the log");
         let moved = candidate > self.0;
@@ -284,24 +297,29 @@ pub struct Replica {
     high_watermark: HighWatermark,
     /// The log end offset at the start of the current leader epoch.
     epoch_start: Offset,
-    /// The epoch in which this broker last became the leader. Completing a reassignment raises the epoch without changing the leader.
+    /// The epoch in which this broker last became the leader. Completing a reassignment raises the
+    /// epoch without changing the leader.
     leads_since: LeaderEpoch,
-    /// The progress of the other replicas. Empty on a follower. Boxed, because a B-tree node has space for eleven.
+    /// The progress of the other replicas. Empty on a follower. Boxed, because a B-tree node has
+    /// space for eleven.
     followers: BTreeMap<BrokerId, Box<FollowerState>>,
     /// The ISR change in flight.
     proposal: Option<Proposal>,
     /// No ISR change is proposed before this time.
     propose_from: Tick,
-    /// ISR members that fell behind while a proposal that keeps them is in flight. The controller may be unreachable for a long time.
+    /// ISR members that fell behind while a proposal that keeps them is in flight. The controller
+    /// may be unreachable for a long time.
     overdue: BTreeSet<BrokerId>,
-    /// Replicas that a proposal with an unknown outcome may have added to the ISR. Cleared when the partition epoch advances.
+    /// Replicas that a proposal with an unknown outcome may have added to the ISR. Cleared when the
+    /// partition epoch advances.
     maybe_in_isr: BTreeSet<BrokerId>,
     /// On a follower: the leader's last known log start offset.
     leader_start: Offset,
     pending_acks: PendingAcks,
     /// The log end offset when the high watermark last stalled because the ISR was too small.
     stalled_at_log_end: Offset,
-    /// An injected bug for the simulator: followers may join the ISR before they reach the start of the epoch.
+    /// An injected bug for the simulator: followers may join the ISR before they reach the start of
+    /// the epoch.
     #[cfg(test)]
     pub(crate) joins_early: bool,
     is_isolated: bool,
@@ -309,7 +327,13 @@ pub struct Replica {
 
 impl Replica {
     /// Creates the replica of broker `me`, for a log with the given offsets.
-    pub fn new(me: BrokerId, now: Tick, assignment: Assignment, rules: ReplicaConfig, offsets: LogOffsets) -> Replica {
+    pub fn new(
+        me: BrokerId,
+        now: Tick,
+        assignment: Assignment,
+        rules: ReplicaConfig,
+        offsets: LogOffsets,
+    ) -> Replica {
         let mut high_watermark = HighWatermark(offsets.high_watermark);
         high_watermark.clamp_to(offsets.start, offsets.end);
         let mut replica = Replica {
@@ -373,7 +397,8 @@ impl Replica {
         [self.pending_acks.next_deadline(), self.isr_deadline()].into_iter().flatten().min()
     }
 
-    /// Checks that this broker may act as the leader, and returns its epoch. `claimed` is the request's leader epoch, if it has one.
+    /// Checks that this broker may act as the leader, and returns its epoch. `claimed` is the
+    /// request's leader epoch, if it has one.
     pub fn check_leader(&self, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, ReplicaError> {
         let current = self.check_leader_epoch(claimed)?;
         if !self.is_leader() {
@@ -385,15 +410,17 @@ impl Replica {
         Ok(current)
     }
 
-    /// Returns whether another replica may have been elected without this broker's knowledge. That needs another ISR member.
+    /// Returns whether another replica may have been elected without this broker's knowledge. That
+    /// needs another ISR member.
     fn may_be_replaced(&self) -> bool {
         self.is_isolated && self.assignment.isr.iter().any(|id| *id != self.me)
     }
 
     /// Checks that a client may read from this replica, and returns the leader epoch.
     ///
-    /// `as_node` is the unverified replica id in the request. `any_replica` allows reading from a follower (KIP-392). An isolated or
-    /// out-of-sync follower rejects consumers, because they would mistake its lack of new records for an idle topic.
+    /// `as_node` is the unverified replica id in the request. `any_replica` allows reading from a
+    /// follower (KIP-392). An isolated or out-of-sync follower rejects consumers, because they
+    /// would mistake its lack of new records for an idle topic.
     pub fn check_readable(
         &self,
         as_node: Option<BrokerId>,
@@ -411,32 +438,44 @@ impl Replica {
         }
         match (self.is_isolated, self.is_in_sync()) {
             (false, true) => Ok(epoch),
-            (false, false) => Err(ReplicaError::NotLeader { leader: self.assignment.leader, epoch }),
+            (false, false) => {
+                Err(ReplicaError::NotLeader { leader: self.assignment.leader, epoch })
+            }
             (true, _) => Err(ReplicaError::NotLeader { leader: None, epoch }),
         }
     }
 
-    /// Checks the request's leader epoch against the current one, regardless of which broker is the leader.
-    pub fn check_leader_epoch(&self, claimed: Option<LeaderEpoch>) -> Result<LeaderEpoch, ReplicaError> {
+    /// Checks the request's leader epoch against the current one, regardless of which broker is the
+    /// leader.
+    pub fn check_leader_epoch(
+        &self,
+        claimed: Option<LeaderEpoch>,
+    ) -> Result<LeaderEpoch, ReplicaError> {
         let current = self.assignment.leader_epoch;
         match claimed {
-            Some(claimed) if claimed < current => Err(ReplicaError::Fenced { leader: self.assignment.leader, current }),
+            Some(claimed) if claimed < current => {
+                Err(ReplicaError::Fenced { leader: self.assignment.leader, current })
+            }
             Some(claimed) if claimed > current => Err(ReplicaError::UnknownEpoch { current }),
             Some(_) | None => Ok(current),
         }
     }
 
-    /// Checks that a producer's batch may be appended (I7), and returns the leader epoch to stamp it with.
+    /// Checks that a producer's batch may be appended (I7), and returns the leader epoch to stamp
+    /// it with.
     pub fn admit(&self, acks: Acks) -> Result<LeaderEpoch, ReplicaError> {
         let epoch = self.check_leader(None)?;
         let in_sync = self.effective_isr_size();
         match acks {
-            Acks::All if in_sync < self.min_isr_size() => Err(ReplicaError::TooFewInSync { in_sync, required: self.min_isr_size() }),
+            Acks::All if in_sync < self.min_isr_size() => {
+                Err(ReplicaError::TooFewInSync { in_sync, required: self.min_isr_size() })
+            }
             Acks::All | Acks::Leader | Acks::None => Ok(epoch),
         }
     }
 
-    /// Checks that the high watermark may be reported. A new leader's may be lower than its predecessor's (KIP-207).
+    /// Checks that the high watermark may be reported. A new leader's may be lower than its
+    /// predecessor's (KIP-207).
     pub fn check_high_watermark(&self) -> Result<(), ReplicaError> {
         let high_watermark = self.high_watermark.get();
         if self.is_leader() && high_watermark < self.epoch_start {
@@ -463,9 +502,13 @@ impl Replica {
                 self.log_end = end;
                 self.advance_high_watermark(now, out);
             }
-            Event::Fetched { by, broker_epoch, start, end } => self.handle_follower_fetch(now, by, broker_epoch, (start, end), out),
+            Event::Fetched { by, broker_epoch, start, end } => {
+                self.handle_follower_fetch(now, by, broker_epoch, (start, end), out)
+            }
             Event::IsrAnswered { leader_epoch, partition_epoch, answer: response } => {
-                if (leader_epoch, partition_epoch) == (self.assignment.leader_epoch, self.assignment.partition_epoch) {
+                if (leader_epoch, partition_epoch)
+                    == (self.assignment.leader_epoch, self.assignment.partition_epoch)
+                {
                     self.handle_isr_response(now, response, out);
                 }
             }
@@ -481,8 +524,12 @@ impl Replica {
                 self.log_end = end;
                 self.high_watermark.clamp_to(start, end);
             }
-            Event::Learned { high_watermark, start } => self.adopt_leader_offsets(high_watermark, start, out),
-            Event::Await { ticket, upto, epoch, deadline } => self.wait_for_commit(now, ticket, (upto, epoch), deadline, out),
+            Event::Learned { high_watermark, start } => {
+                self.adopt_leader_offsets(high_watermark, start, out)
+            }
+            Event::Await { ticket, upto, epoch, deadline } => {
+                self.wait_for_commit(now, ticket, (upto, epoch), deadline, out)
+            }
             Event::Timer => {
                 self.pending_acks.expire(now, out);
                 self.handle_isr_timeout(now, out);
@@ -494,14 +541,16 @@ impl Replica {
         let old = &self.assignment;
         let new = &assignment;
         if (new.leader_epoch, new.partition_epoch) < (old.leader_epoch, old.partition_epoch) {
-            // This metadata is older than an accepted proposal. Eligibility comes only from metadata, so it is still the latest.
+            // This metadata is older than an accepted proposal. Eligibility comes only from
+            // metadata, so it is still the latest.
             self.assignment.eligible = assignment.eligible;
             return;
         }
         let was_leader = self.is_leader();
         let new_epoch = (old.leader, old.leader_epoch) != (new.leader, new.leader_epoch);
         if new_epoch || old.partition_epoch != new.partition_epoch {
-            // The proposal is decided: either it caused this change, or it will be rejected for its stale epoch.
+            // The proposal is decided: either it caused this change, or it will be rejected for its
+            // stale epoch.
             self.proposal = None;
             self.overdue.clear();
             self.maybe_in_isr.clear();
@@ -529,7 +578,14 @@ impl Replica {
         self.advance_high_watermark(now, out);
     }
 
-    fn wait_for_commit(&mut self, now: Tick, ticket: Ticket, (upto, epoch): (Offset, LeaderEpoch), deadline: Tick, out: &mut Vec<Effect>) {
+    fn wait_for_commit(
+        &mut self,
+        now: Tick,
+        ticket: Ticket,
+        (upto, epoch): (Offset, LeaderEpoch),
+        deadline: Tick,
+        out: &mut Vec<Effect>,
+    ) {
         let outcome = if !self.is_leader() || epoch < self.leads_since || self.may_be_replaced() {
             Outcome::LeaderChanged
         } else if self.is_below_min() {
@@ -559,7 +615,8 @@ impl Replica {
         self.isr_size() < self.min_isr_size()
     }
 
-    /// Advances the high watermark if this broker is the leader and the ISR is large enough, and completes the producers below it.
+    /// Advances the high watermark if this broker is the leader and the ISR is large enough, and
+    /// completes the producers below it.
     fn advance_high_watermark(&mut self, now: Tick, out: &mut Vec<Effect>) {
         if !self.is_leader() {
             self.stalled_at_log_end = Offset::ZERO;

@@ -28,8 +28,15 @@ impl PendingAcks {
     }
 
     /// Completes the requests that wait for `high_watermark` or a lower offset.
-    pub(super) fn release(&mut self, high_watermark: Offset, outcome: Outcome, out: &mut Vec<Effect>) {
-        while let Some(first) = self.by_offset.first_entry().filter(|first| first.key().0 <= high_watermark) {
+    pub(super) fn release(
+        &mut self,
+        high_watermark: Offset,
+        outcome: Outcome,
+        out: &mut Vec<Effect>,
+    ) {
+        while let Some(first) =
+            self.by_offset.first_entry().filter(|first| first.key().0 <= high_watermark)
+        {
             let ((upto, ticket), deadline) = first.remove_entry();
             self.by_deadline.remove(&(deadline, upto, ticket));
             out.push(Effect::Complete { ticket, outcome });

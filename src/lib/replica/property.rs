@@ -1,8 +1,9 @@
 //! A randomized model test of three replicas and a controller.
 //!
-//! The faults are late metadata, lost responses, proposals that arrive after their retry, crashes and deleted records. In every order,
-//! acknowledged records survive (I1), logs agree below the high watermark (I2), the high watermark never decreases (I3), and an
-//! acknowledged record is on `min.insync.replicas` nodes (I7).
+//! The faults are late metadata, lost responses, proposals that arrive after their retry, crashes
+//! and deleted records. In every order, acknowledged records survive (I1), logs agree below the
+//! high watermark (I2), the high watermark never decreases (I3), and an acknowledged record is on
+//! `min.insync.replicas` nodes (I7).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +28,8 @@ fn index(at: Offset) -> usize {
     usize::try_from(at.get()).expect("small")
 }
 
-/// The epochs and values of a log's records. Deleted records stay, because their effect on producer and transaction state remains.
+/// The epochs and values of a log's records. Deleted records stay, because their effect on producer
+/// and transaction state remains.
 #[derive(Default)]
 struct Log {
     /// `None` below the offset at which the log was restarted.
@@ -43,10 +45,17 @@ impl Log {
     fn holds(&self, index_in_log: usize, entry: Entry) -> bool {
         self.entries.get(index_in_log).is_some_and(|known| known.is_none_or(|known| known == entry))
     }
-    /// The epochs that a real log would know, with offsets: those from the log start on, or the last one if no record is left.
+    /// The epochs that a real log would know, with offsets: those from the log start on, or the
+    /// last one if no record is left.
     fn epochs(&self) -> impl DoubleEndedIterator<Item = (LeaderEpoch, Offset)> {
-        let known = self.entries.iter().enumerate().skip(index(self.start).min(self.entries.len().saturating_sub(1)));
-        known.filter_map(|(index_in_log, entry)| Some((entry.as_ref()?.0, offset(index_in_log).max(self.start))))
+        let known = self
+            .entries
+            .iter()
+            .enumerate()
+            .skip(index(self.start).min(self.entries.len().saturating_sub(1)));
+        known.filter_map(|(index_in_log, entry)| {
+            Some((entry.as_ref()?.0, offset(index_in_log).max(self.start)))
+        })
     }
     fn latest(&self) -> Option<LeaderEpoch> {
         self.epochs().next_back().map(|(epoch, _)| epoch)
@@ -57,7 +66,12 @@ impl Log {
             return Some((requested, self.end()));
         }
         let (_, next) = self.epochs().find(|(epoch, _)| *epoch > requested)?;
-        Some((self.epochs().rfind(|(epoch, _)| *epoch <= requested).map_or(requested, |(floor, _)| floor), next))
+        Some((
+            self.epochs()
+                .rfind(|(epoch, _)| *epoch <= requested)
+                .map_or(requested, |(floor, _)| floor),
+            next,
+        ))
     }
     fn start_at(&mut self, start: Offset) {
         *self = Log { entries: vec![None; index(start)], start };
@@ -127,8 +141,10 @@ impl World {
         };
         let mut random = fastrand::Rng::with_seed(seed);
         let lag_ms = random.u64(10..300);
-        let rules = ReplicaConfig { min_in_sync: MIN_IN_SYNC, lag_ms_max: lag_ms, elects_uncleanly: false };
-        let marks = LogOffsets { start: Offset::ZERO, high_watermark: Offset::ZERO, end: Offset::ZERO };
+        let rules =
+            ReplicaConfig { min_in_sync: MIN_IN_SYNC, lag_ms_max: lag_ms, elects_uncleanly: false };
+        let marks =
+            LogOffsets { start: Offset::ZERO, high_watermark: Offset::ZERO, end: Offset::ZERO };
         let node = |id: i32| Node {
             id: broker(id),
             log: Log::default(),
@@ -172,17 +188,26 @@ impl World {
         for effect in out {
             match effect {
                 Effect::HighWatermarkMoved(_) | Effect::LowWatermarkMoved => (),
-                Effect::RaiseStart(start) => self.nodes[at].log.start = start.max(self.nodes[at].log.start),
+                Effect::RaiseStart(start) => {
+                    self.nodes[at].log.start = start.max(self.nodes[at].log.start)
+                }
                 Effect::Complete { ticket, outcome } => self.complete(at, ticket, outcome),
                 Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
-                    self.proposals.push(SentProposal { from, leader_epoch, partition_epoch, isr, awaited: true });
+                    self.proposals.push(SentProposal {
+                        from,
+                        leader_epoch,
+                        partition_epoch,
+                        isr,
+                        awaited: true,
+                    });
                 }
             }
         }
     }
 
     fn complete(&mut self, at: usize, ticket: Ticket, outcome: Outcome) {
-        let (upto, entry) = self.nodes[at].waiting.remove(&ticket).expect("a ticket completes once");
+        let (upto, entry) =
+            self.nodes[at].waiting.remove(&ticket).expect("a ticket completes once");
         if outcome != Outcome::Committed {
             return;
         }
@@ -212,8 +237,18 @@ impl World {
     /// Deletes some or all committed records on a leader.
     fn trim(&mut self, at: usize) {
         let node = &mut self.nodes[at];
-        let Some(high_watermark) = node.replica.as_ref().filter(|replica| replica.is_leader()).map(Replica::high_watermark) else { return };
-        node.log.start = node.log.start.max(offset(index(high_watermark).saturating_sub(self.random.usize(..3))));
+        let Some(high_watermark) = node
+            .replica
+            .as_ref()
+            .filter(|replica| replica.is_leader())
+            .map(Replica::high_watermark)
+        else {
+            return;
+        };
+        node.log.start = node
+            .log
+            .start
+            .max(offset(index(high_watermark).saturating_sub(self.random.usize(..3))));
     }
 
     /// Advances a follower's fetch by one stage: send it, serve it, or handle the response.
@@ -224,7 +259,8 @@ impl World {
             None => node.fetch = replica.next_fetch(node.log.latest()).map(Fetch::Requested),
             Some(Fetch::Requested(request)) => {
                 let (response, records, high_watermark) = self.serve_fetch(at, request);
-                self.nodes[at].fetch = Some(Fetch::Responded(request, response, records, high_watermark));
+                self.nodes[at].fetch =
+                    Some(Fetch::Responded(request, response, records, high_watermark));
             }
             Some(Fetch::Responded(request, response, records, high_watermark)) => {
                 self.handle_response(at, request, response, records, high_watermark)
@@ -232,33 +268,58 @@ impl World {
         }
     }
 
-    fn serve_fetch(&mut self, by: usize, request: FollowerFetch) -> (LeaderResponse, Vec<Option<Entry>>, Offset) {
+    fn serve_fetch(
+        &mut self,
+        by: usize,
+        request: FollowerFetch,
+    ) -> (LeaderResponse, Vec<Option<Entry>>, Offset) {
         let id = self.nodes[by].id;
         let registration = self.nodes[by].registration;
         let leader = self.at(request.leader);
         let node = &self.nodes[leader];
         let none = |response| (response, Vec::new(), Offset::ZERO);
         let Some(replica) = &node.replica else { return none(LeaderResponse::Failed) };
-        if replica.check_follower(id, Some(registration)).is_err() || replica.check_leader(Some(request.leader_epoch)).is_err() {
+        if replica.check_follower(id, Some(registration)).is_err()
+            || replica.check_leader(Some(request.leader_epoch)).is_err()
+        {
             return none(LeaderResponse::NotNow);
         }
         let start = node.log.start;
         if let Some(requested) = request.last_epoch {
-            let Some((epoch, end)) = replica.end_of_epoch(requested, node.log.latest(), node.log.end_of(requested)) else {
+            let Some((epoch, end)) =
+                replica.end_of_epoch(requested, node.log.latest(), node.log.end_of(requested))
+            else {
                 return none(LeaderResponse::OutOfRange);
             };
             if epoch < requested || end < request.from {
-                return none(LeaderResponse::Diverging { epoch: Some(epoch), end, own: None, start });
+                return none(LeaderResponse::Diverging {
+                    epoch: Some(epoch),
+                    end,
+                    own: None,
+                    start,
+                });
             }
         }
         if request.from < start || request.from > node.log.end() {
             return none(LeaderResponse::OutOfRange);
         }
-        self.step(leader, Event::Fetched { by: id, broker_epoch: Some(registration), start: None, end: request.from });
+        self.step(
+            leader,
+            Event::Fetched {
+                by: id,
+                broker_epoch: Some(registration),
+                start: None,
+                end: request.from,
+            },
+        );
         let most = self.random.usize(1..4);
         let node = &self.nodes[leader];
         let high_watermark = node.replica.as_ref().map_or(Offset::ZERO, Replica::high_watermark);
-        (LeaderResponse::Records { start }, node.log.entries.iter().skip(index(request.from)).take(most).copied().collect(), high_watermark)
+        (
+            LeaderResponse::Records { start },
+            node.log.entries.iter().skip(index(request.from)).take(most).copied().collect(),
+            high_watermark,
+        )
     }
 
     fn handle_response(
@@ -274,7 +335,8 @@ impl World {
             *own = node.log.end_of(*epoch);
         }
         let Some(replica) = &node.replica else { return };
-        // Assume the worst: a transaction is open, and any committed record may have replaced an earlier one.
+        // Assume the worst: a transaction is open, and any committed record may have replaced an
+        // earlier one.
         let own = FollowerLog {
             start: node.log.start,
             last_epoch: node.log.latest(),
@@ -284,7 +346,9 @@ impl World {
         match replica.handle_fetch_response(&request, own, response) {
             FollowerAction::Nothing | FollowerAction::Rest => (),
             FollowerAction::Append => {
-                let LeaderResponse::Records { start } = response else { panic!("{response:?} has nothing to append") };
+                let LeaderResponse::Records { start } = response else {
+                    panic!("{response:?} has nothing to append")
+                };
                 node.log.entries.extend(records);
                 let end = node.log.end();
                 self.step(at, Event::Appended { end });
@@ -305,8 +369,12 @@ impl World {
             }
             FollowerAction::AskRange => {
                 let leader = &self.nodes[self.at(request.leader)];
-                let range = LeaderResponse::Range { start: leader.log.start, end: leader.log.end() };
-                let leads = leader.replica.as_ref().is_some_and(|leader| leader.check_leader(Some(request.leader_epoch)).is_ok());
+                let range =
+                    LeaderResponse::Range { start: leader.log.start, end: leader.log.end() };
+                let leads = leader
+                    .replica
+                    .as_ref()
+                    .is_some_and(|leader| leader.check_leader(Some(request.leader_epoch)).is_ok());
                 if leads {
                     self.handle_response(at, request, range, Vec::new(), high_watermark);
                 }
@@ -315,7 +383,8 @@ impl World {
     }
 
     fn decide(&mut self, assignment: Assignment) {
-        self.history.push(Assignment { partition_epoch: self.present().partition_epoch + 1, ..assignment });
+        self.history
+            .push(Assignment { partition_epoch: self.present().partition_epoch + 1, ..assignment });
     }
 
     /// The controller decides on a random proposal. The response may be lost.
@@ -323,9 +392,15 @@ impl World {
         let at = self.random.usize(..self.proposals.len());
         let sent = self.proposals.swap_remove(at);
         let present = self.present();
-        let response = if (sent.leader_epoch, sent.partition_epoch) != (present.leader_epoch, present.partition_epoch) {
+        let response = if (sent.leader_epoch, sent.partition_epoch)
+            != (present.leader_epoch, present.partition_epoch)
+        {
             IsrResponse::Superseded
-        } else if sent.isr.iter().any(|(id, epoch)| epoch.is_none() || present.eligible.get(id) != epoch.as_ref()) {
+        } else if sent
+            .isr
+            .iter()
+            .any(|(id, epoch)| epoch.is_none() || present.eligible.get(id) != epoch.as_ref())
+        {
             IsrResponse::Refused
         } else {
             let isr: BTreeSet<BrokerId> = sent.isr.keys().copied().collect();
@@ -340,7 +415,10 @@ impl World {
         if sent.awaited {
             let leader_epoch = sent.leader_epoch;
             let partition_epoch = sent.partition_epoch;
-            self.step(self.at(sent.from), Event::IsrAnswered { leader_epoch, partition_epoch, answer: response });
+            self.step(
+                self.at(sent.from),
+                Event::IsrAnswered { leader_epoch, partition_epoch, answer: response },
+            );
         }
     }
 
@@ -352,7 +430,8 @@ impl World {
         self.respond(&sent, IsrResponse::Unanswered);
     }
 
-    /// Kills a node. The controller removes it from the ISR unless it is the last member, and elects a leader.
+    /// Kills a node. The controller removes it from the ISR unless it is the last member, and
+    /// elects a leader.
     fn die(&mut self, at: usize) {
         let alive = self.nodes.iter().filter(|node| node.replica.is_some()).count();
         let id = self.nodes[at].id;
@@ -363,7 +442,10 @@ impl World {
         node.replica = None;
         node.fetch = None;
         node.waiting.clear();
-        self.proposals.iter_mut().filter(|sent| sent.from == id).for_each(|sent| sent.awaited = false);
+        self.proposals
+            .iter_mut()
+            .filter(|sent| sent.from == id)
+            .for_each(|sent| sent.awaited = false);
         let mut next = self.present().clone();
         next.eligible.remove(&id);
         if next.isr.len() > 1 {
@@ -394,9 +476,17 @@ impl World {
         let assignment = self.present().clone();
         let applied_count = self.history.len();
         let now = self.now;
-        let rules = ReplicaConfig { min_in_sync: MIN_IN_SYNC, lag_ms_max: self.lag_ms, elects_uncleanly: false };
+        let rules = ReplicaConfig {
+            min_in_sync: MIN_IN_SYNC,
+            lag_ms_max: self.lag_ms,
+            elects_uncleanly: false,
+        };
         let node = &mut self.nodes[at];
-        let marks = LogOffsets { start: node.log.start, high_watermark: node.checkpointed, end: node.log.end() };
+        let marks = LogOffsets {
+            start: node.log.start,
+            high_watermark: node.checkpointed,
+            end: node.log.end(),
+        };
         node.registration = registration;
         node.replica = Some(Replica::new(node.id, now, assignment, rules, marks));
         node.applied_count = applied_count;
@@ -415,7 +505,11 @@ impl World {
     fn advance_time(&mut self, ms: u64) {
         self.now = self.now.plus_ms(ms);
         for at in 0..self.nodes.len() {
-            let due = self.nodes[at].replica.as_ref().and_then(Replica::next_deadline).is_some_and(|due| self.now >= due);
+            let due = self.nodes[at]
+                .replica
+                .as_ref()
+                .and_then(Replica::next_deadline)
+                .is_some_and(|due| self.now >= due);
             if due {
                 self.step(at, Event::Timer);
             }
@@ -459,17 +553,33 @@ impl World {
             let epoch = replica.assignment().leader_epoch;
             if replica.is_leader() {
                 let before = self.high_watermarks.insert(epoch, high_watermark).unwrap_or_default();
-                assert!(high_watermark >= before, "I3: the high watermark of epoch {epoch} fell from {before} to {high_watermark}");
-                for (index_in_log, entry) in self.acked.iter().filter(|_| Some(&epoch) == self.high_watermarks.keys().max()) {
-                    assert!(node.log.holds(*index_in_log, *entry), "I1: a leader lacks what was acknowledged");
+                assert!(
+                    high_watermark >= before,
+                    "I3: the high watermark of epoch {epoch} fell from {before} to \
+                     {high_watermark}"
+                );
+                for (index_in_log, entry) in
+                    self.acked.iter().filter(|_| Some(&epoch) == self.high_watermarks.keys().max())
+                {
+                    assert!(
+                        node.log.holds(*index_in_log, *entry),
+                        "I1: a leader lacks what was acknowledged"
+                    );
                 }
             }
             for other in &self.nodes {
-                let common = high_watermark.min(other.replica.as_ref().map_or(Offset::ZERO, Replica::high_watermark));
-                let agrees = |index_in_log: usize| node.log.entries[index_in_log].is_none_or(|entry| other.log.holds(index_in_log, entry));
+                let common = high_watermark
+                    .min(other.replica.as_ref().map_or(Offset::ZERO, Replica::high_watermark));
+                let agrees = |index_in_log: usize| {
+                    node.log.entries[index_in_log]
+                        .is_none_or(|entry| other.log.holds(index_in_log, entry))
+                };
                 assert!((0..index(common)).all(agrees), "I2: logs differ below the high watermark");
             }
-            assert!(node.log.entries.iter().flatten().is_sorted_by_key(|(epoch, _)| epoch), "I5: epochs never decrease");
+            assert!(
+                node.log.entries.iter().flatten().is_sorted_by_key(|(epoch, _)| epoch),
+                "I5: epochs never decrease"
+            );
         }
     }
 
@@ -492,11 +602,19 @@ impl World {
         let leader = self.present().leader.expect("all nodes are running");
         let replica = self.nodes[self.at(leader)].replica.as_ref().expect("all nodes are running");
         assert_eq!(self.present().isr.len(), NODES.len(), "I9: the ISR is full again");
-        assert_eq!(replica.high_watermark(), self.nodes[self.at(leader)].log.end(), "I9: everything is committed");
+        assert_eq!(
+            replica.high_watermark(),
+            self.nodes[self.at(leader)].log.end(),
+            "I9: everything is committed"
+        );
         let leader_log = &self.nodes[self.at(leader)].log;
         for Node { log, .. } in &self.nodes {
             assert!(leader_log.start <= log.start, "what the leader deleted is gone everywhere");
-            assert_eq!(log.entries[index(log.start)..], leader_log.entries[index(log.start)..], "all logs are equal");
+            assert_eq!(
+                log.entries[index(log.start)..],
+                leader_log.entries[index(log.start)..],
+                "all logs are equal"
+            );
         }
     }
 }

@@ -1,6 +1,8 @@
-//! Interprets the scripts in `tests/scripts/replica` against one replica. `types/script.rs` describes the file format.
+//! Interprets the scripts in `tests/scripts/replica` against one replica. `types/script.rs`
+//! describes the file format.
 //!
-//! Arguments in brackets are optional. Brokers are numbers, and broker N has the broker epoch 10 × N by default.
+//! Arguments in brackets are optional. Brokers are numbers, and broker N has the broker epoch 10 ×
+//! N by default.
 //!
 //! ```text
 //! replica ME leader=N [epoch=E] [pe=P] isr=N,… [replicas=N,…] [eligible=N[@EPOCH],…] [min=N] [lag=MS] [start=] [hw=] [end=]
@@ -16,8 +18,9 @@
 //! said records|range START END|outside|notnow|failed|diverging E|- END [own=E:END]
 //! ```
 //!
-//! `said` handles a response to the last `ask`. Its option `start=N` is the leader's log start offset. The follower's log is described by
-//! `last=E` (last epoch), `own_start=N`, `compacted=N` (compaction reach) and `open=yes` (a transaction is open).
+//! `said` handles a response to the last `ask`. Its option `start=N` is the leader's log start
+//! offset. The follower's log is described by `last=E` (last epoch), `own_start=N`, `compacted=N`
+//! (compaction reach) and `open=yes` (a transaction is open).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Write as _};
@@ -45,7 +48,8 @@ struct Args<'a>(Vec<&'a str>, BTreeMap<&'a str, &'a str>);
 
 impl<'a> Args<'a> {
     fn of(line: &'a str) -> Args<'a> {
-        let (named, plain): (Vec<&str>, Vec<&str>) = line.split_whitespace().partition(|word| word.contains('='));
+        let (named, plain): (Vec<&str>, Vec<&str>) =
+            line.split_whitespace().partition(|word| word.contains('='));
         Args(plain, named.into_iter().filter_map(|w| w.split_once('=')).collect())
     }
     fn at(&self, n: usize) -> &'a str {
@@ -127,7 +131,11 @@ impl Harness {
         let at = |key| offset(args.maybe(key).unwrap_or("0"));
         let offsets = LogOffsets { start: at("start"), high_watermark: at("hw"), end: at("end") };
         let now = Tick::from_ms(1_000_000);
-        Harness { replica: Replica::new(broker(args.at(1)), now, assignment, rules, offsets), now, last_fetch: None }
+        Harness {
+            replica: Replica::new(broker(args.at(1)), now, assignment, rules, offsets),
+            now,
+            last_fetch: None,
+        }
     }
 
     fn command(&mut self, args: &Args<'_>, output: &mut String) {
@@ -145,15 +153,25 @@ impl Harness {
             "append" => self.step(Event::Appended { end: offset(args.at(1)) }, output),
             "died" => self.step(Event::Died(broker(args.at(1))), output),
             "cut-off" => self.step(Event::CutOff(true), output),
-            "serve" => {
-                output.push_str(&format!("{:?}\n", self.replica.check_readable(None, true, None).map_err(|refusal| refusal.to_string())))
-            }
+            "serve" => output.push_str(&format!(
+                "{:?}\n",
+                self.replica
+                    .check_readable(None, true, None)
+                    .map_err(|refusal| refusal.to_string())
+            )),
             "back" => self.step(Event::CutOff(false), output),
-            "cut" => self.step(Event::Cut { start: offset(args.at(1)), end: offset(args.at(2)) }, output),
-            "learn" => self.step(Event::Learned { high_watermark: offset(args.at(1)), start: offset(args.at(2)) }, output),
+            "cut" => {
+                self.step(Event::Cut { start: offset(args.at(1)), end: offset(args.at(2)) }, output)
+            }
+            "learn" => self.step(
+                Event::Learned { high_watermark: offset(args.at(1)), start: offset(args.at(2)) },
+                output,
+            ),
             "fetch" => {
                 let default = number(args.at(1)) * 10;
-                let broker_epoch = Some(args.maybe("epoch").map_or(Some(default), |text| text.parse().ok())).flatten();
+                let broker_epoch =
+                    Some(args.maybe("epoch").map_or(Some(default), |text| text.parse().ok()))
+                        .flatten();
                 let event = Event::Fetched {
                     by: broker(args.at(1)),
                     broker_epoch: broker_epoch.map(registration),
@@ -167,7 +185,8 @@ impl Harness {
                 let deadline = self.now.plus_ms(args.number("for", 10_000) as u64);
                 let ticket = Ticket(number(args.at(1)) as u64);
                 let upto = offset(args.at(2));
-                let epoch = args.maybe("under").map_or(self.replica.assignment().leader_epoch, epoch);
+                let epoch =
+                    args.maybe("under").map_or(self.replica.assignment().leader_epoch, epoch);
                 self.step(Event::Await { ticket, upto, epoch, deadline }, output);
             }
             "wait" => self.wait(number(args.at(1)) as u64, output),
@@ -210,7 +229,10 @@ impl Harness {
         while let Some(at) = self.replica.next_deadline().filter(|at| *at <= end) {
             self.now = self.now.max(at);
             self.step(Event::Timer, output);
-            assert!(self.replica.next_deadline() != Some(at), "a timer that fired is no longer due");
+            assert!(
+                self.replica.next_deadline() != Some(at),
+                "a timer that fired is no longer due"
+            );
         }
         self.now = end;
     }
@@ -220,40 +242,76 @@ impl Harness {
         let at = |n: usize| Some(args.at(n)).filter(|text| !text.is_empty());
         let named = |key| args.maybe(key);
         let line = match args.at(0) {
-            "admit" => format_result(&replica.admit(if args.at(1) == "all" { Acks::All } else { Acks::Leader })),
+            "admit" => format_result(&replica.admit(if args.at(1) == "all" {
+                Acks::All
+            } else {
+                Acks::Leader
+            })),
             "lead" => format_result(&replica.check_leader(at(1).map(epoch))),
             "known" => format_result(&replica.check_leader_epoch(at(1).map(epoch))),
             "follower" => format_result(
-                &replica.check_follower(broker(args.at(1)), at(2).map(|text| registration(number(text)))).map(|()| "may copy"),
+                &replica
+                    .check_follower(
+                        broker(args.at(1)),
+                        at(2).map(|text| registration(number(text))),
+                    )
+                    .map(|()| "may copy"),
             ),
             "settled" => format_result(&replica.check_high_watermark().map(|()| "settled")),
             "hw" => format!("high watermark {}", replica.high_watermark()),
-            "isr" => format!("isr {} epoch {}", join(&replica.assignment().isr), replica.assignment().partition_epoch),
+            "isr" => format!(
+                "isr {} epoch {}",
+                join(&replica.assignment().isr),
+                replica.assignment().partition_epoch
+            ),
             "deadline" => match replica.next_deadline() {
                 Some(at) => format!("in {} ms", at.ms_since(self.now)),
                 None => "no deadline".to_owned(),
             },
-            "end-of" => match replica.end_of_epoch(epoch(args.at(1)), named("latest").map(epoch), named("found").map(epoch_end)) {
+            "end-of" => match replica.end_of_epoch(
+                epoch(args.at(1)),
+                named("latest").map(epoch),
+                named("found").map(epoch_end),
+            ) {
                 Some((epoch, end)) => format!("epoch {epoch} ended at {end}"),
                 None => "nothing of that epoch".to_owned(),
             },
             "low" => {
-                format!("low watermark {}", replica.low_watermark(offset(args.at(1))).map_or("unknown".to_owned(), |o| o.to_string()))
+                format!(
+                    "low watermark {}",
+                    replica
+                        .low_watermark(offset(args.at(1)))
+                        .map_or("unknown".to_owned(), |o| o.to_string())
+                )
             }
             "has" => format!("has {}", replica.has(broker(args.at(1)), offset(args.at(2)))),
             "ask" => {
                 self.last_fetch = replica.next_fetch(named("last").map(epoch));
                 match self.last_fetch {
-                    Some(ask) => format!("asks {} of epoch {} from {}", ask.leader, ask.leader_epoch, ask.from),
+                    Some(ask) => format!(
+                        "asks {} of epoch {} from {}",
+                        ask.leader, ask.leader_epoch, ask.from
+                    ),
                     None => "asks nobody".to_owned(),
                 }
             }
             "said" => {
                 let last_fetch = self.last_fetch.expect("asked before");
-                let last_epoch = named("last").map_or(last_fetch.last_epoch, |text| Some(epoch(text)));
-                let [start, compaction_reach] = ["own_start", "compacted"].map(|key| named(key).map_or(Offset::ZERO, offset));
-                let own = FollowerLog { start, last_epoch, has_open: named("open").is_some(), compaction_reach };
-                format!("{:?}", replica.handle_fetch_response(&last_fetch, own, parse_response(args))).to_lowercase()
+                let last_epoch =
+                    named("last").map_or(last_fetch.last_epoch, |text| Some(epoch(text)));
+                let [start, compaction_reach] =
+                    ["own_start", "compacted"].map(|key| named(key).map_or(Offset::ZERO, offset));
+                let own = FollowerLog {
+                    start,
+                    last_epoch,
+                    has_open: named("open").is_some(),
+                    compaction_reach,
+                };
+                format!(
+                    "{:?}",
+                    replica.handle_fetch_response(&last_fetch, own, parse_response(args))
+                )
+                .to_lowercase()
             }
             other => panic!("no command {other}"),
         };
@@ -267,13 +325,19 @@ impl Harness {
         for effect in out {
             let _ = match effect {
                 Effect::HighWatermarkMoved(to) => writeln!(output, "high watermark {to}"),
-                Effect::Complete { ticket, outcome } => writeln!(output, "{}: {outcome:?}", ticket.0),
+                Effect::Complete { ticket, outcome } => {
+                    writeln!(output, "{}: {outcome:?}", ticket.0)
+                }
                 Effect::ProposeIsr { leader_epoch, partition_epoch, isr } => {
                     let one = |(id, epoch): (BrokerId, Option<BrokerEpoch>)| match epoch {
                         Some(epoch) => format!("{id}@{epoch}"),
                         None => id.to_string(),
                     };
-                    writeln!(output, "propose isr {} at {leader_epoch}/{partition_epoch}", join(isr.into_iter().map(one)))
+                    writeln!(
+                        output,
+                        "propose isr {} at {leader_epoch}/{partition_epoch}",
+                        join(isr.into_iter().map(one))
+                    )
                 }
                 Effect::RaiseStart(to) => writeln!(output, "start {to}"),
                 Effect::LowWatermarkMoved => writeln!(output, "low watermark moved"),
@@ -285,7 +349,9 @@ impl Harness {
 fn format_result<T: Debug>(outcome: &Result<T, ReplicaError>) -> String {
     match outcome {
         Ok(fine) => format!("{fine:?}").replace('"', ""),
-        Err(error) => format!("{}: {error}", format!("{error:?}").split(' ').next().unwrap_or_default()),
+        Err(error) => {
+            format!("{}: {error}", format!("{error:?}").split(' ').next().unwrap_or_default())
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Describes a schema as the columns of a table, so that a CSV reader can convert the spellings of spreadsheets.
+//! Describes a schema as the columns of a table, so that a CSV reader can convert the spellings of
+//! spreadsheets.
 
 use super::Schema;
 use super::avro::AvroSchema;
@@ -40,6 +41,8 @@ impl Schema {
     pub fn columns(&self) -> Vec<Column> {
         let avro = self.downcast().map(AvroSchema::columns);
         let protobuf = || self.downcast().map(ProtobufSchema::columns);
-        avro.or_else(protobuf).or_else(|| self.downcast().map(JsonSchema::columns)).unwrap_or_default()
+        avro.or_else(protobuf)
+            .or_else(|| self.downcast().map(JsonSchema::columns))
+            .unwrap_or_default()
     }
 }

@@ -31,7 +31,11 @@ impl Reasons {
 
     pub fn add(&mut self, kind: &'static str, path: impl Display, message: impl Display) {
         if self.0.len() < REASONS_MAX {
-            self.0.push(Incompatibility { kind, path: path.to_string(), message: message.to_string() });
+            self.0.push(Incompatibility {
+                kind,
+                path: path.to_string(),
+                message: message.to_string(),
+            });
         }
     }
 
@@ -65,7 +69,8 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Breaks with the verdict if it is known. Otherwise the caller compares the pair and calls [`Self::leave`].
+    /// Breaks with the verdict if it is known. Otherwise the caller compares the pair and calls
+    /// [`Self::leave`].
     pub fn enter(&mut self, pair: Pair) -> ControlFlow<Reasons> {
         if !self.spend(if self.depth < DEPTH_MAX { STEPS_PER_PAIR } else { STEPS_MAX }) {
             return ControlFlow::Break(Reasons::default());
@@ -91,7 +96,8 @@ impl Comparison {
         reasons
     }
 
-    /// Accounts for work. After it returns false, verdicts do not matter, because [`Self::finish`] discards them.
+    /// Accounts for work. After it returns false, verdicts do not matter, because [`Self::finish`]
+    /// discards them.
     pub fn spend(&mut self, steps: usize) -> bool {
         self.steps = self.steps.saturating_add(steps);
         self.steps < STEPS_MAX
@@ -100,7 +106,8 @@ impl Comparison {
     /// Returns the reasons of the outermost pair, with `prefix` before each path.
     pub fn finish(self, prefix: &str, mut reasons: Reasons) -> Vec<Incompatibility> {
         if self.steps >= STEPS_MAX {
-            let message = "the schemas are too large or too deeply nested to compare; simplify them or use compatibility level NONE";
+            let message = "the schemas are too large or too deeply nested to compare; simplify \
+                 them or use compatibility level NONE";
             reasons = Reasons::one("SCHEMA_TOO_COMPLEX", message);
         }
         for reason in &mut reasons.0 {

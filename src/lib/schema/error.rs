@@ -43,7 +43,8 @@ impl DataError {
 
     /// Prefixes the path with a field name or a map key.
     pub(super) fn in_field(self, name: &str) -> DataError {
-        let is_plain = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-$".contains(c));
+        let is_plain =
+            !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "_-$".contains(c));
         self.prefixed(if is_plain { excerpt(name) } else { format!("[{:?}]", excerpt(name)) })
     }
 
@@ -89,7 +90,8 @@ impl fmt::Display for Incompatibility {
 /// Shortens untrusted text for a message and replaces its control characters.
 pub(super) fn excerpt(text: &str) -> String {
     const CHARS_MAX: usize = 120;
-    let mut chars = text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c });
+    let mut chars =
+        text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c });
     let start: String = chars.by_ref().take(CHARS_MAX).collect();
     if chars.next().is_some() { start + "..." } else { start }
 }

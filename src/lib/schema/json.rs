@@ -1,4 +1,5 @@
-//! A JSON tree that keeps the order of keys and the digits of numbers, both of which `serde_json::Value` loses.
+//! A JSON tree that keeps the order of keys and the digits of numbers, both of which
+//! `serde_json::Value` loses.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -30,7 +31,8 @@ impl<'a> Json<'a> {
     }
 
     pub fn parse_schema(text: &'a str) -> Result<Json<'a>, SchemaError> {
-        Json::parse(text.trim_start_matches('\u{feff}')).map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))
+        Json::parse(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))
     }
 
     pub fn parse_data(bytes: &'a [u8]) -> Result<Json<'a>, DataError> {
@@ -146,7 +148,8 @@ pub(super) fn write_compact(mut json: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Replaces `//` and `/* */` comments with spaces, which keeps the line numbers of errors. Avro's Java parser allows comments.
+/// Replaces `//` and `/* */` comments with spaces, which keeps the line numbers of errors. Avro's
+/// Java parser allows comments.
 pub(super) fn without_comments(mut text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     while let Some(at) = text.find(['"', '/']) {
@@ -154,7 +157,9 @@ pub(super) fn without_comments(mut text: &str) -> String {
         let (len, is_comment) = match rest.as_bytes() {
             [b'"', ..] => (string_len(rest.as_bytes()), false),
             [_, b'/', ..] => (rest.find(['\n', '\r']).unwrap_or(rest.len()), true),
-            [_, b'*', ..] => rest[2..].find("*/").map_or((rest.len(), false), |end| (end + 4, true)),
+            [_, b'*', ..] => {
+                rest[2..].find("*/").map_or((rest.len(), false), |end| (end + 4, true))
+            }
             _ => (1, false),
         };
         out += before;
@@ -183,7 +188,9 @@ struct Tokens<'a>(&'a str);
 impl<'a> Tokens<'a> {
     fn value(&mut self, depth: usize) -> serde_json::Result<Json<'a>> {
         if depth > DEPTH_MAX {
-            return Err(serde_json::Error::custom(format!("nested more than {DEPTH_MAX} levels deep")));
+            return Err(serde_json::Error::custom(format!(
+                "nested more than {DEPTH_MAX} levels deep"
+            )));
         }
         if self.skip('[') {
             let mut items = Vec::new();
@@ -212,7 +219,11 @@ impl<'a> Tokens<'a> {
 
     fn string(&mut self) -> serde_json::Result<Cow<'a, str>> {
         let token = self.take(string_len(self.0.as_bytes()));
-        if token.contains('\\') { serde_json::from_str(token).map(Cow::Owned) } else { Ok(Cow::Borrowed(token.trim_matches('"'))) }
+        if token.contains('\\') {
+            serde_json::from_str(token).map(Cow::Owned)
+        } else {
+            Ok(Cow::Borrowed(token.trim_matches('"')))
+        }
     }
 
     /// Skips separators, and then `bracket` if it is next.

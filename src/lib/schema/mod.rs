@@ -1,6 +1,8 @@
-//! Avro, Protobuf and JSON Schema behind one interface: parsing, canonical forms, compatibility, and conversion to and from JSON.
+//! Avro, Protobuf and JSON Schema behind one interface: parsing, canonical forms, compatibility,
+//! and conversion to and from JSON.
 //!
-//! The module does no I/O. Schemas and payloads are untrusted, so every operation bounds its depth, time and memory.
+//! The module does no I/O. Schemas and payloads are untrusted, so every operation bounds its depth,
+//! time and memory.
 
 mod avro;
 mod columns;
@@ -44,7 +46,9 @@ impl SchemaType {
 
     /// Parses a `schemaType`, ignoring case.
     pub fn from_name(name: &str) -> Option<SchemaType> {
-        [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json].into_iter().find(|known| known.name().eq_ignore_ascii_case(name))
+        [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json]
+            .into_iter()
+            .find(|known| known.name().eq_ignore_ascii_case(name))
     }
 }
 
@@ -68,7 +72,8 @@ pub struct ResolvedReference {
 pub enum Origin {
     /// It must follow the rules of its language.
     New,
-    /// A registry has accepted it, perhaps under other rules. Faults that leave the meaning of its records clear are tolerated.
+    /// A registry has accepted it, perhaps under other rules. Faults that leave the meaning of its
+    /// records clear are tolerated.
     Registered,
 }
 
@@ -77,7 +82,8 @@ pub enum Origin {
 pub enum CompatibilityPolicy {
     /// A writer may send any property that its schema allows.
     Strict,
-    /// Optional properties may be added and removed, whether or not the schemas allow undeclared ones.
+    /// Optional properties may be added and removed, whether or not the schemas allow undeclared
+    /// ones.
     Lenient,
 }
 
@@ -89,16 +95,28 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// Parses `text`. `references` holds the direct and indirect references, each after those that it depends on.
-    pub fn parse(schema_type: SchemaType, text: &str, references: &[ResolvedReference]) -> Result<Schema, SchemaError> {
+    /// Parses `text`. `references` holds the direct and indirect references, each after those that
+    /// it depends on.
+    pub fn parse(
+        schema_type: SchemaType,
+        text: &str,
+        references: &[ResolvedReference],
+    ) -> Result<Schema, SchemaError> {
         Schema::parse_as(Origin::New, schema_type, text, references)
     }
 
     /// Like [`Schema::parse`], for a schema of any origin.
-    pub fn parse_as(origin: Origin, schema_type: SchemaType, text: &str, references: &[ResolvedReference]) -> Result<Schema, SchemaError> {
+    pub fn parse_as(
+        origin: Origin,
+        schema_type: SchemaType,
+        text: &str,
+        references: &[ResolvedReference],
+    ) -> Result<Schema, SchemaError> {
         let format: Arc<dyn Format> = match schema_type {
             SchemaType::Avro => Arc::new(avro::AvroSchema::parse(text, references, origin)?),
-            SchemaType::Protobuf => Arc::new(protobuf::ProtobufSchema::parse(text, references, origin)?),
+            SchemaType::Protobuf => {
+                Arc::new(protobuf::ProtobufSchema::parse(text, references, origin)?)
+            }
             SchemaType::Json => Arc::new(json_schema::JsonSchema::parse(text, references, origin)?),
         };
         Ok(Schema { schema_type, format })
@@ -119,21 +137,31 @@ impl Schema {
         self.format.normalized()
     }
 
-    /// Returns a key that is equal for schemas that differ only in spelling. It does not cover the schema type.
-    /// For Avro, it covers the referenced types as if they were inlined. For the other languages, it ignores the references.
+    /// Returns a key that is equal for schemas that differ only in spelling. It does not cover the
+    /// schema type.
+    /// For Avro, it covers the referenced types as if they were inlined. For the other languages,
+    /// it ignores the references.
     pub fn identity(&self) -> String {
         self.format.identity()
     }
 
-    /// Returns why this schema cannot read data that was written with `writer`. An empty list means that it can.
+    /// Returns why this schema cannot read data that was written with `writer`. An empty list means
+    /// that it can.
     pub fn incompatibilities(&self, writer: &Schema) -> Vec<Incompatibility> {
         self.incompatibilities_under(CompatibilityPolicy::Strict, writer)
     }
 
     /// Like [`Schema::incompatibilities`], under any policy.
-    pub fn incompatibilities_under(&self, policy: CompatibilityPolicy, writer: &Schema) -> Vec<Incompatibility> {
+    pub fn incompatibilities_under(
+        &self,
+        policy: CompatibilityPolicy,
+        writer: &Schema,
+    ) -> Vec<Incompatibility> {
         self.format.incompatibilities(policy, writer).unwrap_or_else(|| {
-            let message = format!("the reader's schema is {} and the writer's is {}", self.schema_type, writer.schema_type);
+            let message = format!(
+                "the reader's schema is {} and the writer's is {}",
+                self.schema_type, writer.schema_type
+            );
             vec![Incompatibility { kind: "SCHEMA_TYPE_CHANGED", path: "/".to_owned(), message }]
         })
     }
@@ -143,14 +171,20 @@ impl Schema {
         self.format.has_field(name)
     }
 
-    /// Appends `payload`, which has no schema id prefix, to `out` as one line of JSON. An error leaves `out` unchanged.
+    /// Appends `payload`, which has no schema id prefix, to `out` as one line of JSON. An error
+    /// leaves `out` unchanged.
     pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
         let start = out.len();
         self.format.decode(payload, out).inspect_err(|_| out.truncate(start))
     }
 
     /// Appends the payload for one JSON value to `out`. An error leaves `out` unchanged.
-    pub fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+    pub fn encode(
+        &self,
+        json: &[u8],
+        scalars: Scalars,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
         let start = out.len();
         self.format.encode(json, scalars, out).inspect_err(|_| out.truncate(start))
     }
@@ -172,7 +206,8 @@ pub enum Scalars {
     /// Values have their JSON types.
     Typed,
     /// The input is a CSV row as an object of strings, and the schema gives each cell its type.
-    /// An empty cell is null if the field is nullable. A cell for a record, an array or a map holds JSON.
+    /// An empty cell is null if the field is nullable. A cell for a record, an array or a map holds
+    /// JSON.
     CsvCells,
 }
 
@@ -184,7 +219,11 @@ trait Format: Any + Send + Sync {
         self.normalized()
     }
     /// Returns `None` if `writer` is in another language.
-    fn incompatibilities(&self, policy: CompatibilityPolicy, writer: &Schema) -> Option<Vec<Incompatibility>>;
+    fn incompatibilities(
+        &self,
+        policy: CompatibilityPolicy,
+        writer: &Schema,
+    ) -> Option<Vec<Incompatibility>>;
     fn has_field(&self, name: &str) -> bool;
     fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError>;
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError>;

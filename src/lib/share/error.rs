@@ -8,7 +8,9 @@ pub enum ShareError {
     InvalidGroupId,
     #[error("the share group does not exist")]
     GroupNotFound,
-    #[error("the group is not a share group: use another group id, or delete the consumer group first")]
+    #[error(
+        "the group is not a share group: use another group id, or delete the consumer group first"
+    )]
     NotShareGroup,
     #[error("the group has active members: stop them first")]
     NonEmptyGroup,
@@ -22,7 +24,9 @@ pub enum ShareError {
     NoState,
     #[error("the partition has a new leader, or the group's offsets were changed")]
     FencedState,
-    #[error("the member does not hold the record: its lock expired, or it was already acknowledged")]
+    #[error(
+        "the member does not hold the record: its lock expired, or it was already acknowledged"
+    )]
     NotAcquired,
     #[error("the group does not allow lock renewal: see share.renew.acknowledge.enable")]
     RenewalDisabled,
@@ -30,7 +34,10 @@ pub enum ShareError {
     SessionNotFound,
     #[error("the share session epoch is not the expected one")]
     InvalidSessionEpoch,
-    #[error("the broker has too many share sessions (group.share.max.share.sessions), or too many partitions in them")]
+    #[error(
+        "the broker has too many share sessions (group.share.max.share.sessions), or too many \
+         partitions in them"
+    )]
     SessionLimit,
     #[error("this broker is not the group's coordinator")]
     NotCoordinator,

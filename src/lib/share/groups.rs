@@ -1,15 +1,19 @@
 //! The share groups of one coordinator, and their members.
 //!
-//! State changes only by applying records that are in the log, so a failed append needs no rollback. The caller must delay a
-//! successful response until all appended records are committed.
+//! State changes only by applying records that are in the log, so a failed append needs no
+//! rollback. The caller must delay a successful response until all appended records are committed.
 
 use std::collections::BTreeMap;
 
 use super::{PartitionId, ShareError, assignor, validate_member_id};
 use crate::config::share::ShareConfig;
 use crate::types::{Tick, TopicId};
-use crate::wire::api::k76_share_group_heartbeat::{ResponseAssignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
-use crate::wire::share_records::{AssignmentValue, GroupValue, MemberKey, MemberValue, ShareRecord, StateValue};
+use crate::wire::api::k76_share_group_heartbeat::{
+    ResponseAssignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+};
+use crate::wire::share_records::{
+    AssignmentValue, GroupValue, MemberKey, MemberValue, ShareRecord, StateValue,
+};
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
@@ -60,7 +64,9 @@ pub struct Heartbeat<'a> {
 impl Member {
     pub(super) fn partitions(&self, topic_id: TopicId) -> &[i32] {
         let topics = &self.assignment.assigned_partitions;
-        topics.binary_search_by_key(&topic_id, |topic| topic.topic_id).map_or(&[], |at| &topics[at].partitions)
+        topics
+            .binary_search_by_key(&topic_id, |topic| topic.topic_id)
+            .map_or(&[], |at| &topics[at].partitions)
     }
 }
 
@@ -76,8 +82,8 @@ impl ShareGroup {
 }
 
 impl ShareGroups {
-    /// Returns a coordinator without groups. State epochs continue from `log_end`, the end offset of the coordinator's log. Issuing one
-    /// appends a record, so no earlier state epoch is higher.
+    /// Returns a coordinator without groups. State epochs continue from `log_end`, the end offset
+    /// of the coordinator's log. Issuing one appends a record, so no earlier state epoch is higher.
     pub fn new(log_end: i64) -> ShareGroups {
         ShareGroups { groups: BTreeMap::new(), last_state_epoch: log_end, next_expiry: None }
     }
@@ -99,21 +105,32 @@ impl ShareGroups {
         })
     }
 
-    /// Applies a record of the log. After compaction, a group's own record may follow those of its members and partitions.
+    /// Applies a record of the log. After compaction, a group's own record may follow those of its
+    /// members and partitions.
     pub fn apply(&mut self, record: ShareRecord) {
         match record {
-            ShareRecord::Group(group, Some(value)) => self.groups.entry(group).or_default().epoch = value.epoch,
+            ShareRecord::Group(group, Some(value)) => {
+                self.groups.entry(group).or_default().epoch = value.epoch
+            }
             ShareRecord::Group(group, None) => _ = self.groups.remove(&group),
             ShareRecord::Member(key, Some(value)) => self.member(key).metadata = value,
             ShareRecord::Assignment(key, Some(value)) => self.member(key).assignment = value,
             ShareRecord::Member(key, None) | ShareRecord::Assignment(key, None) => {
-                self.groups.entry(key.group_id).and_modify(|group| _ = group.members.remove(&key.member_id));
+                self.groups
+                    .entry(key.group_id)
+                    .and_modify(|group| _ = group.members.remove(&key.member_id));
             }
             ShareRecord::State(key, Some(value)) => {
-                self.groups.entry(key.group_id).or_default().partitions.insert((key.topic_id, key.partition), value);
+                self.groups
+                    .entry(key.group_id)
+                    .or_default()
+                    .partitions
+                    .insert((key.topic_id, key.partition), value);
             }
             ShareRecord::State(key, None) => {
-                self.groups.entry(key.group_id).and_modify(|group| _ = group.partitions.remove(&(key.topic_id, key.partition)));
+                self.groups.entry(key.group_id).and_modify(|group| {
+                    _ = group.partitions.remove(&(key.topic_id, key.partition))
+                });
             }
         }
     }
@@ -127,10 +144,15 @@ impl ShareGroups {
     }
 
     /// Adds, updates or removes a member.
-    pub fn heartbeat(&mut self, env: &mut dyn Environment, heartbeat: Heartbeat<'_>) -> Result<ShareGroupHeartbeatResponse, ShareError> {
+    pub fn heartbeat(
+        &mut self,
+        env: &mut dyn Environment,
+        heartbeat: Heartbeat<'_>,
+    ) -> Result<ShareGroupHeartbeatResponse, ShareError> {
         let request = &heartbeat.request;
         validate_heartbeat(request)?;
-        let key = MemberKey { group_id: request.group_id.clone(), member_id: request.member_id.clone() };
+        let key =
+            MemberKey { group_id: request.group_id.clone(), member_id: request.member_id.clone() };
         let config = env.config(&key.group_id);
         let sent_epoch = request.member_epoch;
         let new_group = ShareGroup::default();
@@ -138,16 +160,29 @@ impl ShareGroups {
             Err(ShareError::GroupNotFound) if sent_epoch == JOIN_EPOCH => &new_group,
             found => found?,
         };
-        let mut response = ShareGroupHeartbeatResponse { member_id: Some(key.member_id.clone()), ..Default::default() };
+        let mut response = ShareGroupHeartbeatResponse {
+            member_id: Some(key.member_id.clone()),
+            ..Default::default()
+        };
         match (group.members.get(&key.member_id).map(|member| &member.assignment), sent_epoch) {
-            (None, JOIN_EPOCH) if group.members.len() >= config.members_max as usize => return Err(ShareError::GroupFull),
+            (None, JOIN_EPOCH) if group.members.len() >= config.members_max as usize => {
+                return Err(ShareError::GroupFull);
+            }
             (_, JOIN_EPOCH) => (),
             (None, _) => return Err(ShareError::UnknownMember),
             (Some(_), LEAVE_EPOCH) => {
-                return self.remove_member(env, key).map(|()| ShareGroupHeartbeatResponse { member_epoch: LEAVE_EPOCH, ..response });
+                return self.remove_member(env, key).map(|()| ShareGroupHeartbeatResponse {
+                    member_epoch: LEAVE_EPOCH,
+                    ..response
+                });
             }
             // The previous epoch means that the last response was lost.
-            (Some(known), _) if sent_epoch == known.member_epoch || sent_epoch == known.previous_member_epoch => (),
+            (Some(known), _)
+                if sent_epoch == known.member_epoch
+                    || sent_epoch == known.previous_member_epoch =>
+            {
+                ()
+            }
             (Some(_), _) => return Err(ShareError::FencedMember),
         }
         let is_full = request.subscribed_topic_names.is_some();
@@ -159,7 +194,9 @@ impl ShareGroups {
         response.member_epoch = member.assignment.member_epoch;
         response.heartbeat_interval_ms = config.heartbeat_interval_ms.cast_signed();
         if is_full || response.member_epoch != sent_epoch {
-            response.assignment = Some(ResponseAssignment { topic_partitions: member.assignment.assigned_partitions.clone() });
+            response.assignment = Some(ResponseAssignment {
+                topic_partitions: member.assignment.assigned_partitions.clone(),
+            });
         }
         Ok(response)
     }
@@ -183,7 +220,10 @@ impl ShareGroups {
                 let deadline = member.seen_at.plus_ms(timeout_ms);
                 // Expired members count too, so that a failed append is retried.
                 earliest = Some(deadline.min(earliest.unwrap_or(deadline)));
-                expired.extend((deadline <= now).then(|| MemberKey { group_id: group_id.clone(), member_id: member_id.clone() }));
+                expired.extend((deadline <= now).then(|| MemberKey {
+                    group_id: group_id.clone(),
+                    member_id: member_id.clone(),
+                }));
             }
         }
         self.next_expiry = earliest.map(|at| at.max(now.plus_ms(EXPIRY_INTERVAL_MS)));
@@ -191,7 +231,11 @@ impl ShareGroups {
         expired
     }
 
-    pub(super) fn write(&mut self, env: &mut dyn Environment, records: Vec<ShareRecord>) -> Result<(), ShareError> {
+    pub(super) fn write(
+        &mut self,
+        env: &mut dyn Environment,
+        records: Vec<ShareRecord>,
+    ) -> Result<(), ShareError> {
         if !records.is_empty() {
             env.append(&records)?;
         }
@@ -207,9 +251,16 @@ impl ShareGroups {
         self.groups.entry(key.group_id).or_default().members.entry(key.member_id).or_default()
     }
 
-    fn remove_member(&mut self, env: &mut dyn Environment, key: MemberKey) -> Result<(), ShareError> {
+    fn remove_member(
+        &mut self,
+        env: &mut dyn Environment,
+        key: MemberKey,
+    ) -> Result<(), ShareError> {
         let group = group_record(&key.group_id, self.find(env, &key.group_id)?.next_epoch());
-        self.write(env, vec![ShareRecord::Assignment(key.clone(), None), ShareRecord::Member(key, None), group])
+        self.write(
+            env,
+            vec![ShareRecord::Assignment(key.clone(), None), ShareRecord::Member(key, None), group],
+        )
     }
 }
 
@@ -224,7 +275,9 @@ fn validate_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareE
         "the rack id must not be empty"
     } else if request.member_epoch < LEAVE_EPOCH {
         "the member epoch must be at least -1"
-    } else if request.member_epoch == JOIN_EPOCH && request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty) {
+    } else if request.member_epoch == JOIN_EPOCH
+        && request.subscribed_topic_names.as_ref().is_none_or(Vec::is_empty)
+    {
         "the first heartbeat must subscribe to a topic"
     } else {
         return validate_member_id(&request.member_id);
@@ -232,11 +285,20 @@ fn validate_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<(), ShareE
     Err(ShareError::Invalid(problem))
 }
 
-/// Returns the records that bring a member up to date. A new member or a changed assignment raises the group epoch.
-fn heartbeat_records(env: &dyn Environment, group: &ShareGroup, key: &MemberKey, heartbeat: Heartbeat<'_>) -> Vec<ShareRecord> {
+/// Returns the records that bring a member up to date. A new member or a changed assignment raises
+/// the group epoch.
+fn heartbeat_records(
+    env: &dyn Environment,
+    group: &ShareGroup,
+    key: &MemberKey,
+    heartbeat: Heartbeat<'_>,
+) -> Vec<ShareRecord> {
     let request = heartbeat.request;
     let known = group.members.get(&key.member_id);
-    let mut topics = request.subscribed_topic_names.or_else(|| Some(known?.metadata.subscribed_topic_names.clone())).unwrap_or_default();
+    let mut topics = request
+        .subscribed_topic_names
+        .or_else(|| Some(known?.metadata.subscribed_topic_names.clone()))
+        .unwrap_or_default();
     topics.sort();
     topics.dedup();
     let assigned_partitions = assignor::assign(&group.members, &key.member_id, &topics, env);
@@ -256,7 +318,12 @@ fn heartbeat_records(env: &dyn Environment, group: &ShareGroup, key: &MemberKey,
         records.push(ShareRecord::Member(key.clone(), Some(metadata)));
     }
     if known.is_none_or(|member| member.assignment.member_epoch != member_epoch) {
-        let assignment = AssignmentValue { member_epoch, previous_member_epoch: request.member_epoch, state: 0, assigned_partitions };
+        let assignment = AssignmentValue {
+            member_epoch,
+            previous_member_epoch: request.member_epoch,
+            state: 0,
+            assigned_partitions,
+        };
         records.push(ShareRecord::Assignment(key.clone(), Some(assignment)));
     }
     records

@@ -1,4 +1,5 @@
-//! Share groups (KIP-932) as deterministic state machines. `README.md` explains how they fit together.
+//! Share groups (KIP-932) as deterministic state machines. `README.md` explains how they fit
+//! together.
 //!
 //! | Type | Runs on | Owns |
 //! |---|---|---|
@@ -28,5 +29,9 @@ pub type PartitionId = (crate::types::TopicId, i32);
 
 /// Checks a member id. Clients generate a UUID, whose longest form has 36 characters.
 pub fn validate_member_id(id: &str) -> Result<(), ShareError> {
-    if id.trim().is_empty() || id.len() > 36 { Err(ShareError::Invalid("the member id must have 1 to 36 characters")) } else { Ok(()) }
+    if id.trim().is_empty() || id.len() > 36 {
+        Err(ShareError::Invalid("the member id must have 1 to 36 characters"))
+    } else {
+        Ok(())
+    }
 }

@@ -1,4 +1,5 @@
-//! Durable share-partition state at the coordinator: loads and stores by partition leaders, and changes by administrators.
+//! Durable share-partition state at the coordinator: loads and stores by partition leaders, and
+//! changes by administrators.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,27 +12,59 @@ use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
 use crate::wire::share_records::{ShareRecord, StateKey, StateValue};
 
 impl ShareGroups {
-    /// Executes a partition leader's request to load or store its state. A load returns the state, with a new state epoch.
-    pub fn execute(&mut self, env: &mut dyn Environment, operation: StateOperation) -> Result<Option<PartitionState>, ShareError> {
-        let StateOperation { group_id, topic_id, partition, leader_epoch, state, supports_dead_letters } = operation;
+    /// Executes a partition leader's request to load or store its state. A load returns the state,
+    /// with a new state epoch.
+    pub fn execute(
+        &mut self,
+        env: &mut dyn Environment,
+        operation: StateOperation,
+    ) -> Result<Option<PartitionState>, ShareError> {
+        let StateOperation {
+            group_id,
+            topic_id,
+            partition,
+            leader_epoch,
+            state,
+            supports_dead_letters,
+        } = operation;
         if !supports_dead_letters && env.config(&group_id).has_dead_letter_topic {
-            // This leader would archive records without writing dead letters. It retries until it is upgraded or replaced.
+            // This leader would archive records without writing dead letters. It retries until it
+            // is upgraded or replaced.
             return Err(ShareError::Unavailable);
         }
         let group = self.get(&group_id).ok_or(ShareError::NoState)?;
         let stored = group.partitions.get(&(topic_id, partition));
-        let record = |state| vec![state_record(&group_id, (topic_id, partition), Some(StateValue { leader_epoch, state }))];
+        let record = |state| {
+            vec![state_record(
+                &group_id,
+                (topic_id, partition),
+                Some(StateValue { leader_epoch, state }),
+            )]
+        };
         if let Some(state) = state {
-            let stored = &stored.filter(|stored| stored.state.state_epoch == state.state_epoch).ok_or(ShareError::FencedState)?.state;
-            if state.sequence > stored.sequence && (state.start_offset, &state.ranges) != (stored.start_offset, &stored.ranges) {
+            let stored = &stored
+                .filter(|stored| stored.state.state_epoch == state.state_epoch)
+                .ok_or(ShareError::FencedState)?
+                .state;
+            if state.sequence > stored.sequence
+                && (state.start_offset, &state.ranges) != (stored.start_offset, &stored.ranges)
+            {
                 self.write(env, record(PartitionState { log_epoch: leader_epoch, ..state }))?;
             }
             return Ok(None);
         }
         let state = match stored {
-            Some(stored) if leader_epoch < stored.leader_epoch => return Err(ShareError::FencedState),
+            Some(stored) if leader_epoch < stored.leader_epoch => {
+                return Err(ShareError::FencedState);
+            }
             Some(stored) => stored.state.clone(),
-            None if group.members.values().any(|member| !member.partitions(topic_id).is_empty()) => PartitionState::default(),
+            None if group
+                .members
+                .values()
+                .any(|member| !member.partitions(topic_id).is_empty()) =>
+            {
+                PartitionState::default()
+            }
             None => return Err(ShareError::NoState),
         };
         let state = PartitionState { state_epoch: self.last_state_epoch + 1, sequence: 0, ..state };
@@ -40,17 +73,26 @@ impl ShareGroups {
         Ok(Some(state))
     }
 
-    /// Sets start offsets and discards all delivery state, creating the group if necessary. A negative offset means none.
-    pub fn alter_offsets(&mut self, env: &mut dyn Environment, id: &str, offsets: &BTreeMap<PartitionId, i64>) -> Result<(), ShareError> {
+    /// Sets start offsets and discards all delivery state, creating the group if necessary. A
+    /// negative offset means none.
+    pub fn alter_offsets(
+        &mut self,
+        env: &mut dyn Environment,
+        id: &str,
+        offsets: &BTreeMap<PartitionId, i64>,
+    ) -> Result<(), ShareError> {
         let group = match self.find_empty(env, id) {
             Err(ShareError::GroupNotFound) => None,
             found => Some(found?),
         };
         let mut records = Vec::from_iter(group.is_none().then(|| group_record(id, 1)));
         for (partition, offset) in offsets {
-            let leader_epoch = group.and_then(|group| group.partitions.get(partition)).map_or(0, |stored| stored.leader_epoch);
+            let leader_epoch = group
+                .and_then(|group| group.partitions.get(partition))
+                .map_or(0, |stored| stored.leader_epoch);
             // No leader has the default state epoch, so this fences the current one.
-            let state = PartitionState { start_offset: (*offset).max(-1), ..PartitionState::default() };
+            let state =
+                PartitionState { start_offset: (*offset).max(-1), ..PartitionState::default() };
             records.push(state_record(id, *partition, Some(StateValue { leader_epoch, state })));
         }
         self.write(env, records)
@@ -63,7 +105,13 @@ impl ShareGroups {
         id: &str,
         topics: &BTreeSet<TopicId>,
     ) -> Result<BTreeSet<TopicId>, ShareError> {
-        let partitions: Vec<_> = self.find_empty(env, id)?.partitions.keys().copied().filter(|(topic, _)| topics.contains(topic)).collect();
+        let partitions: Vec<_> = self
+            .find_empty(env, id)?
+            .partitions
+            .keys()
+            .copied()
+            .filter(|(topic, _)| topics.contains(topic))
+            .collect();
         self.delete_states(env, id, &partitions)?;
         Ok(partitions.into_iter().map(|(topic, _)| topic).collect())
     }
@@ -76,23 +124,42 @@ impl ShareGroups {
     }
 
     /// Deletes every group's state for deleted topics.
-    pub fn delete_topics(&mut self, env: &mut dyn Environment, is_deleted: &dyn Fn(TopicId) -> bool) -> Result<(), ShareError> {
-        let deleted = |group: &ShareGroup| Vec::from_iter(group.partitions.keys().copied().filter(|(topic, _)| is_deleted(*topic)));
+    pub fn delete_topics(
+        &mut self,
+        env: &mut dyn Environment,
+        is_deleted: &dyn Fn(TopicId) -> bool,
+    ) -> Result<(), ShareError> {
+        let deleted = |group: &ShareGroup| {
+            Vec::from_iter(group.partitions.keys().copied().filter(|(topic, _)| is_deleted(*topic)))
+        };
         let found: Vec<_> = self.iter().map(|(id, group)| (id.clone(), deleted(group))).collect();
         found.iter().try_for_each(|(id, partitions)| self.delete_states(env, id, partitions))
     }
 
-    fn delete_states(&mut self, env: &mut dyn Environment, id: &str, partitions: &[PartitionId]) -> Result<(), ShareError> {
+    fn delete_states(
+        &mut self,
+        env: &mut dyn Environment,
+        id: &str,
+        partitions: &[PartitionId],
+    ) -> Result<(), ShareError> {
         let mut chunks = partitions.chunks(TOMBSTONES_PER_APPEND_MAX);
-        chunks.try_for_each(|chunk| self.write(env, chunk.iter().map(|partition| state_record(id, *partition, None)).collect()))
+        chunks.try_for_each(|chunk| {
+            self.write(
+                env,
+                chunk.iter().map(|partition| state_record(id, *partition, None)).collect(),
+            )
+        })
     }
 
     fn find_empty(&self, env: &dyn Environment, id: &str) -> Result<&ShareGroup, ShareError> {
-        Some(self.find(env, id)?).filter(|group| group.members.is_empty()).ok_or(ShareError::NonEmptyGroup)
+        Some(self.find(env, id)?)
+            .filter(|group| group.members.is_empty())
+            .ok_or(ShareError::NonEmptyGroup)
     }
 }
 
-/// Returns the number of offsets below `end_offset` whose delivery is not complete, or `None` if there is no start offset.
+/// Returns the number of offsets below `end_offset` whose delivery is not complete, or `None` if
+/// there is no start offset.
 pub fn lag(state: &PartitionState, end_offset: i64) -> Option<i64> {
     let mut from = Some(state.start_offset).filter(|start| *start >= 0)?;
     let mut lag = end_offset - from;
@@ -125,8 +192,8 @@ pub fn is_archiving(state: &PartitionState) -> bool {
     state.ranges.iter().any(|range| range.dead_letter_cause != 0)
 }
 
-/// Drops the state of offsets from `log_end` on, which is where `state.log_epoch` ends in the leader's log. After an unclean election
-/// or a power loss, new records reuse those offsets.
+/// Drops the state of offsets from `log_end` on, which is where `state.log_epoch` ends in the
+/// leader's log. After an unclean election or a power loss, new records reuse those offsets.
 pub fn truncate(state: &mut PartitionState, log_end: i64) {
     if state.ranges.last().map_or(state.start_offset, |last| last.end_offset) > log_end {
         state.start_offset = state.start_offset.min(log_end);
@@ -135,6 +202,10 @@ pub fn truncate(state: &mut PartitionState, log_end: i64) {
     }
 }
 
-fn state_record(group: &str, (topic_id, partition): PartitionId, value: Option<StateValue>) -> ShareRecord {
+fn state_record(
+    group: &str,
+    (topic_id, partition): PartitionId,
+    value: Option<StateValue>,
+) -> ShareRecord {
     ShareRecord::State(StateKey { group_id: group.to_owned(), topic_id, partition }, value)
 }

@@ -6,7 +6,8 @@
 //!      └────── release ──────┘   └─ reject, or a release at the delivery limit ──► Archiving ── written ┘
 //! ```
 //!
-//! Lock expiry and the end of a share session also release records. A group without a dead-letter topic skips `Archiving`.
+//! Lock expiry and the end of a share session also release records. A group without a dead-letter
+//! topic skips `Archiving`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,10 +23,12 @@ const GAP: i8 = 0;
 const RELEASE: i8 = 2;
 const REJECT: i8 = 3;
 const RENEW: i8 = 4;
-/// How far a large batch may extend the window past `share.partition.max.record.locks`. It bounds the size of a snapshot.
+/// How far a large batch may extend the window past `share.partition.max.record.locks`. It bounds
+/// the size of a snapshot.
 const OVERSHOOT_MAX: i64 = 10_000;
 
-/// A share-partition during one *state epoch*, the fencing token that the coordinator issues each time a leader loads the state.
+/// A share-partition during one *state epoch*, the fencing token that the coordinator issues each
+/// time a leader loads the state.
 pub struct SharePartition {
     window: Window,
     state_epoch: i64,
@@ -37,7 +40,8 @@ pub struct SharePartition {
 pub struct AcquireParams<'a> {
     pub member: &'a Arc<str>,
     pub records_max: i64,
-    /// Whether `records_max` is exact (`record_limit`), or rounded up to the end of a batch (`batch_optimized`).
+    /// Whether `records_max` is exact (`record_limit`), or rounded up to the end of a batch
+    /// (`batch_optimized`).
     pub is_exact: bool,
     pub config: &'a ShareConfig,
 }
@@ -64,11 +68,19 @@ impl SharePartition {
         let mut window = Window::new(state.start_offset);
         for range in &state.ranges {
             window.update(window.end()..range.end_offset, |offsets, delivery| {
-                let cause = [Cause::Rejected, Cause::DeliveryLimit].into_iter().find(|cause| *cause as i8 == range.dead_letter_cause);
+                let cause = [Cause::Rejected, Cause::DeliveryLimit]
+                    .into_iter()
+                    .find(|cause| *cause as i8 == range.dead_letter_cause);
                 *delivery = match (range.delivery_count, cause) {
                     (..0, _) => Delivery::COMPLETE,
-                    (count, Some(cause)) => Delivery { status: Status::Archiving(cause), count, batch_len: 0 },
-                    (count, None) => Delivery { status: Status::Available, count, batch_len: offsets.end - offsets.start },
+                    (count, Some(cause)) => {
+                        Delivery { status: Status::Archiving(cause), count, batch_len: 0 }
+                    }
+                    (count, None) => Delivery {
+                        status: Status::Available,
+                        count,
+                        batch_len: offsets.end - offsets.start,
+                    },
                 };
             });
         }
@@ -80,12 +92,14 @@ impl SharePartition {
         self.sequence
     }
 
-    /// Marks the state as changed, so that it is stored again. That store fails if this state epoch was fenced.
+    /// Marks the state as changed, so that it is stored again. That store fails if this state epoch
+    /// was fenced.
     pub fn touch(&mut self) {
         self.sequence += 1;
     }
 
-    /// Returns the state to store. Locks are not durable, and a delivery counts only once it has ended.
+    /// Returns the state to store. Locks are not durable, and a delivery counts only once it has
+    /// ended.
     pub fn snapshot(&self) -> PartitionState {
         let mut ranges: Vec<StateRange> = Vec::new();
         for run in self.window.runs() {
@@ -95,8 +109,14 @@ impl SharePartition {
                 Status::Archiving(cause) => (run.delivery.count, cause as i8),
                 Status::Complete => (-1, 0),
             };
-            ranges.pop_if(|last| (last.delivery_count, last.dead_letter_cause) == (delivery_count, dead_letter_cause));
-            ranges.push(StateRange { end_offset: run.offsets.end, delivery_count, dead_letter_cause });
+            ranges.pop_if(|last| {
+                (last.delivery_count, last.dead_letter_cause) == (delivery_count, dead_letter_cause)
+            });
+            ranges.push(StateRange {
+                end_offset: run.offsets.end,
+                delivery_count,
+                dead_letter_cause,
+            });
         }
         ranges.pop_if(|last| last.delivery_count == 0);
         PartitionState {
@@ -108,33 +128,49 @@ impl SharePartition {
         }
     }
 
-    /// Plans an acquisition, lowest offsets first. Returns `None` if the window is full and nothing in it is available.
+    /// Plans an acquisition, lowest offsets first. Returns `None` if the window is full and nothing
+    /// in it is available.
     pub fn plan(&self, params: &AcquireParams<'_>) -> Option<ReadPlan> {
         let end = self.window.end();
         let limit = self.window.start().saturating_add(params.config.locks_max.into());
-        let available = self.window.runs().iter().filter(|run| run.delivery.status == Status::Available);
-        let candidates = available.map(|run| (run.offsets.clone(), throttled_len(&run.delivery, params.config)));
+        let available =
+            self.window.runs().iter().filter(|run| run.delivery.status == Status::Available);
+        let candidates =
+            available.map(|run| (run.offsets.clone(), throttled_len(&run.delivery, params.config)));
         let mut end_max = if end < limit { limit.saturating_add(OVERSHOOT_MAX) } else { end };
         let mut planned = None::<Range<i64>>;
         let mut left = params.records_max;
-        for (offsets, throttled_len) in candidates.chain((end < limit).then_some((end..limit, None))) {
+        for (offsets, throttled_len) in
+            candidates.chain((end < limit).then_some((end..limit, None)))
+        {
             if let Some(len) = throttled_len {
-                // Records near the delivery limit (see `throttled_len`) never share an acquisition with others.
-                end_max = if planned.is_some() { offsets.start } else { offsets.end.min(offsets.start + len) };
+                // Records near the delivery limit (see `throttled_len`) never share an acquisition
+                // with others.
+                end_max = if planned.is_some() {
+                    offsets.start
+                } else {
+                    offsets.end.min(offsets.start + len)
+                };
             }
             let len = left.min(offsets.end.min(end_max) - offsets.start);
             if len > 0 {
-                planned = Some(planned.map_or(offsets.start, |planned| planned.start)..offsets.start + len);
+                planned = Some(
+                    planned.map_or(offsets.start, |planned| planned.start)..offsets.start + len,
+                );
                 left -= len;
             }
             if throttled_len.is_some() {
                 break;
             }
         }
-        planned.map(|offsets| ReadPlan { end_max: if params.is_exact { offsets.end } else { end_max }, offsets })
+        planned.map(|offsets| ReadPlan {
+            end_max: if params.is_exact { offsets.end } else { end_max },
+            offsets,
+        })
     }
 
-    /// Locks the available records among the batches that were `read` for `plan`, and archives the `aborted` ones.
+    /// Locks the available records among the batches that were `read` for `plan`, and archives the
+    /// `aborted` ones.
     /// If it acquires nothing it has archived something, so the caller should plan again.
     pub fn acquire(
         &mut self,
@@ -160,13 +196,18 @@ impl SharePartition {
             }
             delivery.count = delivery.count.saturating_add(1);
             delivery.status = lock(now, params.member, params.config);
-            acquired.push(AcquiredRecords { first_offset: offsets.start, last_offset: offsets.end - 1, delivery_count: delivery.count });
+            acquired.push(AcquiredRecords {
+                first_offset: offsets.start,
+                last_offset: offsets.end - 1,
+                delivery_count: delivery.count,
+            });
         });
         self.window.compact();
         acquired
     }
 
-    /// Archives the available records among `offsets`, for example those below the log start offset. Locks stay valid.
+    /// Archives the available records among `offsets`, for example those below the log start
+    /// offset. Locks stay valid.
     pub fn archive(&mut self, offsets: Range<i64>) {
         self.window.update(offsets, |_, delivery| {
             if delivery.status == Status::Available {
@@ -181,23 +222,33 @@ impl SharePartition {
     pub fn dead_letters(&self) -> Vec<DeadLetters> {
         let waiting = self.window.runs().iter().filter_map(|run| {
             let Status::Archiving(cause) = run.delivery.status else { return None };
-            Some(DeadLetters { offsets: run.offsets.clone(), delivery_count: run.delivery.count, cause })
+            Some(DeadLetters {
+                offsets: run.offsets.clone(),
+                delivery_count: run.delivery.count,
+                cause,
+            })
         });
         waiting.collect()
     }
 
-    /// Archives the offsets below `end` in `written`, which is an earlier result of [`SharePartition::dead_letters`].
+    /// Archives the offsets below `end` in `written`, which is an earlier result of
+    /// [`SharePartition::dead_letters`].
     pub fn archive_dead_letters(&mut self, written: &[DeadLetters], end: i64) {
         for letters in written {
-            self.window.update(letters.offsets.start..letters.offsets.end.min(end), |_, delivery| *delivery = Delivery::COMPLETE);
+            self.window
+                .update(letters.offsets.start..letters.offsets.end.min(end), |_, delivery| {
+                    *delivery = Delivery::COMPLETE
+                });
         }
         self.sequence += 1;
         self.window.compact();
     }
 
-    /// Applies all of the batches or none. They must have passed [`validate_acknowledgements`]. Offsets below the start are ignored.
+    /// Applies all of the batches or none. They must have passed [`validate_acknowledgements`].
+    /// Offsets below the start are ignored.
     ///
-    /// Returns the sequence that must be stored before the response is sent. Renewals need none, because locks are not durable.
+    /// Returns the sequence that must be stored before the response is sent. Renewals need none,
+    /// because locks are not durable.
     pub fn acknowledge(
         &mut self,
         now: Tick,
@@ -205,18 +256,24 @@ impl SharePartition {
         batches: &[AcknowledgementBatch],
         config: &ShareConfig,
     ) -> Result<i64, ShareError> {
-        let only_renews = batches.iter().flat_map(|batch| &batch.acknowledge_types).all(|kind| *kind == RENEW);
+        let only_renews =
+            batches.iter().flat_map(|batch| &batch.acknowledge_types).all(|kind| *kind == RENEW);
         let start = self.window.start();
         let mut previous_last = -1;
         let batches = batches.iter().filter(|batch| batch.last_offset >= start);
         for batch in batches.clone() {
             // Kafka reports offsets past the window as INVALID_REQUEST, unless the window is empty.
             if batch.last_offset >= self.window.end() && !self.window.runs().is_empty() {
-                return Err(ShareError::Invalid("the acknowledgement includes offsets that were not acquired from this leader"));
+                return Err(ShareError::Invalid(
+                    "the acknowledgement includes offsets that were not acquired from this leader",
+                ));
             }
             let is_held = batch.last_offset < self.window.end()
                 && batch.first_offset > previous_last
-                && self.window.overlapping(batch.first_offset..batch.last_offset + 1).all(|run| is_held_by(&run.delivery.status, member));
+                && self
+                    .window
+                    .overlapping(batch.first_offset..batch.last_offset + 1)
+                    .all(|run| is_held_by(&run.delivery.status, member));
             if !is_held {
                 return Err(ShareError::NotAcquired);
             }
@@ -228,7 +285,11 @@ impl SharePartition {
         for batch in batches {
             let mut first = batch.first_offset;
             for same in batch.acknowledge_types.chunk_by(i8::eq) {
-                let end = if batch.acknowledge_types.len() == 1 { batch.last_offset + 1 } else { first + same.len() as i64 };
+                let end = if batch.acknowledge_types.len() == 1 {
+                    batch.last_offset + 1
+                } else {
+                    first + same.len() as i64
+                };
                 self.window.update(first..end, |_, delivery| match same[0] {
                     RENEW => delivery.status = lock(now, member, config),
                     RELEASE => release(delivery, config),
@@ -271,8 +332,12 @@ impl SharePartition {
     }
 }
 
-/// Checks the form of one partition's acknowledgements. `is_renewal` is the request's `IsRenewAck` flag.
-pub fn validate_acknowledgements(batches: &[AcknowledgementBatch], is_renewal: bool) -> Result<(), ShareError> {
+/// Checks the form of one partition's acknowledgements. `is_renewal` is the request's `IsRenewAck`
+/// flag.
+pub fn validate_acknowledgements(
+    batches: &[AcknowledgementBatch],
+    is_renewal: bool,
+) -> Result<(), ShareError> {
     let mut previous_last = 0;
     for AcknowledgementBatch { first_offset, last_offset, acknowledge_types: types } in batches {
         let problem = if *first_offset < previous_last || last_offset < first_offset {
@@ -292,11 +357,17 @@ pub fn validate_acknowledgements(batches: &[AcknowledgementBatch], is_renewal: b
     Ok(())
 }
 
-/// From half the delivery limit on, each attempt delivers half as many records together, and the last attempt only one. A record that
-/// crashes its consumer then cannot take its neighbours to the limit.
+/// From half the delivery limit on, each attempt delivers half as many records together, and the
+/// last attempt only one. A record that crashes its consumer then cannot take its neighbours to the
+/// limit.
 fn throttled_len(delivery: &Delivery, config: &ShareConfig) -> Option<i64> {
-    let halvings = u32::try_from(delivery.count - ((config.deliveries_max + 1) / 2).max(2)).ok()? + 1;
-    Some(if delivery.count >= config.deliveries_max - 1 { 1 } else { delivery.batch_len.unbounded_shr(halvings).max(1) })
+    let halvings =
+        u32::try_from(delivery.count - ((config.deliveries_max + 1) / 2).max(2)).ok()? + 1;
+    Some(if delivery.count >= config.deliveries_max - 1 {
+        1
+    } else {
+        delivery.batch_len.unbounded_shr(halvings).max(1)
+    })
 }
 
 fn lock(now: Tick, member: &Arc<str>, config: &ShareConfig) -> Status {

@@ -1,4 +1,5 @@
-//! The share sessions of one broker. A session ends with the connection that opened it, and is never evicted.
+//! The share sessions of one broker. A session ends with the connection that opened it, and is
+//! never evicted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,8 @@ pub const OPEN_EPOCH: i32 = 0;
 pub const CLOSE_EPOCH: i32 = -1;
 /// The limit on partitions in all sessions together.
 const PARTITIONS_MAX: usize = 1_000_000;
-/// How many more partitions than the cluster a session may have. Unknown ones are kept, because this broker's metadata may lag.
+/// How many more partitions than the cluster a session may have. Unknown ones are kept, because
+/// this broker's metadata may lag.
 const UNKNOWN_PARTITIONS_MAX: usize = 500;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,14 +57,19 @@ impl ShareSessions {
     ) -> Result<BTreeSet<PartitionId>, ShareError> {
         let SessionUpdate { epoch, connection, mut added, forgotten } = update;
         match (self.sessions.get(key), epoch) {
-            (None, OPEN_EPOCH) if self.sessions.len() >= sessions_max => return Err(ShareError::SessionLimit),
+            (None, OPEN_EPOCH) if self.sessions.len() >= sessions_max => {
+                return Err(ShareError::SessionLimit);
+            }
             (_, OPEN_EPOCH) | (Some(_), CLOSE_EPOCH) => (),
             (None, _) => return Err(ShareError::SessionNotFound),
-            (Some(session), _) if session.next_epoch != epoch => return Err(ShareError::InvalidSessionEpoch),
+            (Some(session), _) if session.next_epoch != epoch => {
+                return Err(ShareError::InvalidSessionEpoch);
+            }
             (Some(session), _) => added.retain(|partition| !session.partitions.contains(partition)),
         }
         if matches!(epoch, OPEN_EPOCH | CLOSE_EPOCH) {
-            self.partitions_count -= self.sessions.remove(key).map_or(0, |session| session.partitions.len());
+            self.partitions_count -=
+                self.sessions.remove(key).map_or(0, |session| session.partitions.len());
         }
         if epoch == CLOSE_EPOCH {
             return Ok(BTreeSet::new());
@@ -71,29 +78,42 @@ impl ShareSessions {
         let excess = (kept + added.len()).saturating_sub(UNKNOWN_PARTITIONS_MAX);
         if !added.is_empty() && excess > 0 && excess > cluster_partitions() {
             // The client then opens a new session, which omits any deleted partitions.
-            return Err(if epoch == OPEN_EPOCH { ShareError::SessionLimit } else { ShareError::InvalidSessionEpoch });
+            return Err(if epoch == OPEN_EPOCH {
+                ShareError::SessionLimit
+            } else {
+                ShareError::InvalidSessionEpoch
+            });
         }
         if self.partitions_count + added.len() > PARTITIONS_MAX {
             return Err(ShareError::SessionLimit);
         }
-        let session = self.sessions.entry(key.clone()).or_insert_with(|| Session { connection, ..Session::default() });
+        let session = self
+            .sessions
+            .entry(key.clone())
+            .or_insert_with(|| Session { connection, ..Session::default() });
         session.next_epoch = epoch.checked_add(1).unwrap_or(1);
         session.partitions.extend(&added);
         self.partitions_count += added.len();
-        self.partitions_count -= forgotten.iter().filter(|partition| session.partitions.remove(partition)).count();
+        self.partitions_count -=
+            forgotten.iter().filter(|partition| session.partitions.remove(partition)).count();
         Ok(added)
     }
 
     /// Returns a session's partitions without affecting their order.
     pub fn partitions(&self, key: &SessionKey) -> Vec<PartitionId> {
-        self.sessions.get(key).map(|session| Vec::from_iter(session.partitions.iter().copied())).unwrap_or_default()
+        self.sessions
+            .get(key)
+            .map(|session| Vec::from_iter(session.partitions.iter().copied()))
+            .unwrap_or_default()
     }
 
-    /// Returns a session's partitions. Each call rotates the order by one, so that a busy partition cannot starve the others.
+    /// Returns a session's partitions. Each call rotates the order by one, so that a busy partition
+    /// cannot starve the others.
     pub fn fetch_order(&mut self, key: &SessionKey) -> Vec<PartitionId> {
         let Some(session) = self.sessions.get_mut(key) else { return Vec::new() };
         let mut partitions = Vec::from_iter(session.partitions.iter().copied());
-        partitions.rotate_left(session.fetches_count.checked_rem(session.partitions.len()).unwrap_or(0));
+        partitions
+            .rotate_left(session.fetches_count.checked_rem(session.partitions.len()).unwrap_or(0));
         session.fetches_count = session.fetches_count.wrapping_add(1);
         partitions
     }
@@ -101,6 +121,9 @@ impl ShareSessions {
     /// Closes the sessions that a connection opened, and returns them.
     pub fn disconnect(&mut self, connection: u64) -> Vec<SessionKey> {
         let closed = self.sessions.extract_if(.., |_, session| session.connection == connection);
-        closed.inspect(|(_, session)| self.partitions_count -= session.partitions.len()).map(|(key, _)| key).collect()
+        closed
+            .inspect(|(_, session)| self.partitions_count -= session.partitions.len())
+            .map(|(key, _)| key)
+            .collect()
     }
 }

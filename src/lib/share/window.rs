@@ -1,4 +1,5 @@
-//! The in-flight window of a share-partition: the delivery state of consecutive offsets, run-length encoded.
+//! The in-flight window of a share-partition: the delivery state of consecutive offsets, run-length
+//! encoded.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -71,11 +72,18 @@ impl Window {
     }
 
     pub fn overlapping(&self, offsets: Range<i64>) -> impl Iterator<Item = &Run> {
-        self.runs[self.index_of(offsets.start)..].iter().take_while(move |run| run.offsets.start < offsets.end)
+        self.runs[self.index_of(offsets.start)..]
+            .iter()
+            .take_while(move |run| run.offsets.start < offsets.end)
     }
 
-    /// Calls `change` for each run within `offsets`, after growing the window and splitting runs as needed.
-    pub fn update(&mut self, offsets: Range<i64>, mut change: impl FnMut(&Range<i64>, &mut Delivery)) {
+    /// Calls `change` for each run within `offsets`, after growing the window and splitting runs as
+    /// needed.
+    pub fn update(
+        &mut self,
+        offsets: Range<i64>,
+        mut change: impl FnMut(&Range<i64>, &mut Delivery),
+    ) {
         let offsets = offsets.start.max(self.start)..offsets.end;
         if offsets.is_empty() {
             return;
@@ -87,7 +95,8 @@ impl Window {
         self.runs[indexes].iter_mut().for_each(|run| change(&run.offsets, &mut run.delivery));
     }
 
-    /// Merges equal neighbours and advances the start past complete offsets. Call it after a series of updates.
+    /// Merges equal neighbours and advances the start past complete offsets. Call it after a series
+    /// of updates.
     pub fn compact(&mut self) {
         self.runs.dedup_by(|next, run| {
             let is_equal = next.delivery == run.delivery;
@@ -108,7 +117,9 @@ impl Window {
     /// Makes `offset` a run boundary, and returns the number of runs before it.
     fn split_at(&mut self, offset: i64) -> usize {
         let index = self.index_of(offset);
-        let Some(run) = self.runs.get_mut(index).filter(|run| run.offsets.start < offset) else { return index };
+        let Some(run) = self.runs.get_mut(index).filter(|run| run.offsets.start < offset) else {
+            return index;
+        };
         let rest = Run { offsets: offset..run.offsets.end, delivery: run.delivery.clone() };
         run.offsets.end = offset;
         self.runs.insert(index + 1, rest);

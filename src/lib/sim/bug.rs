@@ -3,7 +3,8 @@
 use super::report::Invariant;
 use crate::partition::planted::DriverBug;
 
-/// A deliberate bug. The first two variants are in production code, the others in the simulated broker.
+/// A deliberate bug. The first two variants are in production code, the others in the simulated
+/// broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
     /// A bug in the partition driver.
@@ -38,7 +39,8 @@ pub enum Bug {
     AcceptConfirmedEarly,
 }
 
-/// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a search; the test prints the new one.
+/// Each bug, the invariant that it must violate, and a seed to try first. A stale seed only costs a
+/// search; the test prints the new one.
 pub const PLANTED: &[(Bug, Invariant, u64)] = &[
     (Bug::Driver(DriverBug::DivergenceIgnored), Invariant::LogMatching, 3),
     (Bug::Driver(DriverBug::ReadPastHighWatermark), Invariant::CommittedReads, 0),

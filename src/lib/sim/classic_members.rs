@@ -1,4 +1,5 @@
-//! Simulated members of the classic group. They join, assign partitions, commit offsets, crash and restart.
+//! Simulated members of the classic group. They join, assign partitions, commit offsets, crash and
+//! restart.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use super::groups::{CLASSIC_GROUP, GroupRequest, GroupResponse, SHARED_PARTITION
 use super::node::Message;
 use crate::group::{Generation, GroupError, JoinReply, MemberId, Reply};
 
-/// A member's request timeout. A request that is delayed for longer is dropped, because its connection is closed.
+/// A member's request timeout. A request that is delayed for longer is dropped, because its
+/// connection is closed.
 pub const REQUEST_TIMEOUT_MS: u64 = 300;
 /// The timeout of a join, which waits for the other members.
 const JOIN_TIMEOUT_MS: u64 = 1_200;
@@ -36,19 +38,34 @@ pub struct ClassicMember {
 
 impl ClassicMember {
     pub fn new(id: i32) -> ClassicMember {
-        ClassicMember { id, member: None, state: State::Out, node: None, call: 0, in_flight: None, next_at: 0 }
+        ClassicMember {
+            id,
+            member: None,
+            state: State::Out,
+            node: None,
+            call: 0,
+            in_flight: None,
+            next_at: 0,
+        }
     }
 
     /// Returns its generation and partitions while it is consuming.
     pub fn assignment(&self) -> Option<(Generation, Vec<i32>)> {
         match &self.state {
-            State::Reading(generation, positions) => Some((*generation, positions.keys().copied().collect())),
+            State::Reading(generation, positions) => {
+                Some((*generation, positions.keys().copied().collect()))
+            }
             State::Out | State::Joined(_) | State::Assigned(..) => None,
         }
     }
 
     /// Returns its next request, and the coordinator if it knows one.
-    pub fn poll(&mut self, now: u64, is_recovering: bool, random: &mut fastrand::Rng) -> Option<(Option<i32>, Message)> {
+    pub fn poll(
+        &mut self,
+        now: u64,
+        is_recovering: bool,
+        random: &mut fastrand::Rng,
+    ) -> Option<(Option<i32>, Message)> {
         if let Some((_, until)) = &self.in_flight {
             if now < *until {
                 return None;
@@ -73,9 +90,15 @@ impl ClassicMember {
             (State::Joined(joined), _) => GroupRequest::Sync {
                 member: joined.member.clone(),
                 generation: joined.generation,
-                assignments: if joined.leader.as_ref() == Some(&joined.member) { assign_round_robin(joined) } else { Vec::new() },
+                assignments: if joined.leader.as_ref() == Some(&joined.member) {
+                    assign_round_robin(joined)
+                } else {
+                    Vec::new()
+                },
             },
-            (State::Assigned(_, partitions), _) => GroupRequest::FetchOffsets { group: CLASSIC_GROUP, partitions: partitions.clone() },
+            (State::Assigned(_, partitions), _) => {
+                GroupRequest::FetchOffsets { group: CLASSIC_GROUP, partitions: partitions.clone() }
+            }
             (State::Reading(generation, positions), Some(member)) => match random.u32(0..20) {
                 0 if !is_recovering => {
                     self.next_at = now + random.u64(0..400);
@@ -83,19 +106,35 @@ impl ClassicMember {
                 }
                 1..12 if !is_recovering && !positions.is_empty() => {
                     positions.values_mut().for_each(|at| *at += random.i64(0..5));
-                    GroupRequest::Commit { member, generation: *generation, offsets: positions.iter().map(|(p, at)| (*p, *at)).collect() }
+                    GroupRequest::Commit {
+                        member,
+                        generation: *generation,
+                        offsets: positions.iter().map(|(p, at)| (*p, *at)).collect(),
+                    }
                 }
                 _ => GroupRequest::Heartbeat { member, generation: *generation },
             },
             (State::Reading(..), None) => unreachable!("a consuming member has an id"),
         };
         self.call += 1;
-        self.in_flight =
-            Some((request.clone(), now + if matches!(request, GroupRequest::Join { .. }) { JOIN_TIMEOUT_MS } else { REQUEST_TIMEOUT_MS }));
+        self.in_flight = Some((
+            request.clone(),
+            now + if matches!(request, GroupRequest::Join { .. }) {
+                JOIN_TIMEOUT_MS
+            } else {
+                REQUEST_TIMEOUT_MS
+            },
+        ));
         Some((self.node, Message::Group { call: self.call, request }))
     }
 
-    pub fn receive(&mut self, from: i32, call: u64, response: Option<GroupResponse>, checks: &mut Checks) {
+    pub fn receive(
+        &mut self,
+        from: i32,
+        call: u64,
+        response: Option<GroupResponse>,
+        checks: &mut Checks,
+    ) {
         if call != self.call {
             return;
         }
@@ -103,28 +142,46 @@ impl ClassicMember {
         self.node = response.is_some().then_some(from);
         let Some(response) = response else { return };
         match (request, response) {
-            (GroupRequest::Join { .. }, GroupResponse::Reply(Reply::Join(result))) => match result {
-                Ok(joined) => {
-                    self.member = Some(joined.member.clone());
-                    self.state = State::Joined(Box::new(joined));
+            (GroupRequest::Join { .. }, GroupResponse::Reply(Reply::Join(result))) => {
+                match result {
+                    Ok(joined) => {
+                        self.member = Some(joined.member.clone());
+                        self.state = State::Joined(Box::new(joined));
+                    }
+                    Err(rejected) if rejected.error == GroupError::MemberIdRequired => {
+                        self.member = rejected.member
+                    }
+                    Err(rejected) => self.handle_error(rejected.error),
                 }
-                Err(rejected) if rejected.error == GroupError::MemberIdRequired => self.member = rejected.member,
-                Err(rejected) => self.handle_error(rejected.error),
-            },
-            (GroupRequest::Sync { member, generation, .. }, GroupResponse::Reply(Reply::Sync(result))) => match result {
+            }
+            (
+                GroupRequest::Sync { member, generation, .. },
+                GroupResponse::Reply(Reply::Sync(result)),
+            ) => match result {
                 Ok(synced) => {
-                    let partitions: Vec<i32> = synced.assignment.iter().map(|partition| i32::from(*partition)).collect();
-                    partitions.iter().for_each(|partition| checks.check_owner(*partition, generation.get(), member.as_str()));
+                    let partitions: Vec<i32> =
+                        synced.assignment.iter().map(|partition| i32::from(*partition)).collect();
+                    partitions.iter().for_each(|partition| {
+                        checks.check_owner(*partition, generation.get(), member.as_str())
+                    });
                     self.state = State::Assigned(generation, partitions);
                 }
                 Err(error) => self.handle_error(error),
             },
             (GroupRequest::FetchOffsets { .. }, GroupResponse::Offsets(positions)) => {
                 let State::Assigned(generation, _) = self.state else { return };
-                self.state = State::Reading(generation, positions.into_iter().map(|(at, offset)| (at, offset.max(0))).collect());
+                self.state = State::Reading(
+                    generation,
+                    positions.into_iter().map(|(at, offset)| (at, offset.max(0))).collect(),
+                );
             }
-            (GroupRequest::Heartbeat { .. }, GroupResponse::Reply(Reply::Heartbeat(Err(error)))) => self.handle_error(error),
-            (GroupRequest::Commit { .. }, GroupResponse::Reply(Reply::Commit(Err(error)))) => self.handle_error(error),
+            (
+                GroupRequest::Heartbeat { .. },
+                GroupResponse::Reply(Reply::Heartbeat(Err(error))),
+            ) => self.handle_error(error),
+            (GroupRequest::Commit { .. }, GroupResponse::Reply(Reply::Commit(Err(error)))) => {
+                self.handle_error(error)
+            }
             (GroupRequest::Leave { .. }, _) => (self.member, self.state) = (None, State::Out),
             _ => (),
         }
@@ -146,5 +203,8 @@ fn assign_round_robin(joined: &JoinReply) -> Vec<(MemberId, Bytes)> {
     for (partition, member) in (0..SHARED_PARTITIONS).zip(joined.members.iter().cycle()) {
         assignments.entry(&member.id).or_default().push(u8::try_from(partition).expect("few"));
     }
-    assignments.into_iter().map(|(member, partitions)| (member.clone(), partitions.into())).collect()
+    assignments
+        .into_iter()
+        .map(|(member, partitions)| (member.clone(), partitions.into()))
+        .collect()
 }

@@ -14,7 +14,8 @@ use crate::wire::records::{BatchBuilder, BatchOptions, Header, ProducerStamp, sp
 /// A partition, and a message for its leader.
 pub type Outgoing = (i32, Message);
 
-/// The maximum distance from the oldest to the newest in-flight batch of an idempotent producer. Leaders remember that many (KIP-98).
+/// The maximum distance from the oldest to the newest in-flight batch of an idempotent producer.
+/// Leaders remember that many (KIP-98).
 const IN_FLIGHT_MAX: u64 = 5;
 
 /// Makes a batch large enough for the log to buffer it.
@@ -74,25 +75,43 @@ impl Producer {
 
     /// Returns the first offset that must not be deleted for this producer's sake.
     ///
-    /// Detecting a duplicate needs the batch before it, and a replica that starts from the new log start offset has no older producer
-    /// state.
+    /// Detecting a duplicate needs the batch before it, and a replica that starts from the new log
+    /// start offset has no older producer state.
     pub fn retention_floor(&self, partition: i32) -> Option<Offset> {
-        if self.idempotent && self.partition == partition { Some(self.last_contiguous_ack.unwrap_or(Offset::ZERO)) } else { None }
+        if self.idempotent && self.partition == partition {
+            Some(self.last_contiguous_ack.unwrap_or(Offset::ZERO))
+        } else {
+            None
+        }
     }
 
-    /// Sends new batches. Resends a batch that failed or timed out, followed by all later ones in order.
+    /// Sends new batches. Resends a batch that failed or timed out, followed by all later ones in
+    /// order.
     pub fn poll(&mut self, now: u64, may_begin: bool, random: &mut fastrand::Rng) -> Vec<Outgoing> {
-        // As in Kafka, a leader accepts any first sequence number from an unknown producer, so the first batch is sent alone.
+        // As in Kafka, a leader accepts any first sequence number from an unknown producer, so the
+        // first batch is sent alone.
         let in_flight_max = if self.idempotent && self.has_ack { IN_FLIGHT_MAX } else { 1 };
-        let has_capacity =
-            |producer: &Producer| producer.pending.front().is_none_or(|oldest| producer.batches_count < oldest.number + in_flight_max);
+        let has_capacity = |producer: &Producer| {
+            producer
+                .pending
+                .front()
+                .is_none_or(|oldest| producer.batches_count < oldest.number + in_flight_max)
+        };
         while has_capacity(self) && may_begin && self.next_at <= now {
             let pending = self.batch(random);
             self.pending.push_back(pending);
             // Sometimes send several batches at once.
-            self.next_at = if self.idempotent && random.u32(0..3) == 0 { now } else { now + random.u64(1..40) };
+            self.next_at = if self.idempotent && random.u32(0..3) == 0 {
+                now
+            } else {
+                now + random.u64(1..40)
+            };
         }
-        let first = self.pending.iter().position(|pending| pending.retry_at <= now).unwrap_or(self.pending.len());
+        let first = self
+            .pending
+            .iter()
+            .position(|pending| pending.retry_at <= now)
+            .unwrap_or(self.pending.len());
         let retry_at = now + random.u64(100..500);
         let mut outgoing = Vec::new();
         for pending in self.pending.range_mut(first..) {
@@ -102,7 +121,10 @@ impl Producer {
             let partition = self.partition;
             let acks = self.acks;
             self.next_call += 1;
-            outgoing.push((partition, Message::Produce { call, partition, bytes: pending.bytes.clone(), acks }));
+            outgoing.push((
+                partition,
+                Message::Produce { call, partition, bytes: pending.bytes.clone(), acks },
+            ));
         }
         if self.acks == Acks::None {
             self.pending.clear();
@@ -113,20 +135,31 @@ impl Producer {
     fn batch(&mut self, random: &mut fastrand::Rng) -> Pending {
         let count = random.u64(1..4);
         let padding = " ".repeat(random.usize(0..40));
-        let values: Vec<Vec<u8>> = (0..count).map(|n| format!("{} {}{padding}", self.id, self.next_number + n).into_bytes()).collect();
+        let values: Vec<Vec<u8>> = (0..count)
+            .map(|n| format!("{} {}{padding}", self.id, self.next_number + n).into_bytes())
+            .collect();
         let mut builder = BatchBuilder::new(BatchOptions::default());
         if self.idempotent {
-            builder.set_producer(ProducerStamp { id: i64::from(self.id), epoch: 0, base_sequence: self.sequence });
+            builder.set_producer(ProducerStamp {
+                id: i64::from(self.id),
+                epoch: 0,
+                base_sequence: self.sequence,
+            });
         }
         let mut headers = if random.u32(0..40) == 0 { PADDING } else { &[] };
         for value in &values {
             if self.partition == KEYED_PARTITION {
-                // The keys in use keep changing, so that later writes do not hide a lost value or tombstone.
+                // The keys in use keep changing, so that later writes do not hide a lost value or
+                // tombstone.
                 let key = (self.next_number / 4 + random.u64(0..6)).to_be_bytes();
                 let is_tombstone = random.u32(0..3) == 0;
-                builder.append(1, Some(&key), (!is_tombstone).then_some(value.as_slice()), &[]).expect("it fits");
+                builder
+                    .append(1, Some(&key), (!is_tombstone).then_some(value.as_slice()), &[])
+                    .expect("it fits");
             } else {
-                builder.append(1, None, Some(value), std::mem::take(&mut headers)).expect("it fits");
+                builder
+                    .append(1, None, Some(value), std::mem::take(&mut headers))
+                    .expect("it fits");
             }
         }
         self.next_number += count;
@@ -136,8 +169,17 @@ impl Producer {
         Pending { number, calls: Vec::new(), bytes: builder.finish().into(), values, retry_at: 0 }
     }
 
-    pub fn receive(&mut self, now: u64, call: u64, first: Option<Offset>, random: &mut fastrand::Rng, checks: &mut Checks) {
-        let Some(at) = self.pending.iter().position(|pending| pending.calls.contains(&call)) else { return };
+    pub fn receive(
+        &mut self,
+        now: u64,
+        call: u64,
+        first: Option<Offset>,
+        random: &mut fastrand::Rng,
+        checks: &mut Checks,
+    ) {
+        let Some(at) = self.pending.iter().position(|pending| pending.calls.contains(&call)) else {
+            return;
+        };
         let Some(first) = first else {
             let pending = &mut self.pending[at];
             // Ignore errors from earlier attempts.
@@ -149,8 +191,10 @@ impl Producer {
         let pending = self.pending.remove(at).expect("found just now");
         self.has_ack = true;
         self.early.insert(pending.number, first);
-        while let Some(oldest) =
-            self.early.first_entry().filter(|early| self.pending.front().is_none_or(|front| *early.key() < front.number))
+        while let Some(oldest) = self
+            .early
+            .first_entry()
+            .filter(|early| self.pending.front().is_none_or(|front| *early.key() < front.number))
         {
             self.last_contiguous_ack = Some(oldest.remove());
         }
@@ -185,7 +229,10 @@ impl Consumer {
         }
         self.call += 1;
         self.waits_until = now + 200;
-        Some((self.partition, Message::Read { call: self.call, partition: self.partition, from: self.at }))
+        Some((
+            self.partition,
+            Message::Read { call: self.call, partition: self.partition, from: self.at },
+        ))
     }
 
     pub fn receive(&mut self, now: u64, call: u64, bytes: Option<Bytes>, checks: &mut Checks) {
@@ -194,7 +241,8 @@ impl Consumer {
         }
         self.waits_until = now + 20;
         for batch in split_batches(&bytes.unwrap_or_default()) {
-            let decompressed = batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
+            let decompressed =
+                batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
             for record in decompressed.records() {
                 let record = record.expect("valid");
                 let offset = decompressed.offset_of(&record);

@@ -1,12 +1,18 @@
-//! Simulated members of the consumer group (KIP-848). They send heartbeats, revoke partitions, commit offsets, crash and restart.
+//! Simulated members of the consumer group (KIP-848). They send heartbeats, revoke partitions,
+//! commit offsets, crash and restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checks::Checks;
 use super::classic_members::REQUEST_TIMEOUT_MS;
-use super::groups::{CONSUMER_GROUP, GroupRequest, GroupResponse, SESSION_MS, SHARED_PARTITIONS, SHARED_TOPIC, shared_id};
+use super::groups::{
+    CONSUMER_GROUP, GroupRequest, GroupResponse, SESSION_MS, SHARED_PARTITIONS, SHARED_TOPIC,
+    shared_id,
+};
 use super::node::Message;
-use crate::group::{ConsumerHeartbeat, GroupError, HeartbeatKind, MemberId, Reply, TopicIdPartition};
+use crate::group::{
+    ConsumerHeartbeat, GroupError, HeartbeatKind, MemberId, Reply, TopicIdPartition,
+};
 use crate::types::PartitionIndex;
 
 /// A member of the consumer group, with at most one request in flight.
@@ -15,7 +21,8 @@ pub struct ConsumerMember {
     member: MemberId,
     /// The member epoch. Zero means that it must join.
     epoch: i32,
-    /// The member's assigned partitions, each with its position once the committed offset is fetched.
+    /// The member's assigned partitions, each with its position once the committed offset is
+    /// fetched.
     positions: BTreeMap<i32, Option<i64>>,
     /// When it sent the last heartbeat that the current coordinator responded to.
     last_heartbeat_at: u64,
@@ -41,7 +48,8 @@ impl ConsumerMember {
         }
     }
 
-    /// Returns its partitions, as long as its session cannot have expired. The margin allows for node clocks that run up to 5 % fast.
+    /// Returns its partitions, as long as its session cannot have expired. The margin allows for
+    /// node clocks that run up to 5 % fast.
     pub fn live_partitions(&self, now: u64) -> impl Iterator<Item = i32> + use<'_> {
         let is_alive = now < self.last_heartbeat_at + SESSION_MS * 9 / 10;
         self.positions.keys().copied().filter(move |_| is_alive)
@@ -59,7 +67,12 @@ impl ConsumerMember {
     }
 
     /// Returns its next request, and the coordinator if it knows one.
-    pub fn poll(&mut self, now: u64, is_recovering: bool, random: &mut fastrand::Rng) -> Option<(Option<i32>, Message)> {
+    pub fn poll(
+        &mut self,
+        now: u64,
+        is_recovering: bool,
+        random: &mut fastrand::Rng,
+    ) -> Option<(Option<i32>, Message)> {
         if let Some((_, until)) = &self.in_flight {
             if now < *until {
                 return None;
@@ -78,7 +91,12 @@ impl ConsumerMember {
             self.next_at = now + random.u64(0..1_500);
             return None;
         }
-        let without_position: Vec<i32> = self.positions.iter().filter(|(_, at)| at.is_none()).map(|(partition, _)| *partition).collect();
+        let without_position: Vec<i32> = self
+            .positions
+            .iter()
+            .filter(|(_, at)| at.is_none())
+            .map(|(partition, _)| *partition)
+            .collect();
         let request = match random.u32(0..20) {
             0 if !is_recovering && self.epoch != 0 => {
                 self.next_at = now + random.u64(0..400);
@@ -86,14 +104,23 @@ impl ConsumerMember {
                 self.reset();
                 request
             }
-            1..8 if !without_position.is_empty() => GroupRequest::FetchOffsets { group: CONSUMER_GROUP, partitions: without_position },
+            1..8 if !without_position.is_empty() => {
+                GroupRequest::FetchOffsets { group: CONSUMER_GROUP, partitions: without_position }
+            }
             8..14 if !is_recovering && self.positions.values().any(Option::is_some) => {
-                let positioned = self.positions.iter_mut().filter_map(|(partition, at)| Some((*partition, at.as_mut()?)));
+                let positioned = self
+                    .positions
+                    .iter_mut()
+                    .filter_map(|(partition, at)| Some((*partition, at.as_mut()?)));
                 let offsets = positioned.map(|(partition, at)| {
                     *at += random.i64(0..5);
                     (partition, *at)
                 });
-                GroupRequest::ConsumerCommit { member: self.member.clone(), epoch: self.epoch, offsets: offsets.collect() }
+                GroupRequest::ConsumerCommit {
+                    member: self.member.clone(),
+                    epoch: self.epoch,
+                    offsets: offsets.collect(),
+                }
             }
             _ => self.heartbeat_request(self.epoch, now),
         };
@@ -103,7 +130,9 @@ impl ConsumerMember {
     }
 
     fn heartbeat_request(&self, epoch: i32, now: u64) -> GroupRequest {
-        let tp = |partition: &i32| -> TopicIdPartition { (shared_id(), PartitionIndex::new(*partition).expect("positive")) };
+        let tp = |partition: &i32| -> TopicIdPartition {
+            (shared_id(), PartitionIndex::new(*partition).expect("positive"))
+        };
         let joins = epoch == 0;
         let heartbeat = ConsumerHeartbeat {
             group: CONSUMER_GROUP.into(),
@@ -123,14 +152,23 @@ impl ConsumerMember {
         GroupRequest::ConsumerHeartbeat { heartbeat: Box::new(heartbeat), sent_at: now }
     }
 
-    pub fn receive(&mut self, from: i32, call: u64, response: Option<GroupResponse>, checks: &mut Checks) {
+    pub fn receive(
+        &mut self,
+        from: i32,
+        call: u64,
+        response: Option<GroupResponse>,
+        checks: &mut Checks,
+    ) {
         if call != self.call {
             return;
         }
         let Some((request, _)) = self.in_flight.take() else { return };
         self.node = response.is_some().then_some(from);
         match (request, response) {
-            (GroupRequest::ConsumerHeartbeat { heartbeat, sent_at }, Some(GroupResponse::ConsumerHeartbeat(result, is_current))) => {
+            (
+                GroupRequest::ConsumerHeartbeat { heartbeat, sent_at },
+                Some(GroupResponse::ConsumerHeartbeat(result, is_current)),
+            ) => {
                 if is_current {
                     self.last_heartbeat_at = sent_at;
                 }
@@ -139,13 +177,22 @@ impl ConsumerMember {
                     Ok(reply) => {
                         self.epoch = reply.epoch.map_or(0, |epoch| epoch.get());
                         if let Some(assignment) = reply.assignment {
-                            let assigned: BTreeSet<i32> = assignment.into_iter().flat_map(|(_, partitions)| partitions).collect();
+                            let assigned: BTreeSet<i32> = assignment
+                                .into_iter()
+                                .flat_map(|(_, partitions)| partitions)
+                                .collect();
                             self.positions.retain(|partition, _| assigned.contains(partition));
-                            assigned.into_iter().for_each(|partition| _ = self.positions.entry(partition).or_default());
+                            assigned.into_iter().for_each(|partition| {
+                                _ = self.positions.entry(partition).or_default()
+                            });
                         }
-                        self.positions
-                            .keys()
-                            .for_each(|partition| checks.check_owner(*partition + SHARED_PARTITIONS, self.epoch, self.member.as_str()));
+                        self.positions.keys().for_each(|partition| {
+                            checks.check_owner(
+                                *partition + SHARED_PARTITIONS,
+                                self.epoch,
+                                self.member.as_str(),
+                            )
+                        });
                     }
                     // The request can be retried in the same state.
                     Err(GroupError::NotCommitted(_)) => (),
@@ -159,9 +206,10 @@ impl ConsumerMember {
                     }
                 }
             }
-            (GroupRequest::ConsumerCommit { .. }, Some(GroupResponse::Reply(Reply::Commit(Err(GroupError::UnknownMember))))) => {
-                self.reset()
-            }
+            (
+                GroupRequest::ConsumerCommit { .. },
+                Some(GroupResponse::Reply(Reply::Commit(Err(GroupError::UnknownMember)))),
+            ) => self.reset(),
             _ => (),
         }
     }

@@ -73,7 +73,11 @@ impl Disk for SimDisk {
 
     fn truncate(&mut self, name: &str, bytes_len: u64) -> io::Result<()> {
         let files = &mut *self.0.borrow_mut();
-        files.written.entry(name.to_owned()).or_default().truncate(usize::try_from(bytes_len).expect("small"));
+        files
+            .written
+            .entry(name.to_owned())
+            .or_default()
+            .truncate(usize::try_from(bytes_len).expect("small"));
         Ok(())
     }
 
@@ -95,12 +99,14 @@ impl Disk for SimDisk {
     }
 }
 
-/// Simulates a power loss for a log whose last segment was never synced. That segment is truncated or zeroed from a random position. Its
-/// indexes are kept, so they may point past the end.
+/// Simulates a power loss for a log whose last segment was never synced. That segment is truncated
+/// or zeroed from a random position. Its indexes are kept, so they may point past the end.
 pub fn tear_log(dir: &Path, random: &mut fastrand::Rng) {
     let entries = fs::read_dir(dir).expect("the directory exists");
-    let mut segments: Vec<_> =
-        entries.map(|entry| entry.expect("lists").path()).filter(|path| path.extension().is_some_and(|e| e == "log")).collect();
+    let mut segments: Vec<_> = entries
+        .map(|entry| entry.expect("lists").path())
+        .filter(|path| path.extension().is_some_and(|e| e == "log"))
+        .collect();
     segments.sort();
     let Some(last) = segments.last() else { return };
     let mut bytes = fs::read(last).expect("reads");

@@ -1,5 +1,5 @@
-//! Runs the group coordinator on a simulated broker, in place of `broker/drivers/groups/`. There is one classic group and one consumer
-//! group.
+//! Runs the group coordinator on a simulated broker, in place of `broker/drivers/groups/`. There is
+//! one classic group and one consumer group.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -10,13 +10,16 @@ use super::bug::Bug;
 use super::node::{Message, NodeContext, Process};
 use super::partition::SimPartition;
 use crate::group::{
-    AppendFailure, AppendId, ClusterView, CommitOffsets, Committed, ConsumerGroupConfig, ConsumerHeartbeat, ConsumerHeartbeatReply, Effect,
-    Event, Generation, GroupCoordinatorConfig, GroupError, Groups, Join, LeavingMember, MemberId, MemberRef, Now, OffsetToCommit, Protocol,
+    AppendFailure, AppendId, ClusterView, CommitOffsets, Committed, ConsumerGroupConfig,
+    ConsumerHeartbeat, ConsumerHeartbeatReply, Effect, Event, Generation, GroupCoordinatorConfig,
+    GroupError, Groups, Join, LeavingMember, MemberId, MemberRef, Now, OffsetToCommit, Protocol,
     Record, Reply, Sync, Ticket,
 };
 use crate::log::Log;
 use crate::replica::Outcome;
-use crate::types::{GroupId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
+use crate::types::{
+    GroupId, LeaderEpoch, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs,
+};
 use crate::wire::records::{BatchBuilder, BatchOptions, split_batches};
 use crate::wire::share_records::ShareRecord;
 
@@ -24,7 +27,8 @@ use crate::wire::share_records::ShareRecord;
 pub const GROUP_PARTITION: i32 = 2;
 /// The client id with which coordinators append.
 pub const COORDINATOR: i32 = -1;
-/// The number of partitions that each group's members divide. They have only committed offsets, and no records.
+/// The number of partitions that each group's members divide. They have only committed offsets, and
+/// no records.
 pub const SHARED_PARTITIONS: i32 = 4;
 /// The topic of those partitions.
 pub const SHARED_TOPIC: &str = "shared";
@@ -119,37 +123,54 @@ pub fn shared_id() -> TopicId {
 }
 
 fn cluster() -> ClusterView {
-    let rules = ConsumerGroupConfig { session_timeout_ms: SESSION_MS, heartbeat_interval_ms: 50, assignment_interval_ms: 100 };
+    let rules = ConsumerGroupConfig {
+        session_timeout_ms: SESSION_MS,
+        heartbeat_interval_ms: 50,
+        assignment_interval_ms: 100,
+    };
     let mut cluster = ClusterView::new(rules, BTreeMap::new());
-    cluster.add_topic(TopicName::new(SHARED_TOPIC).expect("a name"), shared_id(), SHARED_PARTITIONS);
+    cluster.add_topic(
+        TopicName::new(SHARED_TOPIC).expect("a name"),
+        shared_id(),
+        SHARED_PARTITIONS,
+    );
     cluster
 }
 
 fn shared(partition: i32) -> TopicPartition {
-    TopicPartition { topic: TopicName::new(SHARED_TOPIC).expect("a name"), partition: PartitionIndex::new(partition).expect("positive") }
+    TopicPartition {
+        topic: TopicName::new(SHARED_TOPIC).expect("a name"),
+        partition: PartitionIndex::new(partition).expect("positive"),
+    }
 }
 
-/// Creates or drops the coordinator according to the partition's leadership, and loads it once its log is committed.
+/// Creates or drops the coordinator according to the partition's leadership, and loads it once its
+/// log is committed.
 pub fn update_leadership(process: &mut Process, now: Now, bug: Option<Bug>) {
-    let Some(part) = process.parts.get(&GROUP_PARTITION).filter(|part| part.replica().is_leader()) else {
+    let Some(part) = process.parts.get(&GROUP_PARTITION).filter(|part| part.replica().is_leader())
+    else {
         process.coordinator = None;
         return;
     };
     let epoch = part.replica().assignment().leader_epoch;
-    let coordinator = match process.coordinator.take().filter(|coordinator| coordinator.epoch == epoch) {
-        Some(coordinator) => coordinator,
-        None => Coordinator {
-            epoch,
-            load_offset: part.log().end(),
-            groups: None,
-            knows_cluster: false,
-            waiting: BTreeMap::new(),
-            last_ticket: 0,
-            appends: BTreeMap::new(),
-        },
-    };
+    let coordinator =
+        match process.coordinator.take().filter(|coordinator| coordinator.epoch == epoch) {
+            Some(coordinator) => coordinator,
+            None => Coordinator {
+                epoch,
+                load_offset: part.log().end(),
+                groups: None,
+                knows_cluster: false,
+                waiting: BTreeMap::new(),
+                last_ticket: 0,
+                appends: BTreeMap::new(),
+            },
+        };
     let coordinator = process.coordinator.insert(coordinator);
-    if coordinator.groups.is_none() && coordinator.load_offset <= part.replica().high_watermark() && part.is_readable() {
+    if coordinator.groups.is_none()
+        && coordinator.load_offset <= part.replica().high_watermark()
+        && part.is_readable()
+    {
         let rules = GroupCoordinatorConfig {
             session_timeout_ms_min: SESSION_MS,
             new_member_join_timeout_ms: 1_000,
@@ -168,7 +189,9 @@ pub fn update_leadership(process: &mut Process, now: Now, bug: Option<Bug>) {
 
 fn replay(log: &Log, groups: &mut Groups) {
     let mut at = log.start();
-    while let Some(slice) = log.read(at, 1 << 16, log.end(), true).expect("a log can be read below its end") {
+    while let Some(slice) =
+        log.read(at, 1 << 16, log.end(), true).expect("a log can be read below its end")
+    {
         let bytes = slice.to_vec().expect("reads");
         for batch in split_batches(&bytes) {
             let batch = batch.expect("batches are complete");
@@ -178,7 +201,10 @@ fn replay(log: &Log, groups: &mut Groups) {
                 let value = record.value.map(Bytes::copy_from_slice);
                 match Record::decode(&key, value.as_ref()).expect("valid") {
                     Some(record) => groups.replay(record, WallMs(batch.header().max_timestamp)),
-                    None => assert!(matches!(ShareRecord::decode(&key, value.as_ref()), Ok(Some(_))), "unknown record type"),
+                    None => assert!(
+                        matches!(ShareRecord::decode(&key, value.as_ref()), Ok(Some(_))),
+                        "unknown record type"
+                    ),
                 }
             }
             at = Offset::new(batch.header().last_offset()).expect("stamped").next();
@@ -187,10 +213,18 @@ fn replay(log: &Log, groups: &mut Groups) {
 }
 
 /// Handles a member's request.
-pub fn handle_request(process: &mut Process, from: (i32, u64), request: GroupRequest, tick: Tick, cx: &mut NodeContext<'_>) {
+pub fn handle_request(
+    process: &mut Process,
+    from: (i32, u64),
+    request: GroupRequest,
+    tick: Tick,
+    cx: &mut NodeContext<'_>,
+) {
     let (client, call) = from;
     update_leadership(process, now(tick), cx.bug);
-    let Some(coordinator) = process.coordinator.as_mut().filter(|coordinator| coordinator.groups.is_some()) else {
+    let Some(coordinator) =
+        process.coordinator.as_mut().filter(|coordinator| coordinator.groups.is_some())
+    else {
         cx.sends.push((client, Message::GroupResponse { call, response: None }));
         return;
     };
@@ -210,7 +244,9 @@ pub fn handle_request(process: &mut Process, from: (i32, u64), request: GroupReq
     let is_consumer_group = matches!(request, GroupRequest::ConsumerCommit { .. });
     match &request {
         GroupRequest::Sync { generation: of, .. } => generation = Some(*of),
-        GroupRequest::Commit { generation: of, offsets: these, .. } => (generation, offsets) = (Some(*of), these.clone()),
+        GroupRequest::Commit { generation: of, offsets: these, .. } => {
+            (generation, offsets) = (Some(*of), these.clone())
+        }
         GroupRequest::ConsumerCommit { offsets: these, .. } => offsets = these.clone(),
         GroupRequest::Join { .. }
         | GroupRequest::Heartbeat { .. }
@@ -218,7 +254,9 @@ pub fn handle_request(process: &mut Process, from: (i32, u64), request: GroupReq
         | GroupRequest::ConsumerHeartbeat { .. }
         | GroupRequest::FetchOffsets { .. } => (),
     }
-    coordinator.waiting.insert(ticket, PendingRequest { client, call, generation, offsets, is_consumer_group });
+    coordinator
+        .waiting
+        .insert(ticket, PendingRequest { client, call, generation, offsets, is_consumer_group });
     let mut event = event(ticket, request);
     if let (Event::Beat(_, heartbeat), Some(Bug::RevocationAssumed)) = (&mut event, cx.bug) {
         heartbeat.holds = Some(BTreeSet::new());
@@ -236,8 +274,18 @@ pub fn poll(process: &mut Process, tick: Tick, cx: &mut NodeContext<'_>) {
 }
 
 /// Handles the outcome of a coordinator's append.
-pub fn handle_append_outcome(process: &mut Process, call: u64, outcome: Outcome, tick: Tick, cx: &mut NodeContext<'_>) {
-    let Some(id) = process.coordinator.as_mut().and_then(|coordinator| coordinator.appends.remove(&call)) else { return };
+pub fn handle_append_outcome(
+    process: &mut Process,
+    call: u64,
+    outcome: Outcome,
+    tick: Tick,
+    cx: &mut NodeContext<'_>,
+) {
+    let Some(id) =
+        process.coordinator.as_mut().and_then(|coordinator| coordinator.appends.remove(&call))
+    else {
+        return;
+    };
     let event = match outcome {
         Outcome::Committed => Event::Committed(id),
         // The next committed append also commits this one.
@@ -263,7 +311,9 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
             match effect {
                 Effect::Reply(ticket, reply) => coordinator.reply(ticket, reply, cx),
                 Effect::Expelled(..) => (),
-                Effect::AppendInTransaction(..) | Effect::AppendMarker(..) => unreachable!("groups commit outside of transactions here"),
+                Effect::AppendInTransaction(..) | Effect::AppendMarker(..) => {
+                    unreachable!("groups commit outside of transactions here")
+                }
                 Effect::Append(id, records) => {
                     let call = process.next_call;
                     process.next_call += 1;
@@ -278,8 +328,16 @@ fn step(process: &mut Process, event: Event, tick: Tick, cx: &mut NodeContext<'_
     }
 }
 
-/// Appends records, and returns whether the append was accepted. It is rejected if leader epoch `epoch` has ended.
-fn append(part: &mut SimPartition, epoch: LeaderEpoch, records: &[Record], call: u64, tick: Tick, cx: &mut NodeContext<'_>) -> bool {
+/// Appends records, and returns whether the append was accepted. It is rejected if leader epoch
+/// `epoch` has ended.
+fn append(
+    part: &mut SimPartition,
+    epoch: LeaderEpoch,
+    records: &[Record],
+    call: u64,
+    tick: Tick,
+    cx: &mut NodeContext<'_>,
+) -> bool {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     for record in records {
         let (key, value) = record.encode();
@@ -299,15 +357,27 @@ impl Coordinator {
         match (&reply, pending.generation) {
             (Reply::Sync(Ok(_)), Some(generation)) => cx.checks.record_generation(generation.get()),
             (Reply::Commit(Ok(results)), Some(generation)) => {
-                let accepted = results.iter().zip(&pending.offsets).filter(|(result, _)| result.is_ok());
+                let accepted =
+                    results.iter().zip(&pending.offsets).filter(|(result, _)| result.is_ok());
                 for (_, (partition, offset)) in accepted {
-                    cx.checks.check_offset_commit(*partition, *offset, generation.get(), is_current);
+                    cx.checks.check_offset_commit(
+                        *partition,
+                        *offset,
+                        generation.get(),
+                        is_current,
+                    );
                 }
             }
             (Reply::Commit(Ok(results)), None) if pending.is_consumer_group => {
-                let accepted = results.iter().zip(&pending.offsets).filter(|(result, _)| result.is_ok());
+                let accepted =
+                    results.iter().zip(&pending.offsets).filter(|(result, _)| result.is_ok());
                 for (_, (partition, offset)) in accepted {
-                    cx.checks.check_offset_commit(*partition + SHARED_PARTITIONS, *offset, i32::MAX, is_current);
+                    cx.checks.check_offset_commit(
+                        *partition + SHARED_PARTITIONS,
+                        *offset,
+                        i32::MAX,
+                        is_current,
+                    );
                 }
             }
             _ => (),
@@ -316,33 +386,55 @@ impl Coordinator {
             Reply::Beat(result) => GroupResponse::ConsumerHeartbeat(result, is_current),
             reply => GroupResponse::Reply(reply),
         };
-        cx.sends.push((pending.client, Message::GroupResponse { call: pending.call, response: Some(response) }));
+        cx.sends.push((
+            pending.client,
+            Message::GroupResponse { call: pending.call, response: Some(response) },
+        ));
     }
 
-    fn fetch_offsets(&self, group: &str, partitions: Vec<i32>, cx: &mut NodeContext<'_>) -> GroupResponse {
+    fn fetch_offsets(
+        &self,
+        group: &str,
+        partitions: Vec<i32>,
+        cx: &mut NodeContext<'_>,
+    ) -> GroupResponse {
         let groups = self.groups.as_ref().expect("it has loaded");
         let of = |partition: i32| {
             let at = shared(partition);
-            groups.committed(group, &at.topic, None, at.partition).map_or(-1, |committed| committed.offset)
+            groups
+                .committed(group, &at.topic, None, at.partition)
+                .map_or(-1, |committed| committed.offset)
         };
-        let positions: Vec<(i32, i64)> = partitions.into_iter().map(|partition| (partition, of(partition))).collect();
+        let positions: Vec<(i32, i64)> =
+            partitions.into_iter().map(|partition| (partition, of(partition))).collect();
         if self.is_current(cx) {
             let first = if group == CONSUMER_GROUP { SHARED_PARTITIONS } else { 0 };
-            positions.iter().for_each(|(partition, offset)| cx.checks.check_offset_fetch(*partition + first, *offset));
+            positions.iter().for_each(|(partition, offset)| {
+                cx.checks.check_offset_fetch(*partition + first, *offset)
+            });
         }
         GroupResponse::Offsets(positions)
     }
 
-    /// Whether this coordinator's leader epoch is the current one. A deposed coordinator may legitimately serve stale state.
+    /// Whether this coordinator's leader epoch is the current one. A deposed coordinator may
+    /// legitimately serve stale state.
     fn is_current(&self, cx: &NodeContext<'_>) -> bool {
-        let partition = cx.metadata.image.topic("t").and_then(|topic| topic.partitions.get(usize::try_from(GROUP_PARTITION).ok()?));
+        let partition = cx
+            .metadata
+            .image
+            .topic("t")
+            .and_then(|topic| topic.partitions.get(usize::try_from(GROUP_PARTITION).ok()?));
         partition.is_some_and(|partition| partition.leader_epoch == self.epoch)
     }
 }
 
 fn event(ticket: Ticket, request: GroupRequest) -> Event {
-    let member_ref =
-        |member, generation| MemberRef { group: group_id(), member: Some(member), instance: None, generation: Some(generation) };
+    let member_ref = |member, generation| MemberRef {
+        group: group_id(),
+        member: Some(member),
+        instance: None,
+        generation: Some(generation),
+    };
     match request {
         GroupRequest::Join { member, id_suffix } => Event::Join(
             ticket,
@@ -363,18 +455,41 @@ fn event(ticket: Ticket, request: GroupRequest) -> Event {
         ),
         GroupRequest::Sync { member, generation, assignments } => {
             let member_ref = member_ref(member, generation);
-            Event::Sync(ticket, Sync { whom: member_ref, protocol_type: None, protocol: None, must_name_protocol: false, assignments })
+            Event::Sync(
+                ticket,
+                Sync {
+                    whom: member_ref,
+                    protocol_type: None,
+                    protocol: None,
+                    must_name_protocol: false,
+                    assignments,
+                },
+            )
         }
-        GroupRequest::Heartbeat { member, generation } => Event::Heartbeat(ticket, member_ref(member, generation)),
+        GroupRequest::Heartbeat { member, generation } => {
+            Event::Heartbeat(ticket, member_ref(member, generation))
+        }
         GroupRequest::ConsumerHeartbeat { heartbeat, sent_at: _ } => Event::Beat(ticket, heartbeat),
-        GroupRequest::Commit { member, generation, offsets } => Event::Commit(ticket, commit(member_ref(member, generation), offsets)),
+        GroupRequest::Commit { member, generation, offsets } => {
+            Event::Commit(ticket, commit(member_ref(member, generation), offsets))
+        }
         GroupRequest::ConsumerCommit { member, epoch, offsets } => {
-            let member_ref =
-                MemberRef { group: CONSUMER_GROUP.into(), member: Some(member), instance: None, generation: Generation::new(epoch) };
+            let member_ref = MemberRef {
+                group: CONSUMER_GROUP.into(),
+                member: Some(member),
+                instance: None,
+                generation: Generation::new(epoch),
+            };
             Event::Commit(ticket, commit(member_ref, offsets))
         }
-        GroupRequest::Leave { member } => Event::Leave(ticket, group_id(), vec![LeavingMember { member: Some(member), instance: None }]),
-        GroupRequest::FetchOffsets { .. } => unreachable!("offset fetches do not go through `step`"),
+        GroupRequest::Leave { member } => Event::Leave(
+            ticket,
+            group_id(),
+            vec![LeavingMember { member: Some(member), instance: None }],
+        ),
+        GroupRequest::FetchOffsets { .. } => {
+            unreachable!("offset fetches do not go through `step`")
+        }
     }
 }
 
@@ -387,6 +502,15 @@ fn commit(member_ref: MemberRef, offsets: Vec<(i32, i64)>) -> CommitOffsets {
         expires_at: None,
         topic_id: Some(shared_id()),
     };
-    let offsets = offsets.into_iter().map(|(at, offset)| OffsetToCommit { partition: shared(at), committed: committed(offset) }).collect();
-    CommitOffsets { whom: member_ref, knows_missing_groups: true, retention_ms: None, producer_id: None, offsets }
+    let offsets = offsets
+        .into_iter()
+        .map(|(at, offset)| OffsetToCommit { partition: shared(at), committed: committed(offset) })
+        .collect();
+    CommitOffsets {
+        whom: member_ref,
+        knows_missing_groups: true,
+        retention_ms: None,
+        producer_id: None,
+        offsets,
+    }
 }

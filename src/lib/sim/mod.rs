@@ -1,5 +1,6 @@
-//! A deterministic simulation of a whole cluster on one thread. It runs the production partition driver, logs, Raft quorum, controller and
-//! coordinator state machines. A seed decides all network, disk, clock and process faults, and checkers verify the invariants.
+//! A deterministic simulation of a whole cluster on one thread. It runs the production partition
+//! driver, logs, Raft quorum, controller and coordinator state machines. A seed decides all
+//! network, disk, clock and process faults, and checkers verify the invariants.
 //!
 //! | File | Contents |
 //! |---|---|
@@ -16,7 +17,8 @@
 //! | `checks.rs`, `report.rs` | The checkers; the list of invariants |
 //! | `bug.rs` | Planted bugs that the checkers must detect |
 //!
-//! `KLOG_SIM_SEEDS=5..900 cargo test --lib sim::tests::invariants` runs a range of seeds. A failure prints the command that replays it.
+//! `KLOG_SIM_SEEDS=5..900 cargo test --lib sim::tests::invariants` runs a range of seeds. A failure
+//! prints the command that replays it.
 
 mod bug;
 mod checks;

@@ -1,4 +1,5 @@
-//! A simulated broker, in place of `broker/`: its quorum member, metadata image, controller role and replicas.
+//! A simulated broker, in place of `broker/`: its quorum member, metadata image, controller role
+//! and replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,14 +11,21 @@ use super::bug::Bug;
 use super::checks::Checks;
 use super::disk::SimDisk;
 use super::groups::{self, Coordinator, GroupRequest, GroupResponse};
-use super::partition::{FetchRequest, FetchResponse, OpenParams, ProduceRequest, SimPartition, dir_name};
+use super::partition::{
+    FetchRequest, FetchResponse, OpenParams, ProduceRequest, SimPartition, dir_name,
+};
 use super::report::Scenario;
 use super::share::{self, ShareMessage, ShareNode};
 use super::transactions;
 use crate::config::{BrokerConfig, Settings};
-use crate::controller::{self, BrokerRef, ClusterImage, Command, DecisionContext, Leases, LogCondition, Record, Registration, Reply};
+use crate::controller::{
+    self, BrokerRef, ClusterImage, Command, DecisionContext, Leases, LogCondition, Record,
+    Registration, Reply,
+};
 use crate::log::Shutdown;
-use crate::partition::{AppendParams, IsrProposal, ReadPhase, active_brokers, assignment_of, isr_answer_of};
+use crate::partition::{
+    AppendParams, IsrProposal, ReadPhase, active_brokers, assignment_of, isr_answer_of,
+};
 use crate::raft::{Message as RaftMessage, Output, Proposed, Quorum, QuorumConfig};
 use crate::replica::{Acks, IsrResponse, Outcome, ReplicaConfig};
 use crate::txn;
@@ -26,7 +34,8 @@ use crate::wire::api::k78_share_fetch::AcquiredRecords;
 
 /// A message on the simulated network. Addresses below 100 are nodes, and the others are clients.
 ///
-/// `call` is the *call number*, which matches a response to its request like Kafka's correlation id.
+/// `call` is the *call number*, which matches a response to its request like Kafka's correlation
+/// id.
 #[derive(Clone, Debug)]
 pub enum Message {
     Raft(Bytes),
@@ -150,7 +159,8 @@ pub struct Process {
     checkpoint_at: u64,
 }
 
-/// The controller's replies, each with its recipient and call number. `None` is a command from this node itself.
+/// The controller's replies, each with its recipient and call number. `None` is a command from this
+/// node itself.
 type Replies = Vec<(Option<(i32, u64)>, Reply)>;
 
 const LEASE_MS: u64 = 600;
@@ -160,7 +170,14 @@ const MAINTENANCE_MS: u64 = 100;
 static BROKER_CONFIG: LazyLock<BrokerConfig> = LazyLock::new(BrokerConfig::default);
 
 impl Node {
-    pub fn new(id: BrokerId, voters: &[BrokerId], dir: PathBuf, rules: ReplicaConfig, bug: Option<Bug>, clock_rate: u64) -> Node {
+    pub fn new(
+        id: BrokerId,
+        voters: &[BrokerId],
+        dir: PathBuf,
+        rules: ReplicaConfig,
+        bug: Option<Bug>,
+        clock_rate: u64,
+    ) -> Node {
         // WAL frames without a proposal, such as votes, are at most this large.
         let unsynced = if bug == Some(Bug::VoteNotSynced) { 70 } else { 0 };
         Node {
@@ -183,7 +200,13 @@ impl Node {
     pub fn stored_state(&self) -> StoredState {
         let high_watermarks = self.checkpointed_high_watermarks.clone();
         let log_ends = self.log_ends.clone();
-        StoredState { epoch: self.stored_epoch, is_unclean: self.unclean, shutdown: self.shutdown, high_watermarks, log_ends }
+        StoredState {
+            epoch: self.stored_epoch,
+            is_unclean: self.unclean,
+            shutdown: self.shutdown,
+            high_watermarks,
+            log_ends,
+        }
     }
 
     pub fn set_stored_state(&mut self, state: StoredState) {
@@ -207,7 +230,8 @@ impl Node {
             heartbeat_ticks: 4,
             seed: cx.random.u64(..),
         };
-        let quorum = Quorum::open(self.disk.clone(), config).expect("a crash leaves files that open");
+        let quorum =
+            Quorum::open(self.disk.clone(), config).expect("a crash leaves files that open");
         self.process = Some(Process {
             quorum,
             image: ClusterImage::default(),
@@ -227,7 +251,8 @@ impl Node {
             share: ShareNode::default(),
             proposals: BTreeMap::new(),
             register_call: 0,
-            // Make call numbers unique across restarts, so that responses to the previous process are ignored.
+            // Make call numbers unique across restarts, so that responses to the previous process
+            // are ignored.
             next_call: u64::from(self.incarnation) << 32 | 1,
             register_at: 0,
             heartbeat_at: 0,
@@ -254,15 +279,25 @@ impl Node {
         self.drain(cx);
         self.register_or_heartbeat(cx);
         let Some(process) = &mut self.process else { return };
-        for broker_ref in if process.is_controller { process.leases.expired(tick) } else { Vec::new() } {
+        for broker_ref in
+            if process.is_controller { process.leases.expired(tick) } else { Vec::new() }
+        {
             process.queue.push((Command::FenceBroker(broker_ref), None));
         }
         if process.checkpoint_at <= cx.now {
             process.checkpoint_at = cx.now + 300;
-            self.checkpointed_high_watermarks =
-                process.parts.iter().map(|(index, part)| (*index, part.replica().high_watermark())).collect();
+            self.checkpointed_high_watermarks = process
+                .parts
+                .iter()
+                .map(|(index, part)| (*index, part.replica().high_watermark()))
+                .collect();
         }
-        let late: Vec<u64> = process.proposals.iter().filter(|(_, (.., at))| *at <= cx.now).map(|(call, _)| *call).collect();
+        let late: Vec<u64> = process
+            .proposals
+            .iter()
+            .filter(|(_, (.., at))| *at <= cx.now)
+            .map(|(call, _)| *call)
+            .collect();
         for call in late {
             self.handle_isr_response(call, IsrResponse::Unanswered, cx);
         }
@@ -276,13 +311,21 @@ impl Node {
     }
 
     fn register_or_heartbeat(&mut self, cx: &mut NodeContext<'_>) {
-        let stored_epoch = if self.unclean && cx.bug != Some(Bug::CleanShutdownClaimed) { None } else { self.stored_epoch };
+        let stored_epoch = if self.unclean && cx.bug != Some(Bug::CleanShutdownClaimed) {
+            None
+        } else {
+            self.stored_epoch
+        };
         let Some(process) = &mut self.process else { return };
-        // Like `Lifecycle::join`, register again if a delayed registration has replaced this one before it was ever unfenced.
+        // Like `Lifecycle::join`, register again if a delayed registration has replaced this one
+        // before it was ever unfenced.
         if let Some(broker) = process.image.broker(self.id) {
-            process.epoch.take_if(|epoch| broker.epoch > *epoch && broker.served_epoch < Some(*epoch));
+            process
+                .epoch
+                .take_if(|epoch| broker.epoch > *epoch && broker.served_epoch < Some(*epoch));
         }
-        if cx.now < if process.epoch.is_some() { process.heartbeat_at } else { process.register_at } {
+        if cx.now < if process.epoch.is_some() { process.heartbeat_at } else { process.register_at }
+        {
             return;
         }
         let Some(controller) = process.quorum.status().leader.map(|id| id.get()) else { return };
@@ -303,22 +346,36 @@ impl Node {
                 };
                 cx.sends.push((
                     controller,
-                    Message::ControllerRequest { call: process.register_call, command: Command::RegisterBroker(registration) },
+                    Message::ControllerRequest {
+                        call: process.register_call,
+                        command: Command::RegisterBroker(registration),
+                    },
                 ));
             }
             Some(epoch) => {
                 process.heartbeat_at = cx.now + 100;
-                cx.sends
-                    .push((controller, Message::Heartbeat { broker_ref: BrokerRef { broker: self.id, epoch }, applied: process.applied }));
+                cx.sends.push((
+                    controller,
+                    Message::Heartbeat {
+                        broker_ref: BrokerRef { broker: self.id, epoch },
+                        applied: process.applied,
+                    },
+                ));
             }
         }
     }
 
     fn poll_partitions(&mut self, tick: Tick, cx: &mut NodeContext<'_>) {
-        let Some((process, epoch)) = self.process.as_mut().and_then(|process| process.epoch.map(|epoch| (process, epoch))) else { return };
-        // Without contact to a controller, a node keeps serving only if too few peers are alive to elect one without it.
+        let Some((process, epoch)) =
+            self.process.as_mut().and_then(|process| process.epoch.map(|epoch| (process, epoch)))
+        else {
+            return;
+        };
+        // Without contact to a controller, a node keeps serving only if too few peers are alive to
+        // elect one without it.
         let live_peers_count = self.voters.len() - 1 - process.exited_peers.len();
-        let is_isolated = process.contact_at + LEASE_MS <= cx.now && live_peers_count > self.voters.len() / 2;
+        let is_isolated =
+            process.contact_at + LEASE_MS <= cx.now && live_peers_count > self.voters.len() / 2;
         for part in process.parts.values_mut() {
             part.set_isolated(tick, is_isolated);
             part.poll(tick, epoch, cx);
@@ -348,7 +405,11 @@ impl Node {
                 }
             }
             Message::Heartbeat { broker_ref, applied } if process.is_controller => {
-                let Some(broker) = process.image.broker(broker_ref.broker).filter(|broker| broker.epoch == broker_ref.epoch) else {
+                let Some(broker) = process
+                    .image
+                    .broker(broker_ref.broker)
+                    .filter(|broker| broker.epoch == broker_ref.epoch)
+                else {
                     return;
                 };
                 process.leases.renew(tick, broker_ref);
@@ -357,9 +418,13 @@ impl Node {
                     process.queue.push((Command::UnfenceBroker(broker_ref), None));
                 }
             }
-            Message::ControllerRequest { call, command } if process.is_controller => process.queue.push((command, Some((from, call)))),
+            Message::ControllerRequest { call, command } if process.is_controller => {
+                process.queue.push((command, Some((from, call))))
+            }
             Message::Heartbeat { .. } | Message::ControllerRequest { .. } => (),
-            Message::ControllerResponse { call, reply } => self.handle_controller_response(call, reply, cx),
+            Message::ControllerResponse { call, reply } => {
+                self.handle_controller_response(call, reply, cx)
+            }
             Message::HeartbeatResponse => process.contact_at = cx.now,
             Message::Fetch { partition, request } => {
                 let Some(part) = process.parts.get_mut(&partition) else { return };
@@ -372,24 +437,39 @@ impl Node {
             Message::Produce { call, partition, bytes, acks } => {
                 let Some(part) = process.parts.get_mut(&partition) else { return };
                 let params = AppendParams { epoch: None, acks, may_buffer: cx.random.bool() };
-                if !part.produce(tick, bytes, ProduceRequest { client: from, call, params }, cx) && acks != Acks::None {
+                if !part.produce(tick, bytes, ProduceRequest { client: from, call, params }, cx)
+                    && acks != Acks::None
+                {
                     cx.sends.push((from, Message::Produced { call, first: None }));
                 }
             }
             Message::Read { call, partition, from: offset } => {
                 let Some(part) = process.parts.get_mut(&partition) else { return };
-                cx.sends.push((from, Message::ReadResponse { call, bytes: part.serve_consumer(offset) }));
+                cx.sends.push((
+                    from,
+                    Message::ReadResponse { call, bytes: part.serve_consumer(offset) },
+                ));
             }
-            Message::Group { call, request: requested } => groups::handle_request(process, (from, call), requested, tick, cx),
-            Message::Txn { call, id, request: ask } => transactions::handle_request(process, (from, call), id, ask, tick, cx),
-            Message::Produced { call, first } => transactions::handle_marker_response(process, call, first.is_some(), tick, cx),
+            Message::Group { call, request: requested } => {
+                groups::handle_request(process, (from, call), requested, tick, cx)
+            }
+            Message::Txn { call, id, request: ask } => {
+                transactions::handle_request(process, (from, call), id, ask, tick, cx)
+            }
+            Message::Produced { call, first } => {
+                transactions::handle_marker_response(process, call, first.is_some(), tick, cx)
+            }
             Message::Share(message) => _ = share::receive(process, from, message, tick, cx),
-            Message::ShareRecords { .. } | Message::ReadResponse { .. } | Message::GroupResponse { .. } | Message::TxnResponse { .. } => (),
+            Message::ShareRecords { .. }
+            | Message::ReadResponse { .. }
+            | Message::GroupResponse { .. }
+            | Message::TxnResponse { .. } => (),
         }
         self.run_controller(cx);
     }
 
-    /// Processes the output of the partition drivers, and what the coordinators do in turn, until none is left.
+    /// Processes the output of the partition drivers, and what the coordinators do in turn, until
+    /// none is left.
     pub fn process_outputs(&mut self, cx: &mut NodeContext<'_>) {
         let tick = self.tick(cx.now);
         let Some(process) = &mut self.process else { return };
@@ -412,7 +492,9 @@ impl Node {
     fn handle_controller_response(&mut self, call: u64, reply: Reply, cx: &mut NodeContext<'_>) {
         let Some(process) = &mut self.process else { return };
         match reply {
-            Reply::Registered(Ok(epoch)) if process.epoch.is_none() && call == process.register_call => {
+            Reply::Registered(Ok(epoch))
+                if process.epoch.is_none() && call == process.register_call =>
+            {
                 process.epoch = Some(epoch);
                 process.contact_at = cx.now;
                 self.stored_epoch = Some(epoch);
@@ -431,7 +513,10 @@ impl Node {
     fn handle_isr_response(&mut self, call: u64, result: IsrResponse, cx: &mut NodeContext<'_>) {
         let tick = self.tick(cx.now);
         let Some(process) = &mut self.process else { return };
-        let Some((partition, leader_epoch, partition_epoch, _)) = process.proposals.remove(&call) else { return };
+        let Some((partition, leader_epoch, partition_epoch, _)) = process.proposals.remove(&call)
+        else {
+            return;
+        };
         let Some(part) = process.parts.get_mut(&partition) else { return };
         part.driver().handle_isr_response(tick, leader_epoch, partition_epoch, result);
     }
@@ -444,8 +529,13 @@ impl Node {
         process.quorum.peer_gone(peer);
         self.drain(cx);
         let Some(process) = &mut self.process else { return };
-        if let Some(broker) = process.image.broker(peer).filter(|broker| process.is_controller && !broker.fenced) {
-            process.queue.push((Command::FenceBroker(BrokerRef { broker: peer, epoch: broker.epoch }), None));
+        if let Some(broker) =
+            process.image.broker(peer).filter(|broker| process.is_controller && !broker.fenced)
+        {
+            process.queue.push((
+                Command::FenceBroker(BrokerRef { broker: peer, epoch: broker.epoch }),
+                None,
+            ));
         }
         self.run_controller(cx);
     }
@@ -473,7 +563,14 @@ impl Node {
         for (command, caller) in &batch {
             let mut new_id = || Uuid::from_random(cx.random.u128(..).to_be_bytes());
             let next_index = process.quorum.next_index();
-            let mut rules = DecisionContext { config, fixed: &fixed, next_index, new_id: &mut new_id, coming_count: 0, folds_case: false };
+            let mut rules = DecisionContext {
+                config,
+                fixed: &fixed,
+                next_index,
+                new_id: &mut new_id,
+                coming_count: 0,
+                folds_case: false,
+            };
             let decision = controller::decide(&image, command, &mut rules);
             for record in &decision.records {
                 image.apply(record);
@@ -481,7 +578,11 @@ impl Node {
             }
             replies.push((*caller, decision.reply));
         }
-        let proposed = if entry.is_empty() { Err(()) } else { process.quorum.propose(entry.to_vec()).map_err(|_| ()) };
+        let proposed = if entry.is_empty() {
+            Err(())
+        } else {
+            process.quorum.propose(entry.to_vec()).map_err(|_| ())
+        };
         match proposed {
             Ok(proposed) if cx.bug == Some(Bug::RespondedEarly) => {
                 send_replies(&mut cx.sends, std::mem::take(&mut replies));
@@ -490,7 +591,8 @@ impl Node {
             Ok(proposed) => process.in_flight = Some((proposed, replies)),
             Err(()) if entry.is_empty() => send_replies(&mut cx.sends, replies),
             Err(()) => {
-                // A leadership transfer is in progress and may fail. Keep the commands, because an expired lease is reported only once.
+                // A leadership transfer is in progress and may fail. Keep the commands, because an
+                // expired lease is reported only once.
                 process.queue = batch;
                 return;
             }
@@ -525,7 +627,9 @@ impl Node {
                     self.apply(index, term, entry, cx);
                     applied = true;
                 }
-                Output::Role { leader, term, i_lead } => self.handle_role_change(leader, term, i_lead, cx),
+                Output::Role { leader, term, i_lead } => {
+                    self.handle_role_change(leader, term, i_lead, cx)
+                }
                 Output::Members { .. } => (),
                 Output::SnapshotWanted => self.compact(),
             }
@@ -540,7 +644,13 @@ impl Node {
         self.run_controller(cx);
     }
 
-    fn handle_role_change(&mut self, leader: Option<BrokerId>, term: u64, i_lead: bool, cx: &mut NodeContext<'_>) {
+    fn handle_role_change(
+        &mut self,
+        leader: Option<BrokerId>,
+        term: u64,
+        i_lead: bool,
+        cx: &mut NodeContext<'_>,
+    ) {
         let tick = self.tick(cx.now);
         let Some(process) = &mut self.process else { return };
         if leader == Some(self.id) {
@@ -562,12 +672,16 @@ impl Node {
         records.iter().for_each(|record| process.image.apply(record));
         process.applied = index;
         if index > cx.metadata.index {
-            assert!(cx.metadata.index + 1 == index || cx.metadata.index == 0, "entries are applied in order");
+            assert!(
+                cx.metadata.index + 1 == index || cx.metadata.index == 0,
+                "entries are applied in order"
+            );
             cx.metadata.index = index;
             records.iter().for_each(|record| cx.metadata.image.apply(record));
             cx.metadata_changed = true;
         }
-        if let Some((proposed, replies)) = process.in_flight.take_if(|(proposed, _)| proposed.index <= index)
+        if let Some((proposed, replies)) =
+            process.in_flight.take_if(|(proposed, _)| proposed.index <= index)
             && proposed == (Proposed { index, term })
         {
             send_replies(&mut cx.sends, replies);
@@ -582,11 +696,13 @@ impl Node {
         drop(process.quorum.compact(process.applied, state.freeze()));
     }
 
-    /// Deletes the replicas that are no longer assigned to this node, including those that were moved while it was down.
+    /// Deletes the replicas that are no longer assigned to this node, including those that were
+    /// moved while it was down.
     fn delete_removed_replicas(&mut self, topic: &controller::Topic, cx: &mut NodeContext<'_>) {
         let Some(process) = &mut self.process else { return };
         for (partition, number) in topic.partitions.iter().zip(0..) {
-            let deletes_early = cx.bug == Some(Bug::ReplicaDeletedEarly) && partition.removing.contains(&self.id);
+            let deletes_early =
+                cx.bug == Some(Bug::ReplicaDeletedEarly) && partition.removing.contains(&self.id);
             if partition.replicas.contains(&self.id) && !deletes_early {
                 continue;
             }
@@ -602,25 +718,36 @@ impl Node {
         }
     }
 
-    /// Runs DeleteRecords if this node leads the partition, then deletes the obsolete segments of all its logs.
+    /// Runs DeleteRecords if this node leads the partition, then deletes the obsolete segments of
+    /// all its logs.
     pub fn trim(&mut self, partition: i32, to: Offset, cx: &mut NodeContext<'_>) {
         let Some(process) = &mut self.process else { return };
         let Some(part) = process.parts.get_mut(&partition) else { return };
         // Every node gets the request, and all but the leader reject it.
-        let _ = part.driver().delete_records(Some(to).filter(|_| cx.bug != Some(Bug::TooMuchDeleted)));
+        let _ =
+            part.driver().delete_records(Some(to).filter(|_| cx.bug != Some(Bug::TooMuchDeleted)));
         process.parts.values_mut().for_each(SimPartition::delete_old_segments);
     }
 
-    /// Applies the current metadata to this node's replicas: opens new ones, deletes removed ones and updates the others.
+    /// Applies the current metadata to this node's replicas: opens new ones, deletes removed ones
+    /// and updates the others.
     fn apply_assignments(&mut self, cx: &mut NodeContext<'_>) {
         let tick = self.tick(cx.now);
         let Some(process) = &mut self.process else { return };
-        let is_registered = process.image.broker(self.id).is_some_and(|broker| Some(broker.epoch) == process.epoch);
-        let Some(topic) = process.image.topic("t").cloned().filter(|_| is_registered) else { return };
+        let is_registered =
+            process.image.broker(self.id).is_some_and(|broker| Some(broker.epoch) == process.epoch);
+        let Some(topic) = process.image.topic("t").cloned().filter(|_| is_registered) else {
+            return;
+        };
         self.delete_removed_replicas(&topic, cx);
         let Some(process) = &mut self.process else { return };
         let active = active_brokers(&process.image);
-        for (partition, index) in topic.partitions.iter().zip(0..).filter(|(partition, _)| partition.replicas.contains(&self.id)) {
+        for (partition, index) in topic
+            .partitions
+            .iter()
+            .zip(0..)
+            .filter(|(partition, _)| partition.replicas.contains(&self.id))
+        {
             let assignment = assignment_of(partition, &active);
             let part = process.parts.entry(index).or_insert_with(|| {
                 let params = OpenParams {
@@ -628,7 +755,11 @@ impl Node {
                     index,
                     topic: topic.id,
                     shutdown: self.shutdown,
-                    high_watermark: self.checkpointed_high_watermarks.get(&index).copied().unwrap_or(Offset::ZERO),
+                    high_watermark: self
+                        .checkpointed_high_watermarks
+                        .get(&index)
+                        .copied()
+                        .unwrap_or(Offset::ZERO),
                     expires_tombstones: cx.expires_tombstones,
                     bug: cx.bug,
                 };
@@ -645,22 +776,31 @@ impl Process {
         let call = self.next_call;
         let partition = proposal.index.get();
         self.next_call += 1;
-        self.proposals.insert(call, (partition, proposal.leader_epoch, proposal.partition_epoch, cx.now + 250));
+        self.proposals.insert(
+            call,
+            (partition, proposal.leader_epoch, proposal.partition_epoch, cx.now + 250),
+        );
         let part = &self.parts[&partition];
-        let mut removed = part.replica().assignment().isr.iter().filter(|id| !proposal.isr.contains_key(id));
+        let mut removed =
+            part.replica().assignment().isr.iter().filter(|id| !proposal.isr.contains_key(id));
         let may_lag = part.replica().rules().lag_ms_max < cx.now;
         let removes_exited = !may_lag && removed.any(|id| self.exited_peers.contains(id));
         cx.checks.cover(Scenario::ExitedFollowerRemoved, removes_exited);
-        let (Some(epoch), Some(controller)) = (self.epoch, self.quorum.status().leader) else { return };
-        let command = Command::AlterPartitions { from: BrokerRef { broker: me, epoch }, changes: vec![proposal.to_change(&self.image)] };
+        let (Some(epoch), Some(controller)) = (self.epoch, self.quorum.status().leader) else {
+            return;
+        };
+        let command = Command::AlterPartitions {
+            from: BrokerRef { broker: me, epoch },
+            changes: vec![proposal.to_change(&self.image)],
+        };
         cx.sends.push((controller.get(), Message::ControllerRequest { call, command }));
     }
 }
 
 fn send_replies(sends: &mut Vec<(i32, Message)>, replies: Replies) {
-    sends.extend(
-        replies.into_iter().filter_map(|(caller, reply)| caller.map(|(to, call)| (to, Message::ControllerResponse { call, reply }))),
-    );
+    sends.extend(replies.into_iter().filter_map(|(caller, reply)| {
+        caller.map(|(to, call)| (to, Message::ControllerResponse { call, reply }))
+    }));
 }
 
 fn put_record(out: &mut BytesMut, record: &Record) {
@@ -673,7 +813,10 @@ fn read_records(mut bytes: Bytes) -> Vec<Record> {
     let mut records = Vec::new();
     while bytes.len() >= 4 {
         let len = u32::from_be_bytes(bytes.split_to(4)[..].try_into().expect("four"));
-        records.push(Record::decode(bytes.split_to(usize::try_from(len).expect("small"))).expect("what was encoded"));
+        records.push(
+            Record::decode(bytes.split_to(usize::try_from(len).expect("small")))
+                .expect("what was encoded"),
+        );
     }
     records
 }

@@ -1,4 +1,5 @@
-//! One simulated replica: the production [`Driver`], plus the request handling that the broker's connections and fetchers do around it.
+//! One simulated replica: the production [`Driver`], plus the request handling that the broker's
+//! connections and fetchers do around it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -12,13 +13,20 @@ use super::groups::{COORDINATOR, GROUP_PARTITION};
 use super::node::{Message, NodeContext};
 use super::report::{Invariant, Scenario};
 use crate::config::{Layers, Settings, TopicConfig};
-use crate::log::{CompactJob, Log, LogConfig, ReadError, ReadFrom, RecoveryParams, Shutdown, TxnProof, ValidBatch};
-use crate::partition::{
-    AppendParams, CompactionReport, Driver, FetchResult, FetcherAction, FetchingFollower, Isolation, IsrProposal, LeaderCompaction,
-    LeaderFetchResult, Observer, PartitionReadError, ReadParams, ReadPhase, Reader, StorageEvent, Written,
+use crate::log::{
+    CompactJob, Log, LogConfig, ReadError, ReadFrom, RecoveryParams, Shutdown, TxnProof, ValidBatch,
 };
-use crate::replica::{Acks, Assignment, FollowerFetch, LogOffsets, Outcome, Replica, ReplicaConfig, Ticket};
-use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
+use crate::partition::{
+    AppendParams, CompactionReport, Driver, FetchResult, FetcherAction, FetchingFollower,
+    Isolation, IsrProposal, LeaderCompaction, LeaderFetchResult, Observer, PartitionReadError,
+    ReadParams, ReadPhase, Reader, StorageEvent, Written,
+};
+use crate::replica::{
+    Acks, Assignment, FollowerFetch, LogOffsets, Outcome, Replica, ReplicaConfig, Ticket,
+};
+use crate::types::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs,
+};
 use crate::wire::records::{ControlType, split_batches};
 
 /// The compacted partition that a producer writes keys and tombstones to.
@@ -46,7 +54,12 @@ pub struct FetchRequest {
 /// The leader's response: an owned [`LeaderFetchResult`].
 #[derive(Clone, Debug)]
 pub enum FetchResponse {
-    Records { batches: Bytes, high_watermark: Offset, log_start: Offset, compaction: Option<LeaderCompaction> },
+    Records {
+        batches: Bytes,
+        high_watermark: Offset,
+        log_start: Offset,
+        compaction: Option<LeaderCompaction>,
+    },
     Other(LeaderFetchResult<'static>),
 }
 
@@ -87,7 +100,12 @@ impl Observer for Output {
 
     fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>) {
         assert!(
-            matches!(event, StorageEvent::Truncated { .. } | StorageEvent::Stale { .. } | StorageEvent::TailCopied { copy: Ok(_), .. }),
+            matches!(
+                event,
+                StorageEvent::Truncated { .. }
+                    | StorageEvent::Stale { .. }
+                    | StorageEvent::TailCopied { copy: Ok(_), .. }
+            ),
             "{tp}: {event:?} without a storage fault"
         );
         self.has_truncated = true;
@@ -136,13 +154,34 @@ pub struct SimPartition {
 }
 
 impl SimPartition {
-    pub fn open(params: OpenParams<'_>, me: BrokerId, tick: Tick, assignment: Assignment, rules: ReplicaConfig) -> SimPartition {
-        let OpenParams { node_dir, index, topic, shutdown, high_watermark, expires_tombstones, bug } = params;
+    pub fn open(
+        params: OpenParams<'_>,
+        me: BrokerId,
+        tick: Tick,
+        assignment: Assignment,
+        rules: ReplicaConfig,
+    ) -> SimPartition {
+        let OpenParams {
+            node_dir,
+            index,
+            topic,
+            shutdown,
+            high_watermark,
+            expires_tombstones,
+            bug,
+        } = params;
         let tp = super::transactions::partition(index);
         let config = log_config(index, expires_tombstones);
         let open_as = RecoveryParams { is_replicated: true, ..RecoveryParams::after(shutdown) };
-        let log = Log::open(node_dir.join(dir_name(index)), tp, topic, config, open_as, WALL).expect("recovery succeeds");
-        let mut replica = Replica::new(me, tick, assignment, rules, LogOffsets { start: log.start(), high_watermark, end: log.end() });
+        let log = Log::open(node_dir.join(dir_name(index)), tp, topic, config, open_as, WALL)
+            .expect("recovery succeeds");
+        let mut replica = Replica::new(
+            me,
+            tick,
+            assignment,
+            rules,
+            LogOffsets { start: log.start(), high_watermark, end: log.end() },
+        );
         replica.joins_early = bug == Some(Bug::EpochStartIgnored);
         SimPartition {
             me,
@@ -173,7 +212,10 @@ impl SimPartition {
             && let Ok(Some(slice)) = log.read(from, usize::MAX, log.end(), true)
         {
             let bytes = slice.to_vec().expect("it was verified");
-            let last = split_batches(&bytes).flatten().last().and_then(|batch| Offset::new(batch.header().last_offset()));
+            let last = split_batches(&bytes)
+                .flatten()
+                .last()
+                .and_then(|batch| Offset::new(batch.header().last_offset()));
             from = last.expect("a read returns a batch").next();
         }
         !log.needs_repair()
@@ -203,7 +245,8 @@ impl SimPartition {
         }
     }
 
-    /// Sends the next fetch on a follower. On a leader, ends write coalescing and fires the timers that are due.
+    /// Sends the next fetch on a follower. On a leader, ends write coalescing and fires the timers
+    /// that are due.
     pub fn poll(&mut self, tick: Tick, broker_epoch: BrokerEpoch, cx: &mut NodeContext<'_>) {
         if self.fetch_at <= cx.now {
             self.send_fetch(broker_epoch, false, cx);
@@ -220,18 +263,30 @@ impl SimPartition {
         }
     }
 
-    /// Appends a batch and returns whether it was accepted. If so, the response follows when its acks are satisfied.
-    pub fn produce(&mut self, tick: Tick, bytes: Bytes, request: ProduceRequest, cx: &mut NodeContext<'_>) -> bool {
+    /// Appends a batch and returns whether it was accepted. If so, the response follows when its
+    /// acks are satisfied.
+    pub fn produce(
+        &mut self,
+        tick: Tick,
+        bytes: Bytes,
+        request: ProduceRequest,
+        cx: &mut NodeContext<'_>,
+    ) -> bool {
         let mut batch = ValidBatch::trusted(bytes).expect("clients send valid batches");
         if batch.header.attributes.is_control() {
-            // Each transaction has its own epoch, so a late duplicate of a marker cannot end the next transaction.
+            // Each transaction has its own epoch, so a late duplicate of a marker cannot end the
+            // next transaction.
             batch.proof = TxnProof::RaisedEpoch;
         }
-        let may_be_replaced = self.is_isolated && self.replica().is_leader() && self.replica().assignment().isr.len() != 1;
+        let may_be_replaced = self.is_isolated
+            && self.replica().is_leader()
+            && self.replica().assignment().isr.len() != 1;
         cx.checks.cover(Scenario::ProduceToIsolatedLeader, may_be_replaced);
         cx.checks.cover(Scenario::CoalescedAppend, self.log().has_buffered());
         self.has_output = true;
-        let Ok((written, _jobs)) = self.driver.append(&batch, request.params, tick, WALL) else { return false };
+        let Ok((written, _jobs)) = self.driver.append(&batch, request.params, tick, WALL) else {
+            return false;
+        };
         if cx.bug == Some(Bug::DedupeNotRebuilt)
             && self.seen_producers.insert((written.epoch, batch.header.producer_id))
             && written.appended.duplicate
@@ -240,7 +295,9 @@ impl SimPartition {
             let _ = self.driver.append(&batch, request.params, tick, WALL);
         }
         if may_be_replaced {
-            cx.checks.fail(Invariant::SingleLeader, || format!("isolated node {} wrote to partition {}", self.me, self.index));
+            cx.checks.fail(Invariant::SingleLeader, || {
+                format!("isolated node {} wrote to partition {}", self.me, self.index)
+            });
         }
         cx.checks.check_epoch_leader(self.index, written.epoch, self.me);
         self.coalesced.push((request, written));
@@ -250,8 +307,16 @@ impl SimPartition {
         true
     }
 
-    /// Appends a coordinator's batch with acks=all, unless the coordinator's leader epoch has ended.
-    pub fn produce_as_coordinator(&mut self, tick: Tick, bytes: Bytes, epoch: LeaderEpoch, call: u64, cx: &mut NodeContext<'_>) -> bool {
+    /// Appends a coordinator's batch with acks=all, unless the coordinator's leader epoch has
+    /// ended.
+    pub fn produce_as_coordinator(
+        &mut self,
+        tick: Tick,
+        bytes: Bytes,
+        epoch: LeaderEpoch,
+        call: u64,
+        cx: &mut NodeContext<'_>,
+    ) -> bool {
         let params = AppendParams { epoch: Some(epoch), acks: Acks::All, may_buffer: false };
         self.produce(tick, bytes, ProduceRequest { client: COORDINATOR, call, params }, cx)
     }
@@ -263,7 +328,13 @@ impl SimPartition {
             if written.must_wait(request.params.acks) {
                 self.last_ticket += 1;
                 let ticket = Ticket(self.last_ticket);
-                self.driver.wait_for_commit(tick, ticket, written.end(), written.epoch, tick.plus_ms(PRODUCE_TIMEOUT_MS));
+                self.driver.wait_for_commit(
+                    tick,
+                    ticket,
+                    written.end(),
+                    written.epoch,
+                    tick.plus_ms(PRODUCE_TIMEOUT_MS),
+                );
                 self.replicating.insert(ticket, (request, written));
             } else {
                 self.respond(request, &written, Outcome::Committed, cx);
@@ -271,7 +342,13 @@ impl SimPartition {
         }
     }
 
-    fn respond(&self, request: ProduceRequest, written: &Written, outcome: Outcome, cx: &mut NodeContext<'_>) {
+    fn respond(
+        &self,
+        request: ProduceRequest,
+        written: &Written,
+        outcome: Outcome,
+        cx: &mut NodeContext<'_>,
+    ) {
         let ProduceRequest { client, call, params } = request;
         let succeeded = outcome == Outcome::Committed;
         if succeeded && params.acks == Acks::All {
@@ -280,7 +357,10 @@ impl SimPartition {
         if client == COORDINATOR {
             cx.completed_appends.push((call, outcome));
         } else if params.acks != Acks::None {
-            cx.sends.push((client, Message::Produced { call, first: succeeded.then_some(written.appended.first) }));
+            cx.sends.push((
+                client,
+                Message::Produced { call, first: succeeded.then_some(written.appended.first) },
+            ));
         }
     }
 
@@ -297,12 +377,17 @@ impl SimPartition {
         self.driver().fetch(&params).ok().as_ref().map(batches_of)
     }
 
-    /// Reads the whole partition as a `read_committed` consumer does; `None` if this replica serves no consumers.
+    /// Reads the whole partition as a `read_committed` consumer does; `None` if this replica serves
+    /// no consumers.
     pub fn read_committed(&mut self) -> Option<CommittedRead> {
         let mut from = self.log().start();
         let mut records = Vec::new();
         loop {
-            let params = ReadParams { isolation: Isolation::Committed, any_replica: true, ..fetch_params(from, Reader::Consumer) };
+            let params = ReadParams {
+                isolation: Isolation::Committed,
+                any_replica: true,
+                ..fetch_params(from, Reader::Consumer)
+            };
             let read = self.driver().fetch(&params).ok()?;
             let bytes = batches_of(&read);
             let mut listed = read.aborted.unwrap_or_default();
@@ -311,13 +396,23 @@ impl SimPartition {
                 return Some(CommittedRead { end: read.last_stable, records });
             }
             for batch in split_batches(&bytes) {
-                let decompressed = batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
+                let decompressed =
+                    batch.expect("batches are complete").unpack(1 << 20).expect("decompresses");
                 let header = *decompressed.header();
-                aborting.extend(listed.extract_if(.., |txn| txn.first <= header.last_offset()).map(|txn| txn.producer_id));
+                aborting.extend(
+                    listed
+                        .extract_if(.., |txn| txn.first <= header.last_offset())
+                        .map(|txn| txn.producer_id),
+                );
                 for record in decompressed.records().map(|record| record.expect("valid")) {
                     if !header.attributes.is_control() && !aborting.contains(&header.producer_id) {
-                        records.push((decompressed.offset_of(&record), LoggedRecord::new(&header, &record)));
-                    } else if header.attributes.is_control() && record.key.and_then(ControlType::from_key) == Some(ControlType::Abort) {
+                        records.push((
+                            decompressed.offset_of(&record),
+                            LoggedRecord::new(&header, &record),
+                        ));
+                    } else if header.attributes.is_control()
+                        && record.key.and_then(ControlType::from_key) == Some(ControlType::Abort)
+                    {
                         aborting.remove(&header.producer_id);
                     }
                 }
@@ -327,23 +422,41 @@ impl SimPartition {
     }
 
     /// Responds to a follower, or delays a new fetch that finds no records.
-    pub fn serve_follower(&mut self, request: FetchRequest, attempt: ReadPhase, cx: &mut NodeContext<'_>) {
-        let FetchRequest { position, follower: id, broker_epoch, log_start, compaction, is_list_offsets } = request;
+    pub fn serve_follower(
+        &mut self,
+        request: FetchRequest,
+        attempt: ReadPhase,
+        cx: &mut NodeContext<'_>,
+    ) {
+        let FetchRequest {
+            position,
+            follower: id,
+            broker_epoch,
+            log_start,
+            compaction,
+            is_list_offsets,
+        } = request;
         let epoch = Some(position.leader_epoch);
         let response = if is_list_offsets {
             let offsets = self.driver().leader_offsets(epoch);
-            FetchResponse::Other(
-                offsets.map_or(LeaderFetchResult::NotNow, |offsets| LeaderFetchResult::Range {
-                    start: offsets.log_start,
-                    end: offsets.log_end,
-                }),
-            )
+            FetchResponse::Other(offsets.map_or(LeaderFetchResult::NotNow, |offsets| {
+                LeaderFetchResult::Range { start: offsets.log_start, end: offsets.log_end }
+            }))
         } else {
-            let by = Reader::Replica(FetchingFollower { id, broker_epoch: Some(broker_epoch), log_start: Some(log_start), look: attempt });
-            match self
-                .driver()
-                .fetch_with_report(&ReadParams { epoch, last_epoch: position.last_epoch, ..fetch_params(position.from, by) }, compaction)
-            {
+            let by = Reader::Replica(FetchingFollower {
+                id,
+                broker_epoch: Some(broker_epoch),
+                log_start: Some(log_start),
+                look: attempt,
+            });
+            match self.driver().fetch_with_report(
+                &ReadParams {
+                    epoch,
+                    last_epoch: position.last_epoch,
+                    ..fetch_params(position.from, by)
+                },
+                compaction,
+            ) {
                 Err(PartitionReadError::Read(ReadError::Io(_) | ReadError::Damaged { .. }))
                     if cx.checks.damaged.contains_key(&(self.me, self.index)) =>
                 {
@@ -352,44 +465,75 @@ impl SimPartition {
                 result => response_of(result),
             }
         };
-        if attempt != ReadPhase::Again && matches!(&response, FetchResponse::Records { batches, .. } if batches.is_empty()) {
+        if attempt != ReadPhase::Again
+            && matches!(&response, FetchResponse::Records { batches, .. } if batches.is_empty())
+        {
             self.delayed_fetches.push((request, cx.now + FETCH_WAIT_MS));
         } else {
-            cx.sends.push((id.get(), Message::FetchResponse { partition: self.index, request, response }));
+            cx.sends.push((
+                id.get(),
+                Message::FetchResponse { partition: self.index, request, response },
+            ));
         }
     }
 
-    fn send_fetch(&mut self, broker_epoch: BrokerEpoch, is_list_offsets: bool, cx: &mut NodeContext<'_>) {
+    fn send_fetch(
+        &mut self,
+        broker_epoch: BrokerEpoch,
+        is_list_offsets: bool,
+        cx: &mut NodeContext<'_>,
+    ) {
         self.fetch_at = cx.now + FETCH_TIMEOUT_MS;
         let Some((position, log_start)) = self.driver.next_fetch() else { return };
         let compaction = self.driver.compaction_report().unwrap_or_default();
-        let request = FetchRequest { position, follower: self.me, broker_epoch, log_start, compaction, is_list_offsets };
+        let request = FetchRequest {
+            position,
+            follower: self.me,
+            broker_epoch,
+            log_start,
+            compaction,
+            is_list_offsets,
+        };
         cx.sends.push((position.leader.get(), Message::Fetch { partition: self.index, request }));
     }
 
-    pub fn handle_fetch_response(&mut self, tick: Tick, request: &FetchRequest, response: &FetchResponse, cx: &mut NodeContext<'_>) {
+    pub fn handle_fetch_response(
+        &mut self,
+        tick: Tick,
+        request: &FetchRequest,
+        response: &FetchResponse,
+        cx: &mut NodeContext<'_>,
+    ) {
         let (response, compaction) = match *response {
             FetchResponse::Records { ref batches, high_watermark, log_start, compaction } => {
                 (LeaderFetchResult::Records { batches, high_watermark, log_start }, compaction)
             }
             FetchResponse::Other(other) => (other, None),
         };
-        let (next, _jobs) =
-            self.driver().handle_fetch_response(&request.position, response, compaction, tick, WALL).expect("no storage fault is injected");
+        let (next, _jobs) = self
+            .driver()
+            .handle_fetch_response(&request.position, response, compaction, tick, WALL)
+            .expect("no storage fault is injected");
         match next {
             // A newer fetch is in flight or scheduled.
             FetcherAction::Ignored => (),
-            FetcherAction::AskOn | FetcherAction::NoteRecoveryPoint | FetcherAction::NoteStart => self.fetch_at = cx.now,
+            FetcherAction::AskOn | FetcherAction::NoteRecoveryPoint | FetcherAction::NoteStart => {
+                self.fetch_at = cx.now
+            }
             FetcherAction::Rest => self.fetch_at = cx.now + FETCH_BACKOFF_MS,
             FetcherAction::AskRange => self.send_fetch(request.broker_epoch, true, cx),
         }
     }
 
-    /// Runs the compaction job that the previous call planned, then flushes closed segments and plans the next job.
+    /// Runs the compaction job that the previous call planned, then flushes closed segments and
+    /// plans the next job.
     pub fn compact(&mut self, cx: &NodeContext<'_>) {
         if cx.checks.damaged.contains_key(&(self.me, self.index)) {
             // A job that was planned before the fault may fail, but must not hide the damage.
-            let _ = self.compaction.take().map(|job| job.run(|segment| self.driver().apply_compaction(segment)));
+            let _ = self
+                .compaction
+                .take()
+                .map(|job| job.run(|segment| self.driver().apply_compaction(segment)));
             return;
         }
         if let Some(job) = self.compaction.take() {
@@ -402,7 +546,10 @@ impl SimPartition {
         }
         let now = WallMs(cx.now.cast_signed());
         let driver = self.driver();
-        while let Some(job) = driver.log().and_then(|log| log.closed_flush_job().expect("no storage fault is injected")) {
+        while let Some(job) = driver
+            .log()
+            .and_then(|log| log.closed_flush_job().expect("no storage fault is injected"))
+        {
             driver.apply_flush(job.run(), now).expect("no storage fault is injected");
         }
         self.compaction = driver.plan_compaction(now).expect("no storage fault is injected");
@@ -410,25 +557,36 @@ impl SimPartition {
 
     /// Deletes the segments below the log start offset.
     pub fn delete_old_segments(&mut self) {
-        if let Some(removal) = self.driver().housekeeping(WALL, true).expect("no storage fault is injected").removal {
+        if let Some(removal) =
+            self.driver().housekeeping(WALL, true).expect("no storage fault is injected").removal
+        {
             removal.run().expect("no storage fault is injected");
         }
     }
 
-    /// Sends the responses that the driver has released, shows its high watermark to the checkers, and returns its ISR proposals.
+    /// Sends the responses that the driver has released, shows its high watermark to the checkers,
+    /// and returns its ISR proposals.
     pub fn process_output(&mut self, cx: &mut NodeContext<'_>) -> Vec<IsrProposal> {
         self.has_output = false;
         let output = std::mem::take(&mut self.driver.observer);
         for (ticket, outcome) in output.completed {
-            let (request, written) = self.replicating.remove(&ticket).expect("each wait completes once");
+            let (request, written) =
+                self.replicating.remove(&ticket).expect("each wait completes once");
             self.respond(request, &written, outcome, cx);
         }
         if output.wakes_followers {
             for (request, _) in std::mem::take(&mut self.delayed_fetches) {
                 self.serve_follower(request, ReadPhase::Again, cx);
             }
-        } else if self.coalesced.is_empty() && self.delayed_fetches.iter().any(|(request, _)| request.position.from < self.log().end()) {
-            cx.checks.fail(Invariant::Liveness, || format!("an append to partition {} did not wake a delayed fetch", self.index));
+        } else if self.coalesced.is_empty()
+            && self
+                .delayed_fetches
+                .iter()
+                .any(|(request, _)| request.position.from < self.log().end())
+        {
+            cx.checks.fail(Invariant::Liveness, || {
+                format!("an append to partition {} did not wake a delayed fetch", self.index)
+            });
         }
         cx.truncated |= output.has_truncated;
         cx.checks.cover(Scenario::StaleReplicaRebuilt, output.was_stale);
@@ -447,7 +605,11 @@ impl SimPartition {
         }
         if self.replica().is_leader() {
             let epoch = self.replica().assignment().leader_epoch;
-            cx.checks.check_leader_high_watermark((self.index, epoch, self.me), checked..high_watermark, self.log().end());
+            cx.checks.check_leader_high_watermark(
+                (self.index, epoch, self.me),
+                checked..high_watermark,
+                self.log().end(),
+            );
             cx.high_watermarks.push((self.index, epoch, high_watermark));
         }
         cx.checks.check_committed_records(self.index, self.me, self.log(), checked, high_watermark);
@@ -471,7 +633,13 @@ fn log_config(index: i32, expires_tombstones: bool) -> Arc<LogConfig> {
         TopicConfig::read(&Layers { fixed: &none, node: &none, cluster: &none }, &none)
     });
     let compact = is_compacted(index);
-    let mut topic = TopicConfig { compact, delete: !compact, segment_bytes: 8 << 10, min_cleanable_dirty_ratio: 0.25, ..DEFAULTS.clone() };
+    let mut topic = TopicConfig {
+        compact,
+        delete: !compact,
+        segment_bytes: 8 << 10,
+        min_cleanable_dirty_ratio: 0.25,
+        ..DEFAULTS.clone()
+    };
     if index == KEYED_PARTITION && expires_tombstones {
         topic.segment_bytes = 512;
         topic.delete_retention_ms = 50;
@@ -496,7 +664,9 @@ fn fetch_params(from: Offset, by: Reader) -> ReadParams {
 }
 
 /// Stands for encoding a Fetch response on the leader and decoding it on the follower.
-fn response_of(result: Result<(FetchResult, Option<LeaderCompaction>), PartitionReadError>) -> FetchResponse {
+fn response_of(
+    result: Result<(FetchResult, Option<LeaderCompaction>), PartitionReadError>,
+) -> FetchResponse {
     FetchResponse::Other(match result {
         Ok((FetchResult { diverging: Some((epoch, end)), log_start, .. }, _)) => {
             LeaderFetchResult::Diverging { epoch: Some(epoch), end, log_start }
@@ -509,14 +679,19 @@ fn response_of(result: Result<(FetchResult, Option<LeaderCompaction>), Partition
                 compaction,
             };
         }
-        Err(PartitionReadError::Read(ReadError::OutOfRange { .. }) | PartitionReadError::EpochUnknown { .. }) => {
-            LeaderFetchResult::OutOfRange
-        }
+        Err(
+            PartitionReadError::Read(ReadError::OutOfRange { .. })
+            | PartitionReadError::EpochUnknown { .. },
+        ) => LeaderFetchResult::OutOfRange,
         Err(PartitionReadError::Refused(_) | PartitionReadError::Gone) => LeaderFetchResult::NotNow,
-        Err(PartitionReadError::Read(error)) => unreachable!("a read failed without an injected storage fault: {error}"),
+        Err(PartitionReadError::Read(error)) => {
+            unreachable!("a read failed without an injected storage fault: {error}")
+        }
     })
 }
 
 fn batches_of(read: &FetchResult) -> Bytes {
-    read.slice.as_ref().map_or_else(Bytes::new, |slice| slice.to_vec().expect("no storage fault is injected").into())
+    read.slice.as_ref().map_or_else(Bytes::new, |slice| {
+        slice.to_vec().expect("no storage fault is injected").into()
+    })
 }

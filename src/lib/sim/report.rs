@@ -28,7 +28,8 @@ pub enum Invariant {
     Atomicity,
     /// An idempotent producer's records are stored once, in order.
     Idempotence,
-    /// Every replica of a compacted partition has the latest value of each key, and no deleted or aborted value.
+    /// Every replica of a compacted partition has the latest value of each key, and no deleted or
+    /// aborted value.
     Compaction,
     /// A share group skips no record.
     ShareDelivery,
@@ -51,20 +52,23 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Situations that the default seeds must reach, so that a change to the workload cannot silently stop testing them.
+/// Situations that the default seeds must reach, so that a change to the workload cannot silently
+/// stop testing them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scenario {
     FollowerTruncated,
     /// A batch arrived while earlier ones were buffered.
     CoalescedAppend,
     ProduceToIsolatedLeader,
-    /// A leader proposed to remove a follower from the ISR because it had exited, before `replica.lag.time.max.ms` ran out.
+    /// A leader proposed to remove a follower from the ISR because it had exited, before
+    /// `replica.lag.time.max.ms` ran out.
     ExitedFollowerRemoved,
     RecordsCompacted,
     TombstoneExpired,
     BackupRestored,
     DiskReplaced,
-    /// A follower found that it had missed tombstones or markers which the leader has compacted away, and rebuilt its log.
+    /// A follower found that it had missed tombstones or markers which the leader has compacted
+    /// away, and rebuilt its log.
     StaleReplicaRebuilt,
     MarkerExpired,
 }

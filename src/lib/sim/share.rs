@@ -1,4 +1,5 @@
-//! A simulated broker's part in one share group: request handling around the coordinator and the share-partition.
+//! A simulated broker's part in one share group: request handling around the coordinator and the
+//! share-partition.
 
 use std::sync::{Arc, LazyLock};
 
@@ -12,7 +13,9 @@ use super::partition::SimPartition;
 use crate::config::share::ShareConfig;
 use crate::log::ReadFrom;
 use crate::partition::SpanParams;
-use crate::share::{AcquireParams, Environment, Heartbeat, ShareError, ShareGroups, SharePartition, truncate};
+use crate::share::{
+    AcquireParams, Environment, Heartbeat, ShareError, ShareGroups, SharePartition, truncate,
+};
 use crate::types::{LeaderEpoch, Offset, Tick, TopicId};
 use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, AcquiredRecords};
@@ -74,26 +77,47 @@ impl ShareNode {
     }
 }
 
-pub fn receive(process: &mut Process, from: i32, message: ShareMessage, tick: Tick, cx: &mut NodeContext<'_>) -> Option<()> {
+pub fn receive(
+    process: &mut Process,
+    from: i32,
+    message: ShareMessage,
+    tick: Tick,
+    cx: &mut NodeContext<'_>,
+) -> Option<()> {
     match message {
         ShareMessage::Heartbeat => coordinate(process, tick, cx, |coordinator, env| {
             let group_id = GROUP.to_owned();
             let member_id = from.to_string();
             let subscribed_topic_names = Some(vec!["t".to_owned()]);
-            let request = ShareGroupHeartbeatRequest { group_id, member_id, subscribed_topic_names, ..Default::default() };
+            let request = ShareGroupHeartbeatRequest {
+                group_id,
+                member_id,
+                subscribed_topic_names,
+                ..Default::default()
+            };
             coordinator.groups.expire_members(env);
-            let _ = coordinator.groups.heartbeat(env, Heartbeat { request, client_id: "", client_host: "" });
+            let _ = coordinator
+                .groups
+                .heartbeat(env, Heartbeat { request, client_id: "", client_host: "" });
         }),
-        ShareMessage::State { call, operation } => coordinate(process, tick, cx, |coordinator, env| {
-            let result = coordinator.groups.execute(env, operation);
-            coordinator.responses.push((env.part.log().end(), from, ShareMessage::StateResult { call, result }));
-        }),
+        ShareMessage::State { call, operation } => {
+            coordinate(process, tick, cx, |coordinator, env| {
+                let result = coordinator.groups.execute(env, operation);
+                coordinator.responses.push((
+                    env.part.log().end(),
+                    from,
+                    ShareMessage::StateResult { call, result },
+                ));
+            })
+        }
         ShareMessage::StateResult { call, mut result } => {
             let leader = process.share.leader.as_mut()?;
             let driver = process.parts.get_mut(&leader.index)?.driver();
             if let Ok(Some(state)) = &mut result {
                 let log_end = driver.leader_offsets(Some(leader.epoch)).ok()?.log_end;
-                let epoch_end = driver.end_of_epoch(LeaderEpoch::new(state.log_epoch).unwrap_or(leader.epoch)).ok()?;
+                let epoch_end = driver
+                    .end_of_epoch(LeaderEpoch::new(state.log_epoch).unwrap_or(leader.epoch))
+                    .ok()?;
                 truncate(state, epoch_end.map_or(log_end, |(_, end)| end).get());
             }
             leader.handle_result(call, result, cx)
@@ -102,7 +126,11 @@ pub fn receive(process: &mut Process, from: i32, message: ShareMessage, tick: Ti
             let part = process.parts.get_mut(&index)?;
             let epoch = part.driver().leader_offsets(None).ok()?.leader_epoch;
             process.share.leader.take_if(|leader| leader.epoch != epoch);
-            let leader = process.share.leader.get_or_insert_with(|| Leader { index, epoch, ..Leader::default() });
+            let leader = process.share.leader.get_or_insert_with(|| Leader {
+                index,
+                epoch,
+                ..Leader::default()
+            });
             let (batches, acquired) = leader.fetch(part, from, acknowledgements, tick, cx)?;
             cx.sends.push((from, Message::ShareRecords { batches, acquired }));
             Some(())
@@ -112,14 +140,22 @@ pub fn receive(process: &mut Process, from: i32, message: ShareMessage, tick: Ti
 
 /// Sends the coordinator's committed responses, and the leader's next load or store.
 pub fn poll(process: &mut Process, cx: &mut NodeContext<'_>) -> Option<()> {
-    let leading = |index, epoch| process.parts.get(&index).filter(|part| part.replica().assignment().leader_epoch == epoch);
+    let leading = |index, epoch| {
+        process.parts.get(&index).filter(|part| part.replica().assignment().leader_epoch == epoch)
+    };
     if let Some(coordinator) = &mut process.share.coordinator
         && let Some(part) = leading(GROUP_PARTITION, coordinator.epoch)
     {
-        let committed = coordinator.responses.extract_if(.., |(end, ..)| *end <= part.replica().high_watermark());
+        let committed = coordinator
+            .responses
+            .extract_if(.., |(end, ..)| *end <= part.replica().high_watermark());
         cx.sends.extend(committed.map(|(_, to, response)| (to, Message::Share(response))));
     }
-    let leader = process.share.leader.as_mut().filter(|leader| leader.in_flight.is_none_or(|(.., retry_at)| retry_at <= cx.now))?;
+    let leader = process
+        .share
+        .leader
+        .as_mut()
+        .filter(|leader| leader.in_flight.is_none_or(|(.., retry_at)| retry_at <= cx.now))?;
     // A deposed leader keeps retrying its store, so that the runs exercise fencing.
     if leader.partition.is_none() {
         leading(leader.index, leader.epoch)?;
@@ -127,33 +163,53 @@ pub fn poll(process: &mut Process, cx: &mut NodeContext<'_>) -> Option<()> {
     let mut state = leader.partition.as_ref().map(SharePartition::snapshot);
     match &mut state {
         Some(state) if state.sequence == leader.stored_sequence => return None,
-        Some(state) if cx.bug == Some(Bug::AcquiredStoredAsComplete) => state.start_offset = leader.acquired_end,
+        Some(state) if cx.bug == Some(Bug::AcquiredStoredAsComplete) => {
+            state.start_offset = leader.acquired_end
+        }
         Some(_) | None => (),
     }
     let coordinator = process.image.topic("t")?.partitions[GROUP_PARTITION as usize].leader?;
     let call = process.next_call;
     process.next_call += 1;
-    leader.in_flight = Some((call, state.as_ref().map_or(0, |state| state.sequence), cx.now + RETRY_MS));
-    let operation = StateOperation { group_id: GROUP.to_owned(), leader_epoch: leader.epoch.get(), state, ..Default::default() };
+    leader.in_flight =
+        Some((call, state.as_ref().map_or(0, |state| state.sequence), cx.now + RETRY_MS));
+    let operation = StateOperation {
+        group_id: GROUP.to_owned(),
+        leader_epoch: leader.epoch.get(),
+        state,
+        ..Default::default()
+    };
     cx.sends.push((coordinator.get(), Message::Share(ShareMessage::State { call, operation })));
     Some(())
 }
 
 impl Leader {
-    fn handle_result(&mut self, call: u64, result: Result<Option<PartitionState>, ShareError>, cx: &mut NodeContext<'_>) -> Option<()> {
+    fn handle_result(
+        &mut self,
+        call: u64,
+        result: Result<Option<PartitionState>, ShareError>,
+        cx: &mut NodeContext<'_>,
+    ) -> Option<()> {
         let (_, sequence, _) = self.in_flight.take_if(|(expected, ..)| *expected == call)?;
         match result {
             Ok(Some(state)) => {
                 self.state_epoch = state.state_epoch;
-                self.partition = Some(SharePartition::new(&PartitionState { start_offset: state.start_offset.max(0), ..state }));
+                self.partition = Some(SharePartition::new(&PartitionState {
+                    start_offset: state.start_offset.max(0),
+                    ..state
+                }));
             }
             Ok(None) => {
                 self.stored_sequence = sequence;
-                for (_, batches) in self.unconfirmed.extract_if(.., |(needed, _)| *needed <= sequence) {
+                for (_, batches) in
+                    self.unconfirmed.extract_if(.., |(needed, _)| *needed <= sequence)
+                {
                     cx.checks.share_confirmed(self.state_epoch, &batches);
                 }
             }
-            Err(ShareError::FencedState) => *self = Leader { index: self.index, epoch: self.epoch, ..Leader::default() },
+            Err(ShareError::FencedState) => {
+                *self = Leader { index: self.index, epoch: self.epoch, ..Leader::default() }
+            }
             Err(_) => (),
         }
         Some(())
@@ -169,7 +225,10 @@ impl Leader {
     ) -> Option<(Bytes, Vec<AcquiredRecords>)> {
         let share = self.partition.as_mut()?;
         let member = Arc::from(from.to_string());
-        share.expire_locks(tick.plus_ms(if cx.bug == Some(Bug::LockExpiredEarly) { 50 } else { 0 }), &CONFIG);
+        share.expire_locks(
+            tick.plus_ms(if cx.bug == Some(Bug::LockExpiredEarly) { 50 } else { 0 }),
+            &CONFIG,
+        );
         if !batches.is_empty()
             && let Ok(sequence) = share.acknowledge(tick, &member, &batches, &CONFIG)
         {
@@ -180,7 +239,12 @@ impl Leader {
             self.unconfirmed.push((sequence, batches));
         }
         share.archive(0..part.log().start().get());
-        let params = AcquireParams { member: &member, records_max: cx.random.i64(1..20), is_exact: cx.random.bool(), config: &CONFIG };
+        let params = AcquireParams {
+            member: &member,
+            records_max: cx.random.i64(1..20),
+            is_exact: cx.random.bool(),
+            config: &CONFIG,
+        };
         let plan = share.plan(&params)?;
         let read = SpanParams {
             epoch: self.epoch,
@@ -255,7 +319,13 @@ impl Environment for SimEnvironment<'_, '_> {
             builder.append(1, Some(&key), value.as_deref(), &[]).expect("it fits");
         }
         // No other append has call number 0, so its completion is ignored.
-        let is_appended = self.part.produce_as_coordinator(self.now, builder.finish().into(), self.epoch, 0, self.cx);
+        let is_appended = self.part.produce_as_coordinator(
+            self.now,
+            builder.finish().into(),
+            self.epoch,
+            0,
+            self.cx,
+        );
         if is_appended { Ok(()) } else { Err(ShareError::Unavailable) }
     }
 }

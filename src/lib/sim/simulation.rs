@@ -1,4 +1,5 @@
-//! One simulation run: the clock, the network and fault injection, followed by a phase in which the cluster must recover.
+//! One simulation run: the clock, the network and fault injection, followed by a phase in which the
+//! cluster must recover.
 //!
 //! I1, I2 and so on are the invariants in `report.rs`.
 
@@ -40,7 +41,8 @@ const DELAYS_MS: [u64; 4] = [3, 10, 40, 120];
 const LATE_MS_MAX: u64 = 1_500;
 /// When the faults start. The topic exists and has some records by then.
 const FAULTS_FROM_MS: u64 = 700;
-/// A `replica.lag.time.max.ms` that outlasts the faults, so that only fast failover and fencing shrink an ISR.
+/// A `replica.lag.time.max.ms` that outlasts the faults, so that only fast failover and fencing
+/// shrink an ISR.
 const LONG_LAG_MS: u64 = 30_000;
 /// How long the cluster may take to recover after the faults have stopped.
 const RECOVERY_MS_MAX: u64 = 20_000;
@@ -73,7 +75,8 @@ pub struct Simulation {
     consumer_members: Vec<ConsumerMember>,
     txn_producers: Vec<TxnProducer>,
     share_consumers: Vec<ShareConsumer>,
-    /// The arrival time of the last message in each direction between a client and a node. A connection preserves their order.
+    /// The arrival time of the last message in each direction between a client and a node. A
+    /// connection preserves their order.
     last_due: BTreeMap<(i32, i32), u64>,
     /// The partition epoch at which each ISR was last checked.
     isr_checked: BTreeMap<i32, i32>,
@@ -136,7 +139,9 @@ impl Simulation {
             Producer::new(105, 1, Acks::None, false),
             Producer::new(106, KEYED_PARTITION, Acks::Leader, false),
         ];
-        let consumers = (0..GROUP_PARTITION).map(|partition| Consumer::new(200 + partition, partition)).collect();
+        let consumers = (0..GROUP_PARTITION)
+            .map(|partition| Consumer::new(200 + partition, partition))
+            .collect();
         Simulation {
             seed,
             now: 0,
@@ -195,19 +200,24 @@ impl Simulation {
         self.schedule(FAULTS_FROM_MS, SimEvent::Fault);
         self.schedule(self.faults_end_at, SimEvent::Heal);
         loop {
-            let ((now, _), event) = self.events.pop_first().expect("the clients' timer is always pending");
+            let ((now, _), event) =
+                self.events.pop_first().expect("the clients' timer is always pending");
             self.now = now;
             if let Some(trace) = &mut self.trace {
                 trace.write(format!("{now} {event:?} {}", self.random.get_seed()).as_bytes());
             }
-            let has_recovered =
-                self.is_recovering && matches!(event, SimEvent::Clients) && self.has_recovered() && !self.restore_last_backup();
+            let has_recovered = self.is_recovering
+                && matches!(event, SimEvent::Clients)
+                && self.has_recovered()
+                && !self.restore_last_backup();
             if has_recovered {
                 self.check_undamaged();
                 self.check_final();
             } else if now > self.faults_end_at + RECOVERY_MS_MAX {
                 let state = self.state();
-                self.checks.fail(Invariant::Liveness, || format!("no recovery within {RECOVERY_MS_MAX} ms after the last fault: {state}"));
+                self.checks.fail(Invariant::Liveness, || {
+                    format!("no recovery within {RECOVERY_MS_MAX} ms after the last fault: {state}")
+                });
             } else {
                 self.handle_event(event);
             }
@@ -235,11 +245,13 @@ impl Simulation {
 
     fn handle_event(&mut self, event: SimEvent) {
         match event {
-            SimEvent::Deliver { from, to, to_incarnation, message } => self.deliver(from, to, to_incarnation, message),
+            SimEvent::Deliver { from, to, to_incarnation, message } => {
+                self.deliver(from, to, to_incarnation, message)
+            }
             SimEvent::Poll { node, incarnation } => {
-                let Some(sim_node) =
-                    self.nodes.get(&node).filter(|sim_node| sim_node.incarnation == incarnation && sim_node.process.is_some())
-                else {
+                let Some(sim_node) = self.nodes.get(&node).filter(|sim_node| {
+                    sim_node.incarnation == incarnation && sim_node.process.is_some()
+                }) else {
                     return;
                 };
                 let pause = (10_000 / sim_node.clock_rate).max(1);
@@ -260,7 +272,9 @@ impl Simulation {
             SimEvent::Stale => self.stale_step(),
             SimEvent::Start { node } => self.start(node),
             SimEvent::PeerExited { peer, .. } if self.nodes[&peer.get()].process.is_some() => (),
-            SimEvent::PeerExited { at, peer } => self.step_node(at, |sim_node, cx| sim_node.handle_peer_exit(peer, cx)),
+            SimEvent::PeerExited { at, peer } => {
+                self.step_node(at, |sim_node, cx| sim_node.handle_peer_exit(peer, cx))
+            }
             SimEvent::Heal => self.heal(),
             SimEvent::PlanTrim { partition } => self.plan_trim(partition),
             SimEvent::Trim { partition, to } => self.trim(partition, to),
@@ -287,7 +301,15 @@ impl Simulation {
         let sim_node = self.nodes.get_mut(&node).expect("a node");
         act(sim_node, &mut cx);
         sim_node.process_outputs(&mut cx);
-        let NodeContext { sends, high_watermarks, committed, truncated, metadata_changed, must_exit, .. } = cx;
+        let NodeContext {
+            sends,
+            high_watermarks,
+            committed,
+            truncated,
+            metadata_changed,
+            must_exit,
+            ..
+        } = cx;
         self.checks.cover(Scenario::FollowerTruncated, truncated);
         if truncated {
             self.isr_checked.clear();
@@ -310,7 +332,9 @@ impl Simulation {
     }
 
     fn send(&mut self, from: i32, to: i32, message: Message) {
-        let lost = from != to && (self.blocked_links.contains(&(from, to)) || self.random.u32(0..100) < self.loss_percent);
+        let lost = from != to
+            && (self.blocked_links.contains(&(from, to))
+                || self.random.u32(0..100) < self.loss_percent);
         if lost {
             return;
         }
@@ -318,7 +342,8 @@ impl Simulation {
         if from != to {
             due += self.random.u64(0..=self.delay_ms_max);
             if self.random.u32(0..1_000) < self.late_permille {
-                // The message was sent on an abandoned connection, so later messages can overtake it.
+                // The message was sent on an abandoned connection, so later messages can overtake
+                // it.
                 due += self.random.u64(0..LATE_MS_MAX);
             } else if from.max(to) >= FIRST_CLIENT {
                 let last = self.last_due.entry((from, to)).or_default();
@@ -343,33 +368,44 @@ impl Simulation {
         }
         match message {
             Message::GroupResponse { call, response } => {
-                if let Some(member) = self.classic_members.iter_mut().find(|member| member.id == to) {
+                if let Some(member) = self.classic_members.iter_mut().find(|member| member.id == to)
+                {
                     member.receive(from, call, response, &mut self.checks);
-                } else if let Some(reporter) = self.consumer_members.iter_mut().find(|reporter| reporter.id == to) {
+                } else if let Some(reporter) =
+                    self.consumer_members.iter_mut().find(|reporter| reporter.id == to)
+                {
                     reporter.receive(from, call, response, &mut self.checks);
                     self.check_consumer_ownership();
                 }
             }
             Message::Produced { call, first } => {
-                if let Some(producer) = self.producers.iter_mut().find(|producer| producer.id == to) {
+                if let Some(producer) = self.producers.iter_mut().find(|producer| producer.id == to)
+                {
                     producer.receive(self.now, call, first, &mut self.random, &mut self.checks);
                 }
-                if let Some(txn_producer) = self.txn_producers.iter_mut().find(|txn_producer| txn_producer.id == to) {
+                if let Some(txn_producer) =
+                    self.txn_producers.iter_mut().find(|txn_producer| txn_producer.id == to)
+                {
                     txn_producer.produced(self.now, call, first, &mut self.random);
                 }
             }
             Message::TxnResponse { call, reply } => {
-                if let Some(txn_producer) = self.txn_producers.iter_mut().find(|txn_producer| txn_producer.id == to) {
+                if let Some(txn_producer) =
+                    self.txn_producers.iter_mut().find(|txn_producer| txn_producer.id == to)
+                {
                     txn_producer.receive(self.now, call, reply, &mut self.checks);
                 }
             }
             Message::ShareRecords { batches, acquired } => {
-                if let Some(consumer) = self.share_consumers.iter_mut().find(|consumer| consumer.id == to) {
+                if let Some(consumer) =
+                    self.share_consumers.iter_mut().find(|consumer| consumer.id == to)
+                {
                     consumer.receive(&batches, &acquired, &mut self.random, &mut self.checks);
                 }
             }
             Message::ReadResponse { call, bytes } => {
-                if let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.id == to) {
+                if let Some(consumer) = self.consumers.iter_mut().find(|consumer| consumer.id == to)
+                {
                     consumer.receive(self.now, call, bytes, &mut self.checks);
                 }
             }
@@ -384,11 +420,21 @@ impl Simulation {
         let mut outgoing: Vec<(i32, Outgoing, Option<i32>)> = Vec::new();
         for producer in &mut self.producers {
             let id = producer.id;
-            outgoing.extend(producer.poll(now, may_begin, &mut self.random).into_iter().map(|wish| (id, wish, None)));
+            outgoing.extend(
+                producer
+                    .poll(now, may_begin, &mut self.random)
+                    .into_iter()
+                    .map(|wish| (id, wish, None)),
+            );
         }
         for txn_producer in &mut self.txn_producers {
             let id = txn_producer.id;
-            outgoing.extend(txn_producer.poll(now, may_begin, &mut self.random).into_iter().map(|wish| (id, wish, None)));
+            outgoing.extend(
+                txn_producer
+                    .poll(now, may_begin, &mut self.random)
+                    .into_iter()
+                    .map(|wish| (id, wish, None)),
+            );
         }
         for consumer in &mut self.consumers {
             outgoing.extend(consumer.poll(now).map(|wish| (consumer.id, wish, None)));
@@ -398,11 +444,15 @@ impl Simulation {
         }
         for member in &mut self.classic_members {
             let request = member.poll(now, self.is_recovering, &mut self.random);
-            outgoing.extend(request.map(|(node, message)| (member.id, (GROUP_PARTITION, message), node)));
+            outgoing.extend(
+                request.map(|(node, message)| (member.id, (GROUP_PARTITION, message), node)),
+            );
         }
         for reporter in &mut self.consumer_members {
             let request = reporter.poll(now, self.is_recovering, &mut self.random);
-            outgoing.extend(request.map(|(node, message)| (reporter.id, (GROUP_PARTITION, message), node)));
+            outgoing.extend(
+                request.map(|(node, message)| (reporter.id, (GROUP_PARTITION, message), node)),
+            );
         }
         for (from, (partition, message), known) in outgoing {
             if let Some(known) = known {
@@ -410,10 +460,22 @@ impl Simulation {
                 continue;
             }
             // Look up the leader in a random node's metadata, which may be stale.
-            let up: Vec<&Node> = self.nodes.values().filter(|node| node.process.is_some()).collect();
-            let Some(request) = (!up.is_empty()).then(|| up[self.random.usize(0..up.len())]) else { continue };
+            let up: Vec<&Node> =
+                self.nodes.values().filter(|node| node.process.is_some()).collect();
+            let Some(request) = (!up.is_empty()).then(|| up[self.random.usize(0..up.len())]) else {
+                continue;
+            };
             let image = request.process.as_ref().map(|process| &process.image);
-            let leader = image.and_then(|image| Some(image.topic("t")?.partitions.get(usize::try_from(partition).ok()?)?.leader?.get()));
+            let leader = image.and_then(|image| {
+                Some(
+                    image
+                        .topic("t")?
+                        .partitions
+                        .get(usize::try_from(partition).ok()?)?
+                        .leader?
+                        .get(),
+                )
+            });
             if let Some(leader) = leader {
                 self.send(from, leader, message);
             }
@@ -421,12 +483,16 @@ impl Simulation {
     }
 
     fn controller(&self) -> Option<i32> {
-        self.nodes.iter().find(|(_, node)| node.process.as_ref().is_some_and(|process| process.is_controller)).map(|(number, _)| *number)
+        self.nodes
+            .iter()
+            .find(|(_, node)| node.process.as_ref().is_some_and(|process| process.is_controller))
+            .map(|(number, _)| *number)
     }
 
     fn create_topic(&mut self) {
         if self.metadata.image.topic("t").is_some()
-            || self.metadata.image.brokers().filter(|broker| broker.is_active()).count() < self.nodes.len()
+            || self.metadata.image.brokers().filter(|broker| broker.is_active()).count()
+                < self.nodes.len()
         {
             return;
         }
@@ -440,7 +506,8 @@ impl Simulation {
             sending: None,
         };
         self.step_node(controller, |sim_node, cx| {
-            sim_node.command(Command::CreateTopics { topics: vec![topic], validate_only: false }, cx)
+            sim_node
+                .command(Command::CreateTopics { topics: vec![topic], validate_only: false }, cx)
         });
     }
 
@@ -449,8 +516,14 @@ impl Simulation {
             self.step_node(node, Node::start);
             let incarnation = self.nodes.get(&node).map_or(0, |sim_node| sim_node.incarnation);
             self.schedule(self.now, SimEvent::Poll { node, incarnation });
-            let running = self.nodes.iter().filter(|(_, sim_node)| sim_node.process.is_some()).map(|(node, _)| id(*node)).collect();
-            for process in self.nodes.values_mut().filter_map(|sim_node| sim_node.process.as_mut()) {
+            let running = self
+                .nodes
+                .iter()
+                .filter(|(_, sim_node)| sim_node.process.is_some())
+                .map(|(node, _)| id(*node))
+                .collect();
+            for process in self.nodes.values_mut().filter_map(|sim_node| sim_node.process.as_mut())
+            {
                 process.quorum.peers_reached(&running);
                 process.exited_peers.remove(&id(node));
             }
@@ -462,8 +535,10 @@ impl Simulation {
             return;
         }
         self.nodes.get_mut(&node).expect("a node").kill();
-        // A leader removes an exited follower itself only after a second in which the controller has not fenced it.
-        let outage_ms = if self.nodes[&node].rules.lag_ms_max == LONG_LAG_MS { 600..2_000 } else { 20..1_200 };
+        // A leader removes an exited follower itself only after a second in which the controller
+        // has not fenced it.
+        let outage_ms =
+            if self.nodes[&node].rules.lag_ms_max == LONG_LAG_MS { 600..2_000 } else { 20..1_200 };
         let restart = self.now + if self.is_recovering { 50 } else { self.random.u64(outage_ms) };
         self.schedule(restart, SimEvent::Start { node });
         for other in self.nodes.keys().copied().collect::<Vec<_>>() {
@@ -482,7 +557,10 @@ impl Simulation {
         let at = self.random.i32(0..PARTITIONS);
         let target = match self.random.u32(0..3) {
             0 => self.controller().unwrap_or(node),
-            1 => self.partition(at).and_then(|partition| Some(partition.leader?.get())).unwrap_or(node),
+            1 => self
+                .partition(at)
+                .and_then(|partition| Some(partition.leader?.get()))
+                .unwrap_or(node),
             _ => node,
         };
         match self.random.u32(0..112) {
@@ -501,12 +579,16 @@ impl Simulation {
             82..86 => self.late_permille = [0, 5, 30][self.random.usize(0..3)],
             86..92 => {
                 if let Some(controller) = self.controller() {
-                    self.step_node(controller, |sim_node, cx| sim_node.command(Command::BalanceLeaders, cx));
+                    self.step_node(controller, |sim_node, cx| {
+                        sim_node.command(Command::BalanceLeaders, cx)
+                    });
                 }
             }
             92..100 => {
-                if let Some(process) =
-                    self.controller().and_then(|at| self.nodes.get_mut(&at)).and_then(|sim_node| sim_node.process.as_mut())
+                if let Some(process) = self
+                    .controller()
+                    .and_then(|at| self.nodes.get_mut(&at))
+                    .and_then(|sim_node| sim_node.process.as_mut())
                 {
                     let _ = process.quorum.transfer_to(id(other));
                 }
@@ -516,7 +598,8 @@ impl Simulation {
         }
     }
 
-    /// Starts a random reassignment, which may change the replication factor, or sometimes cancels the current one.
+    /// Starts a random reassignment, which may change the replication factor, or sometimes cancels
+    /// the current one.
     fn reassign(&mut self, partition: i32) {
         let Some(controller) = self.controller() else { return };
         let mut replicas: Vec<i32> = self.nodes.keys().copied().collect();
@@ -524,20 +607,35 @@ impl Simulation {
         replicas.truncate(self.random.usize(2..4));
         let replicas = if self.random.u32(0..4) == 0 { None } else { Some(replicas) };
         let partitions = vec![Reassignment { topic: "t".to_owned(), partition, replicas }];
-        self.step_node(controller, |sim_node, cx| sim_node.command(Command::Reassign { partitions, replication_may_change: true }, cx));
+        self.step_node(controller, |sim_node, cx| {
+            sim_node.command(Command::Reassign { partitions, replication_may_change: true }, cx)
+        });
     }
 
-    /// Schedules a DeleteRecords for records that no client can still retry: those of finished transactions that idempotent producers no
-    /// longer need.
+    /// Schedules a DeleteRecords for records that no client can still retry: those of finished
+    /// transactions that idempotent producers no longer need.
     fn plan_trim(&mut self, partition: i32) {
         if self.txn_producers.iter().any(TxnProducer::is_writing) {
             return self.schedule(self.now + 20, SimEvent::PlanTrim { partition });
         }
-        let leader = self.partition(partition).and_then(|partition| partition.leader).and_then(|leader| self.nodes.get(&leader.get()));
-        let Some(part) = leader.and_then(|leader| leader.process.as_ref()?.parts.get(&partition)) else { return };
+        let leader = self
+            .partition(partition)
+            .and_then(|partition| partition.leader)
+            .and_then(|leader| self.nodes.get(&leader.get()));
+        let Some(part) = leader.and_then(|leader| leader.process.as_ref()?.parts.get(&partition))
+        else {
+            return;
+        };
         let high_watermark = part.replica().high_watermark();
-        let stable = part.log().first_unstable(high_watermark).map_or(high_watermark, |first| first.min(high_watermark));
-        let to = self.producers.iter().filter_map(|producer| producer.retention_floor(partition)).fold(stable, Offset::min);
+        let stable = part
+            .log()
+            .first_unstable(high_watermark)
+            .map_or(high_watermark, |first| first.min(high_watermark));
+        let to = self
+            .producers
+            .iter()
+            .filter_map(|producer| producer.retention_floor(partition))
+            .fold(stable, Offset::min);
         self.schedule(self.now + DELAYS_MS[3] + LATE_MS_MAX, SimEvent::Trim { partition, to });
     }
 
@@ -551,7 +649,8 @@ impl Simulation {
     /// Partitions a node from the other nodes, and sometimes from the clients too.
     fn isolate(&mut self, node: i32) {
         let clients = if self.random.bool() { FIRST_CLIENT..FIRST_MEMBER + 10 } else { 0..0 };
-        let others: Vec<i32> = self.nodes.keys().copied().chain(clients).filter(|other| *other != node).collect();
+        let others: Vec<i32> =
+            self.nodes.keys().copied().chain(clients).filter(|other| *other != node).collect();
         for other in others {
             self.blocked_links.insert((node, other));
             self.blocked_links.insert((other, node));
@@ -560,7 +659,10 @@ impl Simulation {
 
     /// Whether the node runs, and every acknowledged record is on another node too.
     fn may_lose_logs(&self, node: i32) -> bool {
-        let full = (0..PARTITIONS).all(|at| self.partition(at).is_some_and(|partition| partition.isr.len() == partition.replicas.len()));
+        let full = (0..PARTITIONS).all(|at| {
+            self.partition(at)
+                .is_some_and(|partition| partition.isr.len() == partition.replicas.len())
+        });
         self.min_in_sync >= 2
             && full
             && self.nodes_with_data_loss.is_empty()
@@ -583,7 +685,8 @@ impl Simulation {
         }
     }
 
-    /// Kills the node and drops the unsynced data of its quorum disk. Its logs are on another disk and stay intact.
+    /// Kills the node and drops the unsynced data of its quorum disk. Its logs are on another disk
+    /// and stay intact.
     fn lose_quorum_disk(&mut self, node: i32) {
         if self.nodes.get(&node).is_some_and(|sim_node| sim_node.process.is_some()) {
             self.kill(node);
@@ -610,7 +713,12 @@ impl Simulation {
     }
 
     /// Returns a replica's log end offset, and the leader epoch of its record before `upto`.
-    fn log_position(&self, node: BrokerId, partition: i32, upto: Offset) -> (Offset, Option<LeaderEpoch>) {
+    fn log_position(
+        &self,
+        node: BrokerId,
+        partition: i32,
+        upto: Offset,
+    ) -> (Offset, Option<LeaderEpoch>) {
         let Some(sim_node) = self.nodes.get(&node.get()) else { return (Offset::ZERO, None) };
         match sim_node.process.as_ref().and_then(|process| process.parts.get(&partition)) {
             Some(part) => {
@@ -622,11 +730,23 @@ impl Simulation {
     }
 
     /// Checks I3: every ISR member has the leader's records below the high watermark.
-    fn check_high_watermark(&mut self, at: i32, epoch: LeaderEpoch, leader: i32, high_watermark: Offset) {
+    fn check_high_watermark(
+        &mut self,
+        at: i32,
+        epoch: LeaderEpoch,
+        leader: i32,
+        high_watermark: Offset,
+    ) {
         self.clear_recovered_nodes();
-        let Some(partition) = self.partition(at).filter(|partition| partition.leader_epoch == epoch) else { return };
+        let Some(partition) =
+            self.partition(at).filter(|partition| partition.leader_epoch == epoch)
+        else {
+            return;
+        };
         let (_, reference) = self.log_position(id(leader), at, high_watermark);
-        for member in partition.isr.iter().filter(|member| !self.nodes_with_data_loss.contains(&member.get())) {
+        for member in
+            partition.isr.iter().filter(|member| !self.nodes_with_data_loss.contains(&member.get()))
+        {
             let (end, last_epoch) = self.log_position(*member, at, high_watermark);
             if end < high_watermark || (last_epoch.is_some() && last_epoch != reference) {
                 self.checks.report_isr_member_behind(at, *member, high_watermark, end);
@@ -634,52 +754,79 @@ impl Simulation {
         }
     }
 
-    /// Checks I7: enough replicas have an acknowledged record. A node that has lost data since then still counts.
+    /// Checks I7: enough replicas have an acknowledged record. A node that has lost data since then
+    /// still counts.
     fn check_min_isr(&mut self, at: i32, end: Offset) {
         let Some(partition) = self.partition(at) else { return };
         let holders = partition
             .replicas
             .iter()
-            .filter(|id| self.nodes_with_data_loss.contains(&id.get()) || self.log_position(**id, at, end).0 >= end)
+            .filter(|id| {
+                self.nodes_with_data_loss.contains(&id.get())
+                    || self.log_position(**id, at, end).0 >= end
+            })
             .count();
-        self.checks.check_min_isr(at, end, holders, usize::try_from(self.min_in_sync).expect("small"));
+        self.checks.check_min_isr(
+            at,
+            end,
+            holders,
+            usize::try_from(self.min_in_sync).expect("small"),
+        );
     }
 
-    /// Ends the exemption of nodes that lost data, once they have registered again and rejoined all their ISRs.
+    /// Ends the exemption of nodes that lost data, once they have registered again and rejoined all
+    /// their ISRs.
     fn clear_recovered_nodes(&mut self) {
         let recovered = |node: &i32| {
             let sim_node = &self.nodes[node];
-            let registered = sim_node.process.as_ref().is_some_and(|process| process.epoch.is_some());
+            let registered =
+                sim_node.process.as_ref().is_some_and(|process| process.epoch.is_some());
             let parts = (0..PARTITIONS).filter_map(|at| self.partition(at));
-            registered && !sim_node.unclean && parts.filter(|p| p.replicas.contains(&id(*node))).all(|p| p.isr.contains(&id(*node)))
+            registered
+                && !sim_node.unclean
+                && parts
+                    .filter(|p| p.replicas.contains(&id(*node)))
+                    .all(|p| p.isr.contains(&id(*node)))
         };
-        let recovered: Vec<i32> = self.nodes_with_data_loss.iter().copied().filter(recovered).collect();
+        let recovered: Vec<i32> =
+            self.nodes_with_data_loss.iter().copied().filter(recovered).collect();
         recovered.iter().for_each(|node| _ = self.nodes_with_data_loss.remove(node));
     }
 
-    /// Whether all nodes run, all ISRs are complete, all logs end at the high watermark, and all clients are idle.
+    /// Whether all nodes run, all ISRs are complete, all logs end at the high watermark, and all
+    /// clients are idle.
     fn has_recovered(&self) -> bool {
         let is_partition_recovered = |at: i32| {
             let Some(partition) = self.partition(at) else { return false };
             let Some(leader) = partition.leader else { return false };
             let is_moving = !partition.adding.is_empty() || !partition.removing.is_empty();
-            let parts: Vec<_> =
-                partition.replicas.iter().filter_map(|id| self.nodes.get(&id.get())?.process.as_ref()?.parts.get(&at)).collect();
+            let parts: Vec<_> = partition
+                .replicas
+                .iter()
+                .filter_map(|id| self.nodes.get(&id.get())?.process.as_ref()?.parts.get(&at))
+                .collect();
             let high_watermark = self
                 .nodes
                 .get(&leader.get())
                 .and_then(|sim_node| sim_node.process.as_ref()?.parts.get(&at))
                 .map(|part| part.replica().high_watermark());
-            let read =
-                self.consumers.iter().filter(|consumer| consumer.partition == at).all(|consumer| Some(consumer.at) == high_watermark);
-            let share_start = self.nodes[&leader.get()].process.as_ref().and_then(|process| process.share.start_offset());
+            let read = self
+                .consumers
+                .iter()
+                .filter(|consumer| consumer.partition == at)
+                .all(|consumer| Some(consumer.at) == high_watermark);
+            let share_start = self.nodes[&leader.get()]
+                .process
+                .as_ref()
+                .and_then(|process| process.share.start_offset());
             read && !is_moving
                 && (!self.is_shared(at) || share_start == high_watermark.map(Offset::get))
                 && partition.isr.len() == partition.replicas.len()
                 && parts.len() == partition.replicas.len()
-                && parts
-                    .iter()
-                    .all(|part| Some(part.log().end()) == high_watermark && Some(part.replica().high_watermark()) == high_watermark)
+                && parts.iter().all(|part| {
+                    Some(part.log().end()) == high_watermark
+                        && Some(part.replica().high_watermark()) == high_watermark
+                })
         };
         self.producers.iter().all(Producer::is_idle)
             && self.txn_producers.iter().all(TxnProducer::is_idle)
@@ -694,12 +841,16 @@ impl Simulation {
         self.share_consumers.iter().any(|consumer| consumer.partition == at)
     }
 
-    /// Whether all members of both groups are consuming and cover all partitions, the classic ones in the same generation.
+    /// Whether all members of both groups are consuming and cover all partitions, the classic ones
+    /// in the same generation.
     fn groups_have_recovered(&self) -> bool {
-        let reads: Vec<_> = self.classic_members.iter().filter_map(ClassicMember::assignment).collect();
-        let read: BTreeSet<i32> = reads.iter().flat_map(|(_, partitions)| partitions.iter().copied()).collect();
+        let reads: Vec<_> =
+            self.classic_members.iter().filter_map(ClassicMember::assignment).collect();
+        let read: BTreeSet<i32> =
+            reads.iter().flat_map(|(_, partitions)| partitions.iter().copied()).collect();
         let all: BTreeSet<i32> = (0..SHARED_PARTITIONS).collect();
-        let given: Vec<BTreeSet<i32>> = self.consumer_members.iter().filter_map(ConsumerMember::assignment).collect();
+        let given: Vec<BTreeSet<i32>> =
+            self.consumer_members.iter().filter_map(ConsumerMember::assignment).collect();
         reads.len() == self.classic_members.len()
             && reads.windows(2).all(|pair| pair[0].0 == pair[1].0)
             && read == all
@@ -707,7 +858,8 @@ impl Simulation {
             && given.into_iter().flatten().collect::<BTreeSet<i32>>() == all
     }
 
-    /// Checks I8: a member of the consumer group revokes a partition before another gets it, unless its session may have expired.
+    /// Checks I8: a member of the consumer group revokes a partition before another gets it, unless
+    /// its session may have expired.
     fn check_consumer_ownership(&mut self) {
         let mut readers: BTreeMap<i32, i32> = BTreeMap::new();
         for member in &self.consumer_members {
@@ -726,24 +878,35 @@ impl Simulation {
             self.nodes.get(&leader.get())?.process.as_ref()
         };
         let is_stable = |at: i32| {
-            leads(at).and_then(|process| process.parts.get(&at)).is_some_and(|part| part.log().first_unstable(part.log().end()).is_none())
+            leads(at)
+                .and_then(|process| process.parts.get(&at))
+                .is_some_and(|part| part.log().first_unstable(part.log().end()).is_none())
         };
         let coordinator = leads(TXN_PARTITION).and_then(|process| process.transactions.as_ref());
-        coordinator.is_some_and(|coordinator| coordinator.is_idle()) && (0..GROUP_PARTITION).chain([KEYED_PARTITION]).all(is_stable)
+        coordinator.is_some_and(|coordinator| coordinator.is_idle())
+            && (0..GROUP_PARTITION).chain([KEYED_PARTITION]).all(is_stable)
     }
 
-    /// Checks I1: every ISR member has all committed records. Runs whenever the metadata changes or a follower truncates.
+    /// Checks I1: every ISR member has all committed records. Runs whenever the metadata changes or
+    /// a follower truncates.
     fn check_isr(&mut self) {
         self.clear_recovered_nodes();
         for at in 0..PARTITIONS {
             let Some(partition) = self.partition(at) else { return };
-            if self.isr_checked.insert(at, partition.partition_epoch) == Some(partition.partition_epoch) {
+            if self.isr_checked.insert(at, partition.partition_epoch)
+                == Some(partition.partition_epoch)
+            {
                 continue;
             }
             let Some((committed, epoch)) = self.checks.committed_end(at) else { continue };
-            for member in partition.isr.iter().filter(|member| !self.nodes_with_data_loss.contains(&member.get())) {
+            for member in partition
+                .isr
+                .iter()
+                .filter(|member| !self.nodes_with_data_loss.contains(&member.get()))
+            {
                 let (end, last_epoch) = self.log_position(*member, at, committed);
-                if end < committed || last_epoch.is_some_and(|last_epoch| last_epoch.get() != epoch) {
+                if end < committed || last_epoch.is_some_and(|last_epoch| last_epoch.get() != epoch)
+                {
                     self.checks.report_isr_member_incomplete(at, *member, end, committed);
                 }
             }
@@ -751,25 +914,42 @@ impl Simulation {
     }
 
     fn check_final(&mut self) {
-        let idempotent: BTreeSet<i32> = self.producers.iter().filter(|producer| producer.idempotent).map(|producer| producer.id).collect();
+        let idempotent: BTreeSet<i32> = self
+            .producers
+            .iter()
+            .filter(|producer| producer.idempotent)
+            .map(|producer| producer.id)
+            .collect();
         for at in 0..PARTITIONS {
             let Some(partition) = self.partition(at) else { continue };
             let holders = self.nodes.values().filter(|node| partition.replicas.contains(&node.id));
-            let logs: Vec<_> = holders.filter_map(|node| Some((node.id, node.process.as_ref()?.parts.get(&at)?.log()))).collect();
+            let logs: Vec<_> = holders
+                .filter_map(|node| Some((node.id, node.process.as_ref()?.parts.get(&at)?.log())))
+                .collect();
             if self.is_shared(at) {
                 self.checks.check_final_share(at, logs[0].1);
             }
             if is_compacted(at) {
-                logs.iter().for_each(|(node, log)| self.checks.check_final_compacted(at, *node, log));
+                logs.iter()
+                    .for_each(|(node, log)| self.checks.check_final_compacted(at, *node, log));
             } else {
                 self.checks.check_final(at, &logs, &idempotent);
             }
         }
         if self.has_stale_replicas {
-            self.nodes.keys().copied().collect::<Vec<_>>().into_iter().for_each(|node| self.check_read_committed(node));
+            self.nodes
+                .keys()
+                .copied()
+                .collect::<Vec<_>>()
+                .into_iter()
+                .for_each(|node| self.check_read_committed(node));
         }
-        let leaders: Vec<_> = (0..GROUP_PARTITION).filter_map(|at| Some((at, self.partition(at)?.leader?.get()))).collect();
-        let log_of = |(at, leader): &(i32, i32)| Some(self.nodes.get(leader)?.process.as_ref()?.parts.get(at)?.log());
+        let leaders: Vec<_> = (0..GROUP_PARTITION)
+            .filter_map(|at| Some((at, self.partition(at)?.leader?.get())))
+            .collect();
+        let log_of = |(at, leader): &(i32, i32)| {
+            Some(self.nodes.get(leader)?.process.as_ref()?.parts.get(at)?.log())
+        };
         let logs: Vec<_> = leaders.iter().filter_map(log_of).collect();
         self.checks.check_final_transactions(&logs);
     }
@@ -777,17 +957,31 @@ impl Simulation {
     fn state(&self) -> String {
         let part = |node: &Node, at: i32| {
             let part = node.process.as_ref()?.parts.get(&at)?;
-            Some((part.log().end().get(), part.replica().high_watermark().get(), part.replica().assignment().clone()))
+            Some((
+                part.log().end().get(),
+                part.replica().high_watermark().get(),
+                part.replica().assignment().clone(),
+            ))
         };
         let nodes = self.nodes.values().map(|node| {
             let process = node.process.as_ref();
-            let quorum = process.map(|process| format!("{:?} epoch {:?} applied {}", process.quorum, process.epoch, process.applied));
-            format!("node {}: {quorum:?} {:?}", node.id, (0..PARTITIONS).map(|at| part(node, at)).collect::<Vec<_>>())
+            let quorum = process.map(|process| {
+                format!(
+                    "{:?} epoch {:?} applied {}",
+                    process.quorum, process.epoch, process.applied
+                )
+            });
+            format!(
+                "node {}: {quorum:?} {:?}",
+                node.id,
+                (0..PARTITIONS).map(|at| part(node, at)).collect::<Vec<_>>()
+            )
         });
         let idle: Vec<bool> = self.producers.iter().map(Producer::is_idle).collect();
         let partitions: Vec<_> = (0..PARTITIONS).map(|at| self.partition(at)).collect();
         let brokers: Vec<_> = self.metadata.image.brokers().collect();
-        let classic_members: Vec<_> = self.classic_members.iter().map(ClassicMember::assignment).collect();
+        let classic_members: Vec<_> =
+            self.classic_members.iter().map(ClassicMember::assignment).collect();
         let given: Vec<_> = self.consumer_members.iter().map(ConsumerMember::assignment).collect();
         format!(
             "seed {}\n{}\nidle {idle:?} {classic_members:?} {given:?}\n{partitions:?}\n{brokers:?}",

@@ -1,4 +1,5 @@
-//! The seeds that every `cargo test` runs, the replay test, and the proof that the checkers detect planted bugs.
+//! The seeds that every `cargo test` runs, the replay test, and the proof that the checkers detect
+//! planted bugs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -32,18 +33,30 @@ fn run_with_stale_replicas(seed: u64, bug: Option<Bug>) -> Result<Summary, Failu
 
 fn run_world(simulation: impl FnOnce() -> Simulation + UnwindSafe) -> Result<Summary, Failure> {
     match catch_unwind(|| simulation().run()) {
-        Ok(result) => result.map_err(|violation| Failure { invariant: Some(violation.invariant), message: violation.to_string() }),
+        Ok(result) => result.map_err(|violation| Failure {
+            invariant: Some(violation.invariant),
+            message: violation.to_string(),
+        }),
         Err(panic) => {
-            let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-            Err(Failure { invariant: None, message: format!("panic: {}", text.unwrap_or_default()) })
+            let text = panic
+                .downcast_ref::<String>()
+                .map(String::as_str)
+                .or_else(|| panic.downcast_ref::<&str>().copied());
+            Err(Failure {
+                invariant: None,
+                message: format!("panic: {}", text.unwrap_or_default()),
+            })
         }
     }
 }
 
 fn seeds() -> Range<u64> {
     let Ok(text) = std::env::var("KLOG_SIM_SEEDS") else { return DEFAULT_SEEDS };
-    let number = |text: &str| text.parse::<u64>().expect("KLOG_SIM_SEEDS is a seed such as 7 or a range such as 5..900");
-    text.split_once("..").map_or_else(|| number(&text)..number(&text) + 1, |(from, to)| number(from)..number(to))
+    let number = |text: &str| {
+        text.parse::<u64>().expect("KLOG_SIM_SEEDS is a seed such as 7 or a range such as 5..900")
+    };
+    text.split_once("..")
+        .map_or_else(|| number(&text)..number(&text) + 1, |(from, to)| number(from)..number(to))
 }
 
 #[test]
@@ -77,18 +90,29 @@ fn check_seeds(first: usize) {
         match run(seed, None) {
             Ok(summary) => {
                 acked += summary.acked_count;
-                summary.scenarios.into_iter().for_each(|scenario| *reached.entry(scenario).or_default() += 1);
+                summary
+                    .scenarios
+                    .into_iter()
+                    .for_each(|scenario| *reached.entry(scenario).or_default() += 1);
             }
-            Err(Failure { message, .. }) => {
-                failures.push(format!("KLOG_SIM_SEEDS={seed} cargo test --lib sim::tests::invariants  # {message}"))
-            }
+            Err(Failure { message, .. }) => failures.push(format!(
+                "KLOG_SIM_SEEDS={seed} cargo test --lib sim::tests::invariants  # {message}"
+            )),
         }
     }
     eprintln!("{count} seeds, {acked} records acknowledged, seeds per scenario: {reached:?}");
-    assert!(failures.is_empty(), "{} of {count} seeds failed:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        failures.is_empty(),
+        "{} of {count} seeds failed:\n{}",
+        failures.len(),
+        failures.join("\n")
+    );
     if seeds() == DEFAULT_SEEDS {
         assert!(acked > 20 * count, "the producers made too little progress");
-        assert!(Scenario::ALL.iter().all(|scenario| reached.contains_key(scenario)), "a scenario was never reached");
+        assert!(
+            Scenario::ALL.iter().all(|scenario| reached.contains_key(scenario)),
+            "a scenario was never reached"
+        );
     }
 }
 
@@ -120,14 +144,20 @@ fn stale_replicas_change_no_data() {
     let mut reached = BTreeMap::<Scenario, u32>::new();
     for seed in if seeds() == DEFAULT_SEEDS { 0..40 } else { seeds() } {
         match run_with_stale_replicas(seed, None) {
-            Ok(summary) => summary.scenarios.into_iter().for_each(|scenario| *reached.entry(scenario).or_default() += 1),
-            Err(Failure { message, .. }) => failures.push(format!("KLOG_SIM_SEEDS={seed}: {message}")),
+            Ok(summary) => summary
+                .scenarios
+                .into_iter()
+                .for_each(|scenario| *reached.entry(scenario).or_default() += 1),
+            Err(Failure { message, .. }) => {
+                failures.push(format!("KLOG_SIM_SEEDS={seed}: {message}"))
+            }
         }
     }
     eprintln!("seeds per scenario: {reached:?}");
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(
-        Scenario::STALE.iter().all(|scenario| reached.contains_key(scenario)) || seeds() != DEFAULT_SEEDS,
+        Scenario::STALE.iter().all(|scenario| reached.contains_key(scenario))
+            || seeds() != DEFAULT_SEEDS,
         "a scenario was never reached"
     );
 }
@@ -136,14 +166,19 @@ fn stale_replicas_change_no_data() {
 fn share_group_invariants_hold() {
     let mut accepted_count = 0;
     for seed in if seeds() == DEFAULT_SEEDS { 0..16 } else { seeds() } {
-        let summary = run_with_share_group(seed, None).unwrap_or_else(|failure| panic!("KLOG_SIM_SEEDS={seed}: {}", failure.message));
+        let summary = run_with_share_group(seed, None)
+            .unwrap_or_else(|failure| panic!("KLOG_SIM_SEEDS={seed}: {}", failure.message));
         accepted_count += summary.accepted_count;
     }
     eprintln!("{accepted_count} accepts confirmed");
-    assert!(accepted_count >= 600 || seeds() != DEFAULT_SEEDS, "the share group made too little progress");
+    assert!(
+        accepted_count >= 600 || seeds() != DEFAULT_SEEDS,
+        "the share group made too little progress"
+    );
 }
 
-/// In these seeds the last ISR member loses power, and the only ELR member crashes before it learns its new broker epoch.
+/// In these seeds the last ISR member loses power, and the only ELR member crashes before it learns
+/// its new broker epoch.
 #[test]
 fn a_crash_during_registration_loses_no_records() {
     for seed in [3264, 3965] {
@@ -159,12 +194,16 @@ fn a_seed_replays_the_same_trace() {
     assert_eq!(hash(7), first);
 }
 
-/// A panic or a violation of another invariant does not count. The tests above show that the same seeds pass without the bug.
+/// A panic or a violation of another invariant does not count. The tests above show that the same
+/// seeds pass without the bug.
 #[test]
 fn every_planted_bug_violates_its_invariant() {
     let mut missed = Vec::new();
     for &(bug, expected, known_seed) in PLANTED {
-        let needs_share_group = matches!(expected, Invariant::ShareDelivery | Invariant::ShareExclusion | Invariant::ShareAcceptance);
+        let needs_share_group = matches!(
+            expected,
+            Invariant::ShareDelivery | Invariant::ShareExclusion | Invariant::ShareAcceptance
+        );
         let run = match bug {
             Bug::Driver(DriverBug::StaleReplicaKept) => run_with_stale_replicas,
             _ if needs_share_group => run_with_share_group,
@@ -180,8 +219,12 @@ fn every_planted_bug_violates_its_invariant() {
             Some((seed, failure.message))
         });
         match found {
-            Some((seed, message)) => eprintln!("{bug:?}: seed {seed}: {}", message.lines().next().unwrap_or_default()),
-            None => missed.push(format!("{bug:?} never violated {expected:?}; other failures by seed: {others:?}")),
+            Some((seed, message)) => {
+                eprintln!("{bug:?}: seed {seed}: {}", message.lines().next().unwrap_or_default())
+            }
+            None => missed.push(format!(
+                "{bug:?} never violated {expected:?}; other failures by seed: {others:?}"
+            )),
         }
     }
     assert!(missed.is_empty(), "{}", missed.join("\n"));

@@ -1,5 +1,6 @@
-//! Simulated transactional producers. Each transaction writes its number to several partitions, then commits or aborts. A producer can
-//! crash at any point and restart with the same transactional id.
+//! Simulated transactional producers. Each transaction writes its number to several partitions,
+//! then commits or aborts. A producer can crash at any point and restart with the same
+//! transactional id.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,9 @@ use super::node::Message;
 use super::partition::KEYED_PARTITION;
 use super::transactions::{TXN_PARTITION, partition};
 use crate::replica::Acks;
-use crate::txn::{InitParams, Producer, Protocol, Reply, TxnError, TxnRequest, TxnResponse, TxnResult};
+use crate::txn::{
+    InitParams, Producer, Protocol, Reply, TxnError, TxnRequest, TxnResponse, TxnResult,
+};
 use crate::types::{Offset, ProducerId};
 use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp};
 
@@ -20,7 +23,8 @@ use crate::wire::records::{Attributes, BatchBuilder, BatchOptions, ProducerStamp
 const RETRY_MS: u64 = 150;
 /// The transaction timeout.
 const TIMEOUT_MS: i32 = 1_000;
-/// The number of attempts to send batches before the producer aborts, because they may be rejected permanently.
+/// The number of attempts to send batches before the producer aborts, because they may be rejected
+/// permanently.
 const ATTEMPTS_MAX: u32 = 10;
 
 /// The state of a transactional producer.
@@ -73,7 +77,8 @@ impl TxnProducer {
         matches!(self.state, ProducerState::Writing(..))
     }
 
-    /// Whether it is between transactions. The coordinator must end any transaction that it has abandoned.
+    /// Whether it is between transactions. The coordinator must end any transaction that it has
+    /// abandoned.
     pub fn is_idle(&self) -> bool {
         matches!(self.state, ProducerState::Uninitialized | ProducerState::Ready(_))
     }
@@ -117,12 +122,18 @@ impl TxnProducer {
                 partitions: self.partitions.iter().copied().map(partition).collect(),
                 protocol: Protocol::V2,
             },
-            ProducerState::Ending(producer, ending) => {
-                TxnRequest::End { producer: *producer, ending: *ending, protocol: Protocol::V2, fresh: None }
-            }
+            ProducerState::Ending(producer, ending) => TxnRequest::End {
+                producer: *producer,
+                ending: *ending,
+                protocol: Protocol::V2,
+                fresh: None,
+            },
             ProducerState::Writing(_, batches) => {
                 let batches = batches.clone();
-                return batches.into_iter().map(|(partition, bytes)| self.produce(partition, bytes)).collect();
+                return batches
+                    .into_iter()
+                    .map(|(partition, bytes)| self.produce(partition, bytes))
+                    .collect();
             }
             ProducerState::Ready(_) => unreachable!("it has just started a transaction"),
         };
@@ -137,7 +148,13 @@ impl TxnProducer {
     }
 
     /// Handles a produce response.
-    pub fn produced(&mut self, now: u64, call: u64, first: Option<Offset>, random: &mut fastrand::Rng) {
+    pub fn produced(
+        &mut self,
+        now: u64,
+        call: u64,
+        first: Option<Offset>,
+        random: &mut fastrand::Rng,
+    ) {
         let (Some(Some(partition)), Some(_)) = (self.calls.remove(&call), first) else { return };
         let ProducerState::Writing(producer, batches) = &mut self.state else { return };
         batches.remove(&partition);
@@ -156,13 +173,17 @@ impl TxnProducer {
         self.calls.clear();
         self.attempts = 0;
         self.state = match (&self.state, reply) {
-            (ProducerState::Uninitialized, Ok(TxnResponse::Producer(producer))) => ProducerState::Ready(producer),
+            (ProducerState::Uninitialized, Ok(TxnResponse::Producer(producer))) => {
+                ProducerState::Ready(producer)
+            }
             (ProducerState::Uninitialized, Err(TxnError::ProducerIdNeeded)) => {
                 // Choose an id that no other producer has. The idempotent producers' ids are small.
                 self.new_id = i64::from(self.id) * 1_000 + i64::from(self.number) + 1;
                 ProducerState::Uninitialized
             }
-            (ProducerState::Adding(producer), Ok(TxnResponse::Added)) => ProducerState::Writing(*producer, self.batches(*producer)),
+            (ProducerState::Adding(producer), Ok(TxnResponse::Added)) => {
+                ProducerState::Writing(*producer, self.batches(*producer))
+            }
             (ProducerState::Ending(_, ending), Ok(TxnResponse::Producer(producer))) => {
                 checks.transaction_ended(self.id, self.number, *ending == TxnResult::Commit);
                 ProducerState::Ready(producer)
@@ -181,11 +202,20 @@ impl TxnProducer {
         let batch = |partition: i32| {
             let mut builder = BatchBuilder::new(BatchOptions::default());
             builder.set_attributes(Attributes::default().transactional());
-            builder.set_producer(ProducerStamp { id: producer.id.get(), epoch: producer.epoch.get(), base_sequence: 0 });
+            builder.set_producer(ProducerStamp {
+                id: producer.id.get(),
+                epoch: producer.epoch.get(),
+                base_sequence: 0,
+            });
             // Few keys, so that committed records are replaced and their markers expire.
             let key = (partition == KEYED_PARTITION).then(|| format!("key {}", self.number % 2));
             builder
-                .append(1, key.as_deref().map(str::as_bytes), Some(format!("{} {}", self.id, self.number).as_bytes()), &[])
+                .append(
+                    1,
+                    key.as_deref().map(str::as_bytes),
+                    Some(format!("{} {}", self.id, self.number).as_bytes()),
+                    &[],
+                )
                 .expect("it fits");
             (partition, builder.finish().into())
         };

@@ -13,8 +13,10 @@ pub struct CancellationToken {
 }
 
 impl CancellationToken {
-    /// Creates a token that is cancelled when `receiver` becomes true. The sender must outlive the token.
-    /// A signal handler, which cannot use the channel, may set `flag` first so that [`Self::is_cancelled`] sees the signal at once.
+    /// Creates a token that is cancelled when `receiver` becomes true. The sender must outlive the
+    /// token.
+    /// A signal handler, which cannot use the channel, may set `flag` first so that
+    /// [`Self::is_cancelled`] sees the signal at once.
     pub fn new(receiver: watch::Receiver<bool>, flag: Arc<AtomicBool>) -> CancellationToken {
         CancellationToken { receiver, flag }
     }

@@ -8,7 +8,8 @@ use super::offsets::Watermarks;
 use crate::client::{Client, ClientError, Isolation};
 use crate::types::TopicPartition;
 
-/// A client and its runtime. Functions that take an endpoint block the calling thread and must not be called from async code.
+/// A client and its runtime. Functions that take an endpoint block the calling thread and must not
+/// be called from async code.
 #[derive(Clone, Copy)]
 pub struct Endpoint<'a> {
     /// The connection to the cluster.
@@ -40,7 +41,11 @@ impl Endpoint<'_> {
     }
 
     /// Fetches the start and end offsets that a consumer sees at this isolation level.
-    pub(super) fn watermarks_at(&self, tps: &[TopicPartition], isolation: Isolation) -> Result<Watermarks, ClientError> {
+    pub(super) fn watermarks_at(
+        &self,
+        tps: &[TopicPartition],
+        isolation: Isolation,
+    ) -> Result<Watermarks, ClientError> {
         self.wait(Watermarks::fetch(&self.client.admin(), tps, isolation))
     }
 }

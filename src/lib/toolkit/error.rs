@@ -61,7 +61,8 @@ pub enum ToolErrorKind {
     UnsupportedGroupType,
     /// An offset precedes all retained offset syncs and cannot be translated.
     OffsetTooOld,
-    /// A dead letter has no usable target or no original, or the record of earlier redrives does not fit the topic.
+    /// A dead letter has no usable target or no original, or the record of earlier redrives does
+    /// not fit the topic.
     CannotRedrive,
     /// The caller's filter failed on a record. The text is the caller's error code.
     FilterFailed(&'static str),
@@ -110,7 +111,8 @@ impl fmt::Display for ToolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)?;
         let first = self.client_error().filter(|_| f.alternate()).and_then(Error::source);
-        std::iter::successors(first, |&cause| cause.source()).try_for_each(|cause| write!(f, ": {cause}"))
+        std::iter::successors(first, |&cause| cause.source())
+            .try_for_each(|cause| write!(f, ": {cause}"))
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::client::{Admin, Client, ClientError, CommittedOffset, GroupInfo, GroupKind, GroupMember, ShareOffset, Topics, concurrently};
+use crate::client::{
+    Admin, Client, ClientError, CommittedOffset, GroupInfo, GroupKind, GroupMember, ShareOffset,
+    Topics, concurrently,
+};
 use crate::toolkit::Reporter;
 use crate::toolkit::format::text::count_of;
 use crate::toolkit::lag::{LagSnapshot, TotalLag};
@@ -49,7 +52,8 @@ pub struct TopicReader {
 }
 
 impl GroupState {
-    /// Describes a group and fetches its offsets. A missing group is not an error; see [`Self::exists`].
+    /// Describes a group and fetches its offsets. A missing group is not an error; see
+    /// [`Self::exists`].
     pub async fn fetch(admin: &Admin, group: &str) -> Result<GroupState, ClientError> {
         GroupState::with_offsets(admin, admin.describe_group(group).await?).await
     }
@@ -57,14 +61,21 @@ impl GroupState {
     /// Fetches the offsets of a group that is already described.
     pub async fn with_offsets(admin: &Admin, info: GroupInfo) -> Result<GroupState, ClientError> {
         if info.kind != GroupKind::Share {
-            return Ok(GroupState { committed: admin.group_offsets(&info.group, None).await?, info, share: BTreeMap::new() });
+            return Ok(GroupState {
+                committed: admin.group_offsets(&info.group, None).await?,
+                info,
+                share: BTreeMap::new(),
+            });
         }
         let share = match admin.share_group_offsets(&info.group).await {
             // Kafka 4.0 lists share groups but cannot report their offsets.
             Err(ClientError::Unsupported { .. }) => BTreeMap::new(),
             result => result?,
         };
-        let committed = share.iter().filter_map(|(tp, offset)| Some((tp.clone(), CommittedOffset::at(offset.start?)))).collect_map();
+        let committed = share
+            .iter()
+            .filter_map(|(tp, offset)| Some((tp.clone(), CommittedOffset::at(offset.start?))))
+            .collect_map();
         Ok(GroupState { info, committed, share })
     }
 
@@ -98,7 +109,9 @@ impl GroupState {
     /// Returns the total lag.
     pub fn total_lag(&self, lags: &LagSnapshot) -> TotalLag {
         let total = lags.total(&self.info.members, &self.committed);
-        let exact = || self.committed.keys().filter_map(|tp| self.lag(tp, lags)).reduce(i64::saturating_add);
+        let exact = || {
+            self.committed.keys().filter_map(|tp| self.lag(tp, lags)).reduce(i64::saturating_add)
+        };
         TotalLag { counted: total.counted.and_then(|_| exact()), ..total }
     }
 
@@ -106,7 +119,10 @@ impl GroupState {
     pub fn topic_lags(&self, lags: &LagSnapshot) -> Vec<(TopicName, TotalLag)> {
         let mut topics: Vec<TopicName> = self.partitions().into_iter().map(|tp| tp.topic).collect();
         topics.dedup();
-        topics.into_iter().map(|topic| (topic.clone(), self.limited_to(&[topic]).total_lag(lags))).collect()
+        topics
+            .into_iter()
+            .map(|topic| (topic.clone(), self.limited_to(&[topic]).total_lag(lags)))
+            .collect()
     }
 
     /// Returns the group without its offsets and assignments in other topics.
@@ -114,7 +130,11 @@ impl GroupState {
         let mut group = self.clone();
         group.committed.retain(|tp, _| topics.contains(&tp.topic));
         group.share.retain(|tp, _| topics.contains(&tp.topic));
-        group.info.members.iter_mut().for_each(|member| member.assigned.retain(|tp| topics.contains(&tp.topic)));
+        group
+            .info
+            .members
+            .iter_mut()
+            .for_each(|member| member.assigned.retain(|tp| topics.contains(&tp.topic)));
         group
     }
 
@@ -131,24 +151,35 @@ impl GroupState {
     fn warn_about_lag(&self, lags: &LagSnapshot, reporter: &dyn Reporter) {
         let name = &self.info.group;
         let total = self.total_lag(lags);
-        let mut past_end = self.committed.iter().filter_map(|(tp, at)| Some((tp, at.offset, lags.end_before(tp, at.offset)?)));
+        let mut past_end = self
+            .committed
+            .iter()
+            .filter_map(|(tp, at)| Some((tp, at.offset, lags.end_before(tp, at.offset)?)));
         if let Some((tp, offset, end)) = past_end.next() {
             let others = match past_end.count() {
                 0 => String::new(),
                 count => format!(" (and in {})", count_of(count as u64, "other partition")),
             };
             reporter.warn(&format!(
-                "the lag of group '{name}' is unknown: its offset {offset} in {tp} is past the end of the log at {end}{others}; \
-                 choose a new offset with 'klog group reset'"
+                "the lag of group '{name}' is unknown: its offset {offset} in {tp} is past the \
+                 end of the log at {end}{others}; choose a new offset with 'klog group reset'"
             ));
         }
-        let held_back: u64 = self.committed.iter().map(|(tp, at)| lags.held_back(tp, at.offset)).sum();
+        let held_back: u64 =
+            self.committed.iter().map(|(tp, at)| lags.held_back(tp, at.offset)).sum();
         let excluded = match total {
             TotalLag { counted: None, .. } => return,
-            TotalLag { uncounted: count @ 1.., .. } => format!("{} in partitions without a committed offset", count_of(count, "record")),
-            TotalLag { is_partial: true, .. } => "unavailable partitions without a committed offset".to_owned(),
+            TotalLag { uncounted: count @ 1.., .. } => {
+                format!("{} in partitions without a committed offset", count_of(count, "record"))
+            }
+            TotalLag { is_partial: true, .. } => {
+                "unavailable partitions without a committed offset".to_owned()
+            }
             TotalLag { counted: Some(0), .. } if held_back > 0 => {
-                format!("{} that an open transaction holds back; see 'klog txn list'", count_of(held_back, "record"))
+                format!(
+                    "{} that an open transaction holds back; see 'klog txn list'",
+                    count_of(held_back, "record")
+                )
             }
             TotalLag { .. } => return,
         };
@@ -157,13 +188,21 @@ impl GroupState {
 }
 
 /// Fetches several groups concurrently, and returns them in the given order.
-pub async fn describe(admin: &Admin, groups: &[String]) -> Vec<(String, Result<GroupState, ClientError>)> {
+pub async fn describe(
+    admin: &Admin,
+    groups: &[String],
+) -> Vec<(String, Result<GroupState, ClientError>)> {
     let requests: Vec<_> = groups.iter().map(|group| GroupState::fetch(admin, group)).collect();
     groups.iter().cloned().zip(concurrently(requests).await).collect()
 }
 
-/// Finds the groups that have offsets, an assignment or a subscription in each topic. Warns about groups that cannot be checked.
-pub async fn readers(client: &Client, topics: &[TopicName], reporter: &dyn Reporter) -> Result<Vec<TopicReader>, ClientError> {
+/// Finds the groups that have offsets, an assignment or a subscription in each topic. Warns about
+/// groups that cannot be checked.
+pub async fn readers(
+    client: &Client,
+    topics: &[TopicName],
+    reporter: &dyn Reporter,
+) -> Result<Vec<TopicReader>, ClientError> {
     let admin = client.admin();
     let (listed, errors) = admin.list_groups().await?;
     for (broker, error) in errors {
@@ -175,7 +214,9 @@ pub async fn readers(client: &Client, topics: &[TopicName], reporter: &dyn Repor
     for (name, group) in describe(&admin, &names).await {
         match group {
             Ok(group) => groups.push(group.limited_to(topics)),
-            Err(error) => reporter.warn(&format!("cannot tell which topics group '{name}' reads: {error}")),
+            Err(error) => {
+                reporter.warn(&format!("cannot tell which topics group '{name}' reads: {error}"))
+            }
         }
     }
     let lags = fetch_lags(client, &Vec::from_iter(&groups), reporter).await?;
@@ -183,17 +224,33 @@ pub async fn readers(client: &Client, topics: &[TopicName], reporter: &dyn Repor
     for group in &groups {
         let topic_lags = group.topic_lags(&lags);
         for topic in topics {
-            let is_subscribed = group.info.members.iter().any(|member| member.topics.iter().any(|name| name == topic.as_str()));
-            let lag = topic_lags.iter().find(|(name, _)| name == topic).map(|(_, lag)| *lag).or(is_subscribed.then(TotalLag::default));
-            readers.extend(lag.map(|lag| TopicReader { topic: topic.clone(), info: group.info.clone(), lag }));
+            let is_subscribed = group
+                .info
+                .members
+                .iter()
+                .any(|member| member.topics.iter().any(|name| name == topic.as_str()));
+            let lag = topic_lags
+                .iter()
+                .find(|(name, _)| name == topic)
+                .map(|(_, lag)| *lag)
+                .or(is_subscribed.then(TotalLag::default));
+            readers.extend(lag.map(|lag| TopicReader {
+                topic: topic.clone(),
+                info: group.info.clone(),
+                lag,
+            }));
         }
     }
     readers.sort_by(|a, b| a.topic.cmp(&b.topic));
     Ok(readers)
 }
 
-/// Returns [`GroupState::committed`]. Unlike [`GroupState::fetch`], it works if the members use topics that the caller may not describe.
-pub async fn fetch_offsets(admin: &Admin, group: &str) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+/// Returns [`GroupState::committed`]. Unlike [`GroupState::fetch`], it works if the members use
+/// topics that the caller may not describe.
+pub async fn fetch_offsets(
+    admin: &Admin,
+    group: &str,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
     let committed = admin.group_offsets(group, None).await?;
     if committed.is_empty()
         && let Ok(info) = admin.describe_group(group).await
@@ -204,9 +261,15 @@ pub async fn fetch_offsets(admin: &Admin, group: &str) -> Result<BTreeMap<TopicP
     Ok(committed)
 }
 
-/// Fetches the watermarks of the groups' partitions. Warns about records that the lag does not include.
-pub async fn fetch_lags(client: &Client, groups: &[&GroupState], reporter: &dyn Reporter) -> Result<LagSnapshot, ClientError> {
-    let tps: BTreeSet<TopicPartition> = groups.iter().flat_map(|group| group.partitions()).collect();
+/// Fetches the watermarks of the groups' partitions. Warns about records that the lag does not
+/// include.
+pub async fn fetch_lags(
+    client: &Client,
+    groups: &[&GroupState],
+    reporter: &dyn Reporter,
+) -> Result<LagSnapshot, ClientError> {
+    let tps: BTreeSet<TopicPartition> =
+        groups.iter().flat_map(|group| group.partitions()).collect();
     let names = Vec::from_iter(BTreeSet::from_iter(tps.iter().map(|tp| tp.topic.clone())));
     if names.is_empty() {
         return Ok(LagSnapshot::default());
@@ -214,7 +277,10 @@ pub async fn fetch_lags(client: &Client, groups: &[&GroupState], reporter: &dyn 
     let cluster = client.metadata(Topics::Named(&names)).await?;
     let lags = LagSnapshot::fetch(&client.admin(), &cluster, &tps).await?;
     if let Some((count, error)) = lags.unavailable(&cluster) {
-        reporter.warn(&format!("cannot compute lag for {}: {error}", count_of(count as u64, "partition")));
+        reporter.warn(&format!(
+            "cannot compute lag for {}: {error}",
+            count_of(count as u64, "partition")
+        ));
     }
     groups.iter().for_each(|group| group.warn_about_lag(&lags, reporter));
     Ok(lags)

@@ -7,7 +7,8 @@ use crate::config::{Settings, items, items_of};
 use crate::toolkit::ToolError;
 use crate::types::BrokerId;
 
-/// The addresses in `listeners` or `advertised.listeners`, each as `host:port`; the host may be empty.
+/// The addresses in `listeners` or `advertised.listeners`, each as `host:port`; the host may be
+/// empty.
 #[derive(Debug, Default)]
 pub struct Listeners {
     /// The name and address of each client listener.
@@ -25,34 +26,54 @@ impl Listeners {
             let (name, address) = listener
                 .split_once("://")
                 .filter(|(name, _)| !name.is_empty())
-                .ok_or_else(|| ToolError::invalid(format!("invalid listener '{listener}' in {key}: expected NAME://HOST:PORT")))?;
-            if items_of(settings, "controller.listener.names").any(|controller| controller.eq_ignore_ascii_case(name)) {
+                .ok_or_else(|| {
+                ToolError::invalid(format!(
+                    "invalid listener '{listener}' in {key}: expected NAME://HOST:PORT"
+                ))
+            })?;
+            if items_of(settings, "controller.listener.names")
+                .any(|controller| controller.eq_ignore_ascii_case(name))
+            {
                 parsed.controller.get_or_insert_with(|| address.to_owned());
             } else if parsed.address_of(name).is_some() {
                 return Err(ToolError::invalid(format!("{key} has two listeners named {name}"))
-                    .hint("give each listener a unique name, and set its protocol with listener.security.protocol.map=NAME:PLAINTEXT,…"));
+                    .hint(
+                        "give each listener a unique name, and set its protocol with \
+                         listener.security.protocol.map=NAME:PLAINTEXT,…",
+                    ));
             } else {
                 parsed.clients.push((name.to_owned(), address.to_owned()));
             }
         }
         if parsed.clients.is_empty() {
             return Err(ToolError::invalid(format!("{key} has no listener for clients: '{list}'"))
-                .hint("every node is also a broker; add a listener that is not in controller.listener.names"));
+                .hint(
+                    "every node is also a broker; add a listener that is not in \
+                     controller.listener.names",
+                ));
         }
         Ok(parsed)
     }
 
-    /// Fails if a client listener appears to be meant for the controller. Clients could use it to bypass authentication.
+    /// Fails if a client listener appears to be meant for the controller. Clients could use it to
+    /// bypass authentication.
     pub fn check_controller(&self, settings: &Settings, is_voter: bool) -> Result<(), ToolError> {
         let has_role = items_of(settings, "process.roles").any(|role| role == "controller");
         let is_listened_on = |name: &str| {
-            items_of(settings, "listeners")
-                .any(|listener| listener.split_once("://").is_some_and(|(own, _)| own.eq_ignore_ascii_case(name)))
+            items_of(settings, "listeners").any(|listener| {
+                listener.split_once("://").is_some_and(|(own, _)| own.eq_ignore_ascii_case(name))
+            })
         };
-        let is_misspelt = (has_role || is_voter) && !items_of(settings, "controller.listener.names").all(is_listened_on);
-        if self.clients.len() > 1 && (is_misspelt || (has_role && self.controller.is_none()) || self.address_of("CONTROLLER").is_some()) {
+        let is_misspelt = (has_role || is_voter)
+            && !items_of(settings, "controller.listener.names").all(is_listened_on);
+        if self.clients.len() > 1
+            && (is_misspelt
+                || (has_role && self.controller.is_none())
+                || self.address_of("CONTROLLER").is_some())
+        {
             return Err(ToolError::invalid(
-                "the controller listener is not in controller.listener.names, so it would accept client connections",
+                "the controller listener is not in controller.listener.names, so it would accept \
+                 client connections",
             )
             .hint("set controller.listener.names=NAME to its name in listeners"));
         }
@@ -61,7 +82,10 @@ impl Listeners {
 
     /// Returns the address of the client listener with this name, ignoring case.
     pub fn address_of(&self, name: &str) -> Option<&str> {
-        self.clients.iter().find(|(named, _)| named.eq_ignore_ascii_case(name)).map(|(_, address)| address.as_str())
+        self.clients
+            .iter()
+            .find(|(named, _)| named.eq_ignore_ascii_case(name))
+            .map(|(_, address)| address.as_str())
     }
 }
 
@@ -84,9 +108,13 @@ pub fn parse_listen_address(value: &str) -> Result<String, String> {
 
 /// Parses an advertised address. Wildcard addresses are rejected.
 pub fn parse_advertised_address(value: &str) -> Result<HostPort, String> {
-    let advertised = parse_host_port(value).ok_or_else(|| format!("invalid address '{value}': expected HOST:PORT"))?;
+    let advertised = parse_host_port(value)
+        .ok_or_else(|| format!("invalid address '{value}': expected HOST:PORT"))?;
     if advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-        return Err(format!("cannot advertise the wildcard address '{value}': use a host name or address that clients can reach"));
+        return Err(format!(
+            "cannot advertise the wildcard address '{value}': use a host name or address that \
+             clients can reach"
+        ));
     }
     Ok(advertised)
 }
@@ -97,7 +125,8 @@ pub fn parse_host_port(address: &str) -> Option<HostPort> {
     const HOST_BYTES_MAX: usize = 253;
     let (host, port) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    let is_host = (1..=HOST_BYTES_MAX).contains(&host.len()) && !host.contains(|c: char| c.is_whitespace() || "/@".contains(c));
+    let is_host = (1..=HOST_BYTES_MAX).contains(&host.len())
+        && !host.contains(|c: char| c.is_whitespace() || "/@".contains(c));
     Some(HostPort { host: is_host.then(|| host.to_owned())?, port: port.parse().ok()? })
 }
 
@@ -105,14 +134,14 @@ pub fn parse_host_port(address: &str) -> Option<HostPort> {
 pub fn parse_voters(value: &str) -> Result<BTreeMap<BrokerId, String>, String> {
     let mut peers = BTreeMap::new();
     for peer in value.split(',') {
-        let parsed = peer
-            .trim()
-            .split_once('@')
-            .and_then(|(id, address)| Some((id.parse().ok().and_then(BrokerId::new)?, parse_host_port(address)?)));
+        let parsed = peer.trim().split_once('@').and_then(|(id, address)| {
+            Some((id.parse().ok().and_then(BrokerId::new)?, parse_host_port(address)?))
+        });
         let Some((id, HostPort { host, port })) = parsed else {
             return Err(format!("invalid peer '{peer}': expected ID@HOST:PORT"));
         };
-        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let address =
+            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         if port == 0 && value.contains(',') {
             return Err(format!("invalid peer '{peer}': other nodes cannot connect to port 0"));
         }
@@ -128,12 +157,20 @@ pub fn parse_voters(value: &str) -> Result<BTreeMap<BrokerId, String>, String> {
 
 /// Replaces the empty host of a bind address with [`wildcard_host`].
 pub fn with_default_host(address: &str) -> String {
-    if address.starts_with(':') { format!("{}{address}", wildcard_host()) } else { address.to_owned() }
+    if address.starts_with(':') {
+        format!("{}{address}", wildcard_host())
+    } else {
+        address.to_owned()
+    }
 }
 
 /// Returns `[::]` if the system supports dual-stack sockets, and `0.0.0.0` otherwise.
 pub fn wildcard_host() -> &'static str {
-    if crate::os::sys::is_dual_stack() && UdpSocket::bind("[::1]:0").is_ok() { "[::]" } else { "0.0.0.0" }
+    if crate::os::sys::is_dual_stack() && UdpSocket::bind("[::1]:0").is_ok() {
+        "[::]"
+    } else {
+        "0.0.0.0"
+    }
 }
 
 /// Returns the host of `HOST:PORT`, or `None` for an inherited socket.
@@ -143,21 +180,43 @@ pub fn host_of(address: &str) -> Option<&str> {
 
 /// Returns whether the host is `localhost` or a loopback address.
 pub fn is_loopback(host: &str) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+    host.trim_matches(['[', ']'])
+        .parse::<IpAddr>()
+        .map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
 }
 
-/// Fails if `controller.quorum.bootstrap.servers` (KIP-853) names another node. Without a voter list, each node would form its own cluster.
-pub fn check_standalone(settings: &Settings, bound: &Listeners, advertised: &Listeners) -> Result<(), ToolError> {
+/// Fails if `controller.quorum.bootstrap.servers` (KIP-853) names another node. Without a voter
+/// list, each node would form its own cluster.
+pub fn check_standalone(
+    settings: &Settings,
+    bound: &Listeners,
+    advertised: &Listeners,
+) -> Result<(), ToolError> {
     let is_own = |address: &str| {
-        let is_ours = |host: &str| is_loopback(host) || advertised.clients.iter().any(|(_, advertised)| host_of(advertised) == Some(host));
-        let is_here = |own: &str| host_of(address).is_some_and(is_ours) && own.rsplit(':').next() == address.rsplit(':').next();
-        advertised.controller.as_deref() == Some(address) || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
+        let is_ours = |host: &str| {
+            is_loopback(host)
+                || advertised
+                    .clients
+                    .iter()
+                    .any(|(_, advertised)| host_of(advertised) == Some(host))
+        };
+        let is_here = |own: &str| {
+            host_of(address).is_some_and(is_ours)
+                && own.rsplit(':').next() == address.rsplit(':').next()
+        };
+        advertised.controller.as_deref() == Some(address)
+            || bound.controller.as_deref().is_some_and(|own| own == address || is_here(own))
     };
-    match items_of(settings, "controller.quorum.bootstrap.servers").find(|address| !is_own(address)) {
-        Some(other) => {
-            Err(ToolError::invalid(format!("controller.quorum.bootstrap.servers contains {other}, which is not a listener of this node"))
-                .hint("list the voters with their node ids: use controller.quorum.voters=1@HOST:PORT,… or --peers"))
-        }
+    match items_of(settings, "controller.quorum.bootstrap.servers").find(|address| !is_own(address))
+    {
+        Some(other) => Err(ToolError::invalid(format!(
+            "controller.quorum.bootstrap.servers contains {other}, which is not a listener of \
+             this node"
+        ))
+        .hint(
+            "list the voters with their node ids: use controller.quorum.voters=1@HOST:PORT,… or \
+             --peers",
+        )),
         None => Ok(()),
     }
 }
@@ -169,7 +228,8 @@ mod tests {
     #[test]
     fn peers_are_numbers_and_addresses() {
         let parsed = parse_voters("1@127.0.0.1:1,2@h:2, 3@[::1]:3").expect("three");
-        let shown: Vec<String> = parsed.iter().map(|(id, address)| format!("{id} {address}")).collect();
+        let shown: Vec<String> =
+            parsed.iter().map(|(id, address)| format!("{id} {address}")).collect();
         assert_eq!(shown, ["1 127.0.0.1:1", "2 h:2", "3 [::1]:3"]);
         for (text, words) in [
             ("", "expected ID@HOST:PORT"),
@@ -189,14 +249,20 @@ mod tests {
     fn listeners_are_for_clients_or_for_the_controller() {
         for (listeners, expected) in [
             (" PLAINTEXT://[::1]:9092 ", r#"[("PLAINTEXT", "[::1]:9092")] None"#),
-            ("controller://a:2,PLAINTEXT://:1,OPEN://a:1", r#"[("PLAINTEXT", ":1"), ("OPEN", "a:1")] Some("a:2")"#),
+            (
+                "controller://a:2,PLAINTEXT://:1,OPEN://a:1",
+                r#"[("PLAINTEXT", ":1"), ("OPEN", "a:1")] Some("a:2")"#,
+            ),
             ("OPEN://a:1,open://a:2", "two listeners named open"),
             ("CONTROLLER://a:2", "no listener for clients"),
             ("a:1", "expected NAME://HOST:PORT"),
             ("://a:1", "expected NAME://HOST:PORT"),
         ] {
             let settings = [("listeners", listeners), ("controller.listener.names", "CONTROLLER")];
-            let got = match Listeners::parse(&settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into(), "listeners") {
+            let got = match Listeners::parse(
+                &settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+                "listeners",
+            ) {
                 Ok(Listeners { clients, controller }) => format!("{clients:?} {controller:?}"),
                 Err(failure) => failure.message,
             };

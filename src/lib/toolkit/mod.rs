@@ -1,8 +1,11 @@
-//! Building blocks for tools that work against any Kafka cluster: record formats, config files, lag, reassignment and mirroring.
+//! Building blocks for tools that work against any Kafka cluster: record formats, config files,
+//! lag, reassignment and mirroring.
 //!
-//! **Unstable.** This module is public only so that the `klog` binary can use it. Anything in it may change in any release.
+//! **Unstable.** This module is public only so that the `klog` binary can use it. Anything in it
+//! may change in any release.
 //!
-//! The toolkit does not parse arguments, print or exit. It returns [`ToolError`] and sends diagnostics to a [`Reporter`].
+//! The toolkit does not parse arguments, print or exit. It returns [`ToolError`] and sends
+//! diagnostics to a [`Reporter`].
 
 pub mod acls;
 mod cancellation;

@@ -7,25 +7,37 @@ use std::time::Duration;
 use crate::client::{Admin, Client, ClientError, Consumer, Fetched, Isolation, OffsetSpec};
 use crate::toolkit::Reporter;
 use crate::toolkit::format::offset_expr::OffsetExpr;
-use crate::types::{CollectMap as _, Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs};
+use crate::types::{
+    CollectMap as _, Offset, PartitionIndex, RecordCount, TopicName, TopicPartition, WallMs,
+};
 
 /// The timeout for optional requests that must not delay the main work.
 pub const BEST_EFFORT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a bounded read waits for a partition leader. Apache Kafka takes 13 s to elect one after a crash.
+/// How long a bounded read waits for a partition leader. Apache Kafka takes 13 s to elect one after
+/// a crash.
 pub const NO_LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the `wanted` partitions of a topic, or all of them. Fails if one does not exist.
-pub async fn list_partitions(client: &Client, topic: &str, wanted: Option<&BTreeSet<i32>>) -> Result<Vec<TopicPartition>, ClientError> {
+pub async fn list_partitions(
+    client: &Client,
+    topic: &str,
+    wanted: Option<&BTreeSet<i32>>,
+) -> Result<Vec<TopicPartition>, ClientError> {
     let name = TopicName::new(topic)?;
     let info = client.refresh_topic(&name, false).await?;
     let tp = |partition: PartitionIndex| TopicPartition { topic: name.clone(), partition };
-    let Some(wanted) = wanted else { return Ok(info.partitions.iter().map(|partition| tp(partition.index)).collect()) };
+    let Some(wanted) = wanted else {
+        return Ok(info.partitions.iter().map(|partition| tp(partition.index)).collect());
+    };
     let mut tps = Vec::new();
     for number in wanted {
         // Callers reject negative numbers when parsing.
         let Some(index) = PartitionIndex::new(*number) else { continue };
         if info.partition(index).is_none() {
-            return Err(ClientError::UnknownPartition { tp: tp(index), partitions_count: info.partitions.len() });
+            return Err(ClientError::UnknownPartition {
+                tp: tp(index),
+                partitions_count: info.partitions.len(),
+            });
         }
         tps.push(tp(index));
     }
@@ -41,12 +53,20 @@ pub struct Watermarks {
 }
 
 impl Watermarks {
-    /// Fetches the offsets. The end is the high watermark, or the last stable offset with `read_committed`.
-    pub async fn fetch(admin: &Admin, tps: &[TopicPartition], isolation: Isolation) -> Result<Watermarks, ClientError> {
+    /// Fetches the offsets. The end is the high watermark, or the last stable offset with
+    /// `read_committed`.
+    pub async fn fetch(
+        admin: &Admin,
+        tps: &[TopicPartition],
+        isolation: Isolation,
+    ) -> Result<Watermarks, ClientError> {
         let request = |spec| tps.iter().map(|tp| (tp.clone(), spec)).collect::<Vec<_>>();
         let starts = request(OffsetSpec::Earliest);
         let ends = request(OffsetSpec::Latest);
-        let (starts, ends) = tokio::try_join!(admin.list_offsets(&starts, isolation), admin.list_offsets(&ends, isolation))?;
+        let (starts, ends) = tokio::try_join!(
+            admin.list_offsets(&starts, isolation),
+            admin.list_offsets(&ends, isolation)
+        )?;
         let mut read = Watermarks::default();
         for ((tp, start), (_, end)) in starts.into_iter().zip(ends) {
             match (start, end) {
@@ -71,7 +91,8 @@ impl Watermarks {
         written.end_offsets().any(|(tp, last)| self.of(&tp).is_some_and(|(_, end)| end < last))
     }
 
-    /// Warns about partitions that end before the `wanted` offset. `action` is a past participle such as "copied".
+    /// Warns about partitions that end before the `wanted` offset. `action` is a past participle
+    /// such as "copied".
     pub fn warn_open_transactions(
         &self,
         wanted: impl IntoIterator<Item = (TopicPartition, Offset)>,
@@ -81,8 +102,10 @@ impl Watermarks {
         for (tp, last) in wanted {
             if let Some((_, end)) = self.of(&tp).filter(|(_, end)| *end < last) {
                 let command = format!("klog txn producers {}", tp.topic);
-                reporter
-                    .warn(&format!("{tp} is {action} only up to offset {end} of {last} because of an open transaction; see '{command}'"));
+                reporter.warn(&format!(
+                    "{tp} is {action} only up to offset {end} of {last} because of an open \
+                     transaction; see '{command}'"
+                ));
             }
         }
     }
@@ -97,9 +120,12 @@ impl Watermarks {
         self.known.get(tp).copied()
     }
 
-    /// Returns whether the consumer has reached all end offsets. A record count cannot show this, because of markers and compaction.
+    /// Returns whether the consumer has reached all end offsets. A record count cannot show this,
+    /// because of markers and compaction.
     pub fn are_reached(&self, consumer: &Consumer) -> bool {
-        self.known.iter().all(|(tp, (_, end))| consumer.position(tp).is_some_and(|position| *end <= position))
+        self.known
+            .iter()
+            .all(|(tp, (_, end))| consumer.position(tp).is_some_and(|position| *end <= position))
     }
 
     /// Returns the partitions whose offsets are known.
@@ -108,28 +134,38 @@ impl Watermarks {
     }
 }
 
-/// Finds partitions that were truncated below `ends`, warns about them and returns their new end offsets. Sends a request only if a fetch
-/// response suggests a truncation.
+/// Finds partitions that were truncated below `ends`, warns about them and returns their new end
+/// offsets. Sends a request only if a fetch response suggests a truncation.
 pub async fn truncated_ends<'a>(
     reporter: &dyn Reporter,
     consumer: &Consumer,
     ends: impl Iterator<Item = (&'a TopicPartition, Offset)>,
 ) -> Vec<(TopicPartition, Offset)> {
     // A consumer beyond the log end is about to rewind and must not appear finished.
-    let is_short =
-        |tp, end| consumer.position(tp).zip(consumer.cached_end_offset(tp)).is_some_and(|(at, reported)| (at..end).contains(&reported));
+    let is_short = |tp, end| {
+        consumer
+            .position(tp)
+            .zip(consumer.cached_end_offset(tp))
+            .is_some_and(|(at, reported)| (at..end).contains(&reported))
+    };
     let suspected = ends.filter(|(tp, end)| is_short(*tp, *end)).collect_map();
     if suspected.is_empty() {
         return Vec::new();
     }
     let request: Vec<_> = suspected.keys().map(|tp| ((*tp).clone(), OffsetSpec::Latest)).collect();
     let client = consumer.client();
-    let listed = client.admin().within(BEST_EFFORT_TIMEOUT).list_offsets(&request, client.config().consumer.isolation).await;
+    let listed = client
+        .admin()
+        .within(BEST_EFFORT_TIMEOUT)
+        .list_offsets(&request, client.config().consumer.isolation)
+        .await;
     let mut truncated = Vec::new();
     for (tp, listed) in listed.into_iter().flatten() {
         let ends = listed.ok().and_then(|listed| listed.offset).zip(suspected.get(&tp));
         if let Some((now, was)) = ends.filter(|(now, was)| now < *was) {
-            reporter.warn(&format!("{tp} was truncated and no longer ends at offset {was}; reading up to {now}"));
+            reporter.warn(&format!(
+                "{tp} was truncated and no longer ends at offset {was}; reading up to {now}"
+            ));
             truncated.push((tp, now));
         }
     }
@@ -143,21 +179,31 @@ pub fn warn_discontinuity(reporter: &dyn Reporter, fetched: &Fetched, end: Optio
         warn_skipped(reporter, tp, skipped, end);
     }
     if let Some(Range { start, end: was }) = fetched.rewound() {
-        reporter
-            .warn(&format!("{tp}: the log ends or was truncated before offset {was}; resuming from {start}, so records may be repeated"));
+        reporter.warn(&format!(
+            "{tp}: the log ends or was truncated before offset {was}; resuming from {start}, so \
+             records may be repeated"
+        ));
     }
 }
 
 /// Warns about offsets before `end` that were deleted before they were read.
-pub fn warn_skipped(reporter: &dyn Reporter, tp: &TopicPartition, skipped: Range<Offset>, end: Option<Offset>) {
+pub fn warn_skipped(
+    reporter: &dyn Reporter,
+    tp: &TopicPartition,
+    skipped: Range<Offset>,
+    end: Option<Offset>,
+) {
     let first = skipped.start;
     let behind = end.map_or(skipped.end, |end| end.min(skipped.end));
     if first < behind {
-        reporter.warn(&format!("{tp}: offset {first} was deleted before it was read; skipping to offset {behind}"));
+        reporter.warn(&format!(
+            "{tp}: offset {first} was deleted before it was read; skipping to offset {behind}"
+        ));
     }
 }
 
-/// Resolves an expression against one partition's watermarks. Returns `None` for times and committed offsets.
+/// Resolves an expression against one partition's watermarks. Returns `None` for times and
+/// committed offsets.
 pub fn resolve_within(expr: OffsetExpr, start: Offset, end: Offset) -> Option<Offset> {
     let length = (end - start).get();
     let up_to_length = |count: u64| i64::try_from(count).unwrap_or(i64::MAX).min(length);
@@ -171,13 +217,21 @@ pub fn resolve_within(expr: OffsetExpr, start: Offset, end: Offset) -> Option<Of
     })
 }
 
-/// Resolves an expression for every partition, clamped to its watermarks. A time after the last record gives the end offset.
-pub async fn resolve(admin: &Admin, expr: OffsetExpr, ends: &Watermarks) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
+/// Resolves an expression for every partition, clamped to its watermarks. A time after the last
+/// record gives the end offset.
+pub async fn resolve(
+    admin: &Admin,
+    expr: OffsetExpr,
+    ends: &Watermarks,
+) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
     let timed: BTreeMap<TopicPartition, Option<Offset>> = match expr {
         OffsetExpr::Time(ms) => {
-            let request: Vec<_> = ends.partitions().map(|tp| (tp.clone(), OffsetSpec::AtTime(WallMs(ms)))).collect();
+            let request: Vec<_> =
+                ends.partitions().map(|tp| (tp.clone(), OffsetSpec::AtTime(WallMs(ms)))).collect();
             let each = admin.list_offsets(&request, Isolation::ReadUncommitted).await?;
-            each.into_iter().map(|(tp, listed)| Ok((tp, listed?.offset))).collect::<Result<_, ClientError>>()?
+            each.into_iter()
+                .map(|(tp, listed)| Ok((tp, listed?.offset)))
+                .collect::<Result<_, ClientError>>()?
         }
         OffsetExpr::Start
         | OffsetExpr::End
@@ -187,7 +241,9 @@ pub async fn resolve(admin: &Admin, expr: OffsetExpr, ends: &Watermarks) -> Resu
         | OffsetExpr::BeforeEnd(_) => BTreeMap::new(),
     };
     let resolve_one = |(tp, (start, end)): (&TopicPartition, &(Offset, Offset))| {
-        let offset = resolve_within(expr, *start, *end).or_else(|| timed.get(tp).copied().flatten()).unwrap_or(*end);
+        let offset = resolve_within(expr, *start, *end)
+            .or_else(|| timed.get(tp).copied().flatten())
+            .unwrap_or(*end);
         (tp.clone(), offset.clamp(*start, *end))
     };
     Ok(ends.known.iter().map(resolve_one).collect())
@@ -215,7 +271,11 @@ mod tests {
         ] {
             let start = Offset::new(10).unwrap();
             let end = Offset::new(20).unwrap();
-            assert_eq!(resolve_within(expr, start, end).map(|offset| offset.get()), expected, "{expr:?}");
+            assert_eq!(
+                resolve_within(expr, start, end).map(|offset| offset.get()),
+                expected,
+                "{expr:?}"
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Parses Java and kcat properties files.
 //!
-//! A backslash is an escape, as in Java, except in the values of credentials that only librdkafka has.
+//! A backslash is an escape, as in Java, except in the values of credentials that only librdkafka
+//! has.
 
 pub mod providers;
 
@@ -25,10 +26,16 @@ pub struct Property {
 }
 
 impl Property {
-    /// Returns whether the key is safe to show in a message. A broken continuation line may be part of a password.
+    /// Returns whether the key is safe to show in a message. A broken continuation line may be part
+    /// of a password.
     pub fn has_printable_key(&self) -> bool {
-        let is_word = |word: &str| word.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte));
-        let is_key = self.key.contains('.') || ["listeners", "retries"].contains(&self.key.as_str());
+        let is_word = |word: &str| {
+            word.bytes().all(|byte| {
+                byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte)
+            })
+        };
+        let is_key =
+            self.key.contains('.') || ["listeners", "retries"].contains(&self.key.as_str());
         !self.value.is_empty() && is_key && self.key.split('.').all(is_word)
     }
 }
@@ -41,7 +48,8 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Vec<Property>> {
 /// Like [`read`], for the contents of a file.
 pub fn decode(bytes: &[u8]) -> io::Result<Vec<Property>> {
     // Fall back to ISO 8859-1, Java's default for properties files.
-    let as_latin = |_| text::decode(bytes.iter().copied().map(char::from).collect::<String>().as_bytes());
+    let as_latin =
+        |_| text::decode(bytes.iter().copied().map(char::from).collect::<String>().as_bytes());
     Ok(parse(&text::decode(bytes).or_else(as_latin)?))
 }
 
@@ -54,7 +62,8 @@ fn parse(text: &str) -> Vec<Property> {
         }
         let is_verbatim = VERBATIM.contains(&split(first).0);
         let mut whole = first.to_owned();
-        while !is_verbatim && whole.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
+        while !is_verbatim && whole.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
+        {
             whole.pop();
             whole += lines.next().map_or("", |(_, next)| next);
         }
@@ -74,7 +83,10 @@ pub fn parse_value(text: &str) -> String {
 
 /// Splits a line at `=`, `:` or whitespace.
 fn split(line: &str) -> (&str, &str) {
-    let (key, rest) = line.split_at(line.find(|sign| BLANKS.contains(&sign) || ['=', ':'].contains(&sign)).unwrap_or(line.len()));
+    let (key, rest) = line.split_at(
+        line.find(|sign| BLANKS.contains(&sign) || ['=', ':'].contains(&sign))
+            .unwrap_or(line.len()),
+    );
     let rest = rest.trim_start_matches(BLANKS);
     (key, rest.strip_prefix(['=', ':']).unwrap_or(rest))
 }
@@ -90,7 +102,10 @@ fn unescaped(value: &str) -> String {
             Some('n') => '\n',
             Some('r') => '\r',
             Some('f') => '\x0c',
-            Some('u') if let Some(unit) = letters.as_str().get(..4).and_then(|hex| u16::from_str_radix(hex, 16).ok()) => {
+            Some('u')
+                if let Some(unit) =
+                    letters.as_str().get(..4).and_then(|hex| u16::from_str_radix(hex, 16).ok()) =>
+            {
                 units.push(unit);
                 letters.nth(3);
                 continue;
@@ -116,7 +131,10 @@ mod tests {
             ("a=1\nb=2\na=3", "2 b<2> 3 a<3>"),
             ("sasl.password=a\\n#\\\nb=1", "1 sasl.password<a\\n#\\> 2 b<1>"),
         ] {
-            let each: Vec<String> = parse(text).iter().map(|Property { line, key, value }| format!("{line} {key}<{value}>")).collect();
+            let each: Vec<String> = parse(text)
+                .iter()
+                .map(|Property { line, key, value }| format!("{line} {key}<{value}>"))
+                .collect();
             assert_eq!(each.join(" "), expected, "{text:?}");
         }
     }

@@ -1,8 +1,9 @@
 //! Reads a fixed offset range of each of several partitions.
 //!
-//! A range can end without a record at its last offset, because of transaction markers, compaction, retention or truncation.
-//! [`RangeReader`] detects the end in all these cases. Kafka reads only forwards, so `consume --tail` and the console read backwards by
-//! giving it successively earlier ranges.
+//! A range can end without a record at its last offset, because of transaction markers, compaction,
+//! retention or truncation. [`RangeReader`] detects the end in all these cases. Kafka reads only
+//! forwards, so `consume --tail` and the console read backwards by giving it successively earlier
+//! ranges.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -18,9 +19,11 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// An offset range for each partition.
 pub type Ranges = BTreeMap<TopicPartition, Range<Offset>>;
 
-/// Polls a consumer until every partition has reached the end of its range. Call [`Self::next`] until [`Self::is_done`].
+/// Polls a consumer until every partition has reached the end of its range. Call [`Self::next`]
+/// until [`Self::is_done`].
 ///
-/// The methods borrow the consumer, so that the caller can use it between events and for later ranges.
+/// The methods borrow the consumer, so that the caller can use it between events and for later
+/// ranges.
 #[derive(Debug)]
 pub struct RangeReader {
     /// The end offsets of the unfinished ranges.
@@ -31,21 +34,24 @@ pub struct RangeReader {
 /// A result of [`RangeReader::next`].
 #[derive(Debug)]
 pub enum RangeEvent {
-    /// The next records of a range. After a truncation below the position, [`Fetched::rewound`] is set and offsets repeat.
+    /// The next records of a range. After a truncation below the position, [`Fetched::rewound`] is
+    /// set and offsets repeat.
     Records {
         /// The records. The caller must ignore those at or after `end`.
         fetched: Fetched,
         /// The end of the range.
         end: Offset,
     },
-    /// The log was truncated between the position and the end of the range. Reading continues up to the new log end.
+    /// The log was truncated between the position and the end of the range. Reading continues up to
+    /// the new log end.
     Truncated {
         /// The partition.
         tp: TopicPartition,
         /// The new log end.
         end: Offset,
     },
-    /// A partition cannot be read, or its topic was recreated ([`ClientError::Remade`]). Its range ends here.
+    /// A partition cannot be read, or its topic was recreated ([`ClientError::Remade`]). Its range
+    /// ends here.
     Failed {
         /// The partition.
         tp: TopicPartition,
@@ -57,12 +63,19 @@ pub enum RangeEvent {
 }
 
 impl RangeReader {
-    /// Replaces the consumer's assignment with the non-empty `ranges`. A partition fails after [`NO_LEADER_TIMEOUT`] without a leader.
-    pub async fn start(consumer: &mut Consumer, mut ranges: Ranges) -> Result<RangeReader, ClientError> {
+    /// Replaces the consumer's assignment with the non-empty `ranges`. A partition fails after
+    /// [`NO_LEADER_TIMEOUT`] without a leader.
+    pub async fn start(
+        consumer: &mut Consumer,
+        mut ranges: Ranges,
+    ) -> Result<RangeReader, ClientError> {
         ranges.retain(|_, range| !range.is_empty());
         consumer.set_retry_timeout(Some(NO_LEADER_TIMEOUT));
         consumer.assign_ranges(&ranges).await?;
-        Ok(RangeReader { ends: ranges.into_iter().map(|(tp, range)| (tp, range.end)).collect_map(), pending: VecDeque::new() })
+        Ok(RangeReader {
+            ends: ranges.into_iter().map(|(tp, range)| (tp, range.end)).collect_map(),
+            pending: VecDeque::new(),
+        })
     }
 
     /// Returns whether all ranges have ended and all events were returned.
@@ -70,8 +83,13 @@ impl RangeReader {
         self.ends.is_empty() && self.pending.is_empty()
     }
 
-    /// Returns the next event, or `None` if the consumer was idle for 200 ms. Warns about truncations. Cancel safe.
-    pub async fn next(&mut self, consumer: &mut Consumer, reporter: &dyn Reporter) -> Result<Option<RangeEvent>, ClientError> {
+    /// Returns the next event, or `None` if the consumer was idle for 200 ms. Warns about
+    /// truncations. Cancel safe.
+    pub async fn next(
+        &mut self,
+        consumer: &mut Consumer,
+        reporter: &dyn Reporter,
+    ) -> Result<Option<RangeEvent>, ClientError> {
         while self.pending.is_empty() {
             match consumer.poll(POLL_TIMEOUT).await? {
                 Some(Event::Records(fetched)) => {
@@ -82,7 +100,9 @@ impl RangeReader {
                     return Ok(Some(RangeEvent::Records { fetched, end }));
                 }
                 Some(Event::Failed { tp, error }) => self.fail(consumer, tp, error),
-                Some(Event::Remade(tps)) => tps.into_iter().for_each(|tp| self.fail(consumer, tp.clone(), ClientError::Remade { tp })),
+                Some(Event::Remade(tps)) => tps
+                    .into_iter()
+                    .for_each(|tp| self.fail(consumer, tp.clone(), ClientError::Remade { tp })),
                 // Only group members get these.
                 Some(Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_)) => {}
                 None => {
@@ -106,9 +126,16 @@ impl RangeReader {
         self.pending.push_back(RangeEvent::Failed { tp, error, was_finished });
     }
 
-    /// Finds ranges that ended without a record: a truncation can move the end, and retention can move the position past it.
+    /// Finds ranges that ended without a record: a truncation can move the end, and retention can
+    /// move the position past it.
     async fn check_ends(&mut self, consumer: &Consumer, reporter: &dyn Reporter) {
-        for (tp, end) in offsets::truncated_ends(reporter, consumer, self.ends.iter().map(|(tp, end)| (tp, *end))).await {
+        for (tp, end) in offsets::truncated_ends(
+            reporter,
+            consumer,
+            self.ends.iter().map(|(tp, end)| (tp, *end)),
+        )
+        .await
+        {
             self.ends.insert(tp.clone(), end);
             self.pending.push_back(RangeEvent::Truncated { tp, end });
         }

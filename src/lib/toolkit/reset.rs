@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::client::{Admin, Client, ClientError, CommitResults, CommittedOffset, GroupInfo, GroupKind, Isolation, try_concurrently};
+use crate::client::{
+    Admin, Client, ClientError, CommitResults, CommittedOffset, GroupInfo, GroupKind, Isolation,
+    try_concurrently,
+};
 use crate::toolkit::copy::checkpoint::{self, CHECKPOINT_RETENTION, CheckpointOwner};
 use crate::toolkit::format::offset_expr::{OffsetExpr, parse_offset};
 use crate::toolkit::format::offsets_csv::GroupOffsets;
@@ -38,7 +41,8 @@ pub enum ResetTarget {
 }
 
 impl ResetTarget {
-    /// Parses any target but [`ResetTarget::File`], so untrusted text cannot cause a file to be read.
+    /// Parses any target but [`ResetTarget::File`], so untrusted text cannot cause a file to be
+    /// read.
     pub fn parse(text: &str, now_ms: i64) -> Result<ResetTarget, ToolError> {
         if let Some(group) = text.strip_prefix("group:") {
             return Ok(ResetTarget::Group(group.to_owned()));
@@ -47,23 +51,37 @@ impl ResetTarget {
             return Ok(ResetTarget::Current);
         }
         let invalid = || {
-            ToolError::invalid(format!("invalid offset '{text}' for --to"))
-                .hint("use earliest, latest, current, N, +N, -N, @TIME (such as @2026-12-01), file:FILE or group:OTHER")
+            ToolError::invalid(format!("invalid offset '{text}' for --to")).hint(
+                "use earliest, latest, current, N, +N, -N, @TIME (such as @2026-12-01), file:FILE \
+                 or group:OTHER",
+            )
         };
         match parse_offset(text, now_ms).map_err(|_| invalid())?.reject_far_future(now_ms)? {
             OffsetExpr::Stored => Err(invalid()),
-            OffsetExpr::AfterStart(count) => Ok(ResetTarget::Shift(i64::try_from(count).map_err(|_| invalid())?)),
-            OffsetExpr::BeforeEnd(count) => Ok(ResetTarget::Shift(-i64::try_from(count).map_err(|_| invalid())?)),
-            expr @ (OffsetExpr::Start | OffsetExpr::End | OffsetExpr::At(_) | OffsetExpr::Time(_)) => Ok(ResetTarget::Offset(expr)),
+            OffsetExpr::AfterStart(count) => {
+                Ok(ResetTarget::Shift(i64::try_from(count).map_err(|_| invalid())?))
+            }
+            OffsetExpr::BeforeEnd(count) => {
+                Ok(ResetTarget::Shift(-i64::try_from(count).map_err(|_| invalid())?))
+            }
+            expr @ (OffsetExpr::Start
+            | OffsetExpr::End
+            | OffsetExpr::At(_)
+            | OffsetExpr::Time(_)) => Ok(ResetTarget::Offset(expr)),
         }
     }
 
     /// Returns the offset if the user gave it as a number.
     fn literal(&self, tp: &TopicPartition) -> Option<Offset> {
         match self {
-            ResetTarget::Offset(OffsetExpr::At(offset)) => Offset::new(i64::try_from(*offset).ok()?),
+            ResetTarget::Offset(OffsetExpr::At(offset)) => {
+                Offset::new(i64::try_from(*offset).ok()?)
+            }
             ResetTarget::File { offsets, .. } => offsets.get(tp).copied(),
-            ResetTarget::Offset(_) | ResetTarget::Current | ResetTarget::Shift(_) | ResetTarget::Group(_) => None,
+            ResetTarget::Offset(_)
+            | ResetTarget::Current
+            | ResetTarget::Shift(_)
+            | ResetTarget::Group(_) => None,
         }
     }
 }
@@ -74,12 +92,14 @@ pub struct ResetPlan {
     /// The new offsets. Never empty.
     pub offsets: GroupOffsets,
     group: GroupState,
-    /// The commits that the offsets come from. One that needs no clamping keeps its metadata and leader epoch.
+    /// The commits that the offsets come from. One that needs no clamping keeps its metadata and
+    /// leader epoch.
     sources: Commits,
 }
 
 impl ResetPlan {
-    /// Computes the new offsets without changing anything. Fails if the group has members. Empty `topics` selects the group's topics.
+    /// Computes the new offsets without changing anything. Fails if the group has members. Empty
+    /// `topics` selects the group's topics.
     pub async fn new(
         client: &Client,
         group: &str,
@@ -95,44 +115,68 @@ impl ResetPlan {
         let sources: Commits = match target {
             ResetTarget::Offset(_) => Commits::new(),
             ResetTarget::Current => committed.clone(),
-            ResetTarget::Shift(by) => {
-                committed.iter().map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by)))).collect_map()
-            }
-            ResetTarget::File { offsets, .. } => {
-                offsets.iter().map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset))).collect_map()
-            }
+            ResetTarget::Shift(by) => committed
+                .iter()
+                .map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by))))
+                .collect_map(),
+            ResetTarget::File { offsets, .. } => offsets
+                .iter()
+                .map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset)))
+                .collect_map(),
             ResetTarget::Group(other) => fetch_offsets(&admin, other).await?,
         };
         let is_position = matches!(target, ResetTarget::Offset(_));
         let tps: Vec<TopicPartition> = match &scope {
-            Some(scope) => scope.iter().filter(|tp| is_position || sources.contains_key(tp)).cloned().collect(),
+            Some(scope) => {
+                scope.iter().filter(|tp| is_position || sources.contains_key(tp)).cloned().collect()
+            }
             None => sources.keys().cloned().collect(),
         };
         let mut ends = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?;
-        // An unavailable partition is optional if it was not selected and the group has never used it.
-        for (_, error) in ends.failed.extract_if(.., |(tp, _)| topics.is_empty() && is_position && !committed.contains_key(tp)) {
+        // An unavailable partition is optional if it was not selected and the group has never used
+        // it.
+        for (_, error) in ends.failed.extract_if(.., |(tp, _)| {
+            topics.is_empty() && is_position && !committed.contains_key(tp)
+        }) {
             reporter.warn(&format!("{error}; skipping this partition"));
         }
         let ends = ends.require_all()?;
         // The likely causes are a timestamp without its @, and offsets from another cluster.
-        let beyond: Vec<_> = ends.end_offsets().filter(|(tp, end)| target.literal(tp) > Some(*end)).map(|(tp, _)| tp).collect();
+        let beyond: Vec<_> = ends
+            .end_offsets()
+            .filter(|(tp, end)| target.literal(tp) > Some(*end))
+            .map(|(tp, _)| tp)
+            .collect();
         if !beyond.is_empty() {
-            reporter.warn(&format!("the offset is past the end of the log, so the group will skip all records in: {}", list_of(beyond)));
+            reporter.warn(&format!(
+                "the offset is past the end of the log, so the group will skip all records in: {}",
+                list_of(beyond)
+            ));
         }
         let offsets: GroupOffsets = if let ResetTarget::Offset(expr) = target {
             offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect_map()
         } else {
-            sources.iter().filter_map(|(tp, at)| ends.of(tp).map(|(start, end)| (tp.clone(), at.offset.clamp(start, end)))).collect_map()
+            sources
+                .iter()
+                .filter_map(|(tp, at)| {
+                    ends.of(tp).map(|(start, end)| (tp.clone(), at.offset.clamp(start, end)))
+                })
+                .collect_map()
         };
         if offsets.is_empty() {
             return Err(nothing_to_reset(&group, target, topics));
         }
         // An export lacks the partitions that had no committed offset at the time.
         let planned_topics = BTreeSet::from_iter(offsets.keys().map(|tp| &tp.topic));
-        let siblings = committed.keys().filter(|tp| scope.is_none() && planned_topics.contains(&tp.topic));
-        let skipped: Vec<_> = scope.iter().flatten().chain(siblings).filter(|tp| !offsets.contains_key(tp)).collect();
+        let siblings =
+            committed.keys().filter(|tp| scope.is_none() && planned_topics.contains(&tp.topic));
+        let skipped: Vec<_> =
+            scope.iter().flatten().chain(siblings).filter(|tp| !offsets.contains_key(tp)).collect();
         if !skipped.is_empty() && !is_position {
-            reporter.warn(&format!("skipping partitions with no offset to reset to: {}", list_of(skipped)));
+            reporter.warn(&format!(
+                "skipping partitions with no offset to reset to: {}",
+                list_of(skipped)
+            ));
         }
         Ok(ResetPlan { offsets, group, sources })
     }
@@ -152,36 +196,61 @@ impl ResetPlan {
         Ok(fetch_offsets(admin, &self.group.info.group).await? == self.group.committed)
     }
 
-    /// Stores the new offsets and returns each partition's result. Every successful partition is in [`Self::offsets`].
-    pub async fn apply(&self, admin: &Admin, reporter: &dyn Reporter) -> Result<CommitResults, ClientError> {
+    /// Stores the new offsets and returns each partition's result. Every successful partition is in
+    /// [`Self::offsets`].
+    pub async fn apply(
+        &self,
+        admin: &Admin,
+        reporter: &dyn Reporter,
+    ) -> Result<CommitResults, ClientError> {
         let group = &self.group.info.group;
         let committed = &self.group.committed;
         if self.group.info.kind == GroupKind::Share {
-            return admin.alter_share_group_offsets(group, &Vec::from_iter(self.offsets.clone())).await;
+            return admin
+                .alter_share_group_offsets(group, &Vec::from_iter(self.offsets.clone()))
+                .await;
         }
-        let mut commits: Vec<_> = self.offsets.iter().map(|(tp, offset)| (tp.clone(), self.commit(tp, *offset))).collect();
-        // Offsets expire one by one. Refresh all checkpoints of a topic copy, or it would treat the expired partitions as new.
+        let mut commits: Vec<_> = self
+            .offsets
+            .iter()
+            .map(|(tp, offset)| (tp.clone(), self.commit(tp, *offset)))
+            .collect();
+        // Offsets expire one by one. Refresh all checkpoints of a topic copy, or it would treat the
+        // expired partitions as new.
         for (tp, at) in committed {
             if !self.offsets.contains_key(tp) && owner(at) == Some(CheckpointOwner::Copy) {
                 commits.push((tp.clone(), at.clone()));
             }
         }
-        let retention = commits.iter().any(|(_, at)| owner(at) == Some(CheckpointOwner::Mirror)).then_some(CHECKPOINT_RETENTION);
+        let retention = commits
+            .iter()
+            .any(|(_, at)| owner(at) == Some(CheckpointOwner::Mirror))
+            .then_some(CHECKPOINT_RETENTION);
         if has_checkpoints(&self.group) {
             reporter.info(&format!(
-                "group '{group}' holds the offsets of a mirror or topic copy; a running one is not a group member and will \
-                 overwrite this reset"
+                "group '{group}' holds the offsets of a mirror or topic copy; a running one is \
+                 not a group member and will overwrite this reset"
             ));
         }
-        let (mut results, _) = admin.commit_group_offsets_preferring(group, &commits, retention).await?;
+        let (mut results, _) =
+            admin.commit_group_offsets_preferring(group, &commits, retention).await?;
         results.retain(|(tp, result)| result.is_err() || self.offsets.contains_key(tp));
         Ok(results)
     }
 
     fn commit(&self, tp: &TopicPartition, offset: Offset) -> CommittedOffset {
-        let commit = self.sources.get(tp).filter(|at| at.offset == offset).cloned().unwrap_or_else(|| CommittedOffset::at(offset));
+        let commit = self
+            .sources
+            .get(tp)
+            .filter(|at| at.offset == offset)
+            .cloned()
+            .unwrap_or_else(|| CommittedOffset::at(offset));
         // The leader epoch is part of a mirror's checkpoint, so the whole commit must match.
-        let replaced = self.group.committed.get(tp).filter(|old| **old != commit || owner(old) != Some(CheckpointOwner::Mirror));
+        let replaced = self
+            .group
+            .committed
+            .get(tp)
+            .filter(|old| **old != commit || owner(old) != Some(CheckpointOwner::Mirror));
         let metadata = replaced.and_then(|old| checkpoint::metadata_after_reset(&old.metadata));
         CommittedOffset { metadata: metadata.unwrap_or(commit.metadata), ..commit }
     }
@@ -190,19 +259,32 @@ impl ResetPlan {
 /// An active member would overwrite the new offsets with its next commit.
 fn require_inactive(info: &GroupInfo) -> Result<(), ToolError> {
     let GroupInfo { group, state, kind, .. } = info;
-    let active = |reason: String| ToolError::new(ToolErrorKind::GroupActive, format!("cannot reset offsets: {reason}"));
+    let active = |reason: String| {
+        ToolError::new(ToolErrorKind::GroupActive, format!("cannot reset offsets: {reason}"))
+    };
     match info.members_count() {
         Some(0) => Ok(()),
         Some(count) => {
-            let clients = Vec::from_iter(BTreeSet::from_iter(info.members.iter().map(|member| member.client_id.as_str()))).join("', '");
+            let clients = Vec::from_iter(BTreeSet::from_iter(
+                info.members.iter().map(|member| member.client_id.as_str()),
+            ))
+            .join("', '");
             let members = count_of(count as u64, "active member");
-            let kick = if *kind == GroupKind::Share { "" } else { ", or remove them with 'klog group kick'" };
-            Err(active(format!("group '{group}' is {state} and has {members} (client ID '{clients}')"))
-                .hint(format!("stop the consumers first{kick}")))
+            let kick = if *kind == GroupKind::Share {
+                ""
+            } else {
+                ", or remove them with 'klog group kick'"
+            };
+            Err(active(format!(
+                "group '{group}' is {state} and has {members} (client ID '{clients}')"
+            ))
+            .hint(format!("stop the consumers first{kick}")))
         }
-        None => {
-            Err(active(format!("{} group '{group}' is {state} and has active members", kind.as_str())).hint("stop the application first"))
-        }
+        None => Err(active(format!(
+            "{} group '{group}' is {state} and has active members",
+            kind.as_str()
+        ))
+        .hint("stop the application first")),
     }
 }
 
@@ -216,34 +298,55 @@ async fn scope(
     let topics: Vec<TopicSelection> = match target {
         _ if !topics.is_empty() => topics.to_vec(),
         ResetTarget::File { .. } | ResetTarget::Group(_) => return Ok(None),
-        // Consumers commit nothing for empty partitions, so reset whole topics. A mirror would then skip the records of a new partition.
-        ResetTarget::Offset(_) if !has_checkpoints(group) => {
-            Vec::from_iter(BTreeSet::from_iter(group.partitions().iter().map(|tp| (tp.topic.to_string(), None))))
-        }
+        // Consumers commit nothing for empty partitions, so reset whole topics. A mirror would then
+        // skip the records of a new partition.
+        ResetTarget::Offset(_) if !has_checkpoints(group) => Vec::from_iter(BTreeSet::from_iter(
+            group.partitions().iter().map(|tp| (tp.topic.to_string(), None)),
+        )),
         ResetTarget::Offset(_) | ResetTarget::Current | ResetTarget::Shift(_) => {
             return Ok(Some(group.committed.keys().cloned().collect()));
         }
     };
-    let requests: Vec<_> = topics.iter().map(|(topic, partitions)| offsets::list_partitions(client, topic, partitions.as_ref())).collect();
+    let requests: Vec<_> = topics
+        .iter()
+        .map(|(topic, partitions)| offsets::list_partitions(client, topic, partitions.as_ref()))
+        .collect();
     Ok(Some(try_concurrently(requests).await?.concat()))
 }
 
-fn nothing_to_reset(state: &GroupState, target: &ResetTarget, topics: &[TopicSelection]) -> ToolError {
+fn nothing_to_reset(
+    state: &GroupState,
+    target: &ResetTarget,
+    topics: &[TopicSelection],
+) -> ToolError {
     let group = &state.info.group;
     let error = |message: String| ToolError::new(ToolErrorKind::NothingToReset, message);
     let selected = if topics.is_empty() { "" } else { " for these topics" };
     match target {
-        ResetTarget::Group(other) => error(format!("group '{other}' has no committed offsets{selected} to copy to '{group}'")),
-        ResetTarget::File { name, .. } => error(format!("{name} contains no offsets of group '{group}'{selected}")),
-        ResetTarget::Offset(_) | ResetTarget::Current | ResetTarget::Shift(_) if !state.exists() => {
-            error(format!("group '{group}' does not exist, so it has no committed offsets to reset"))
-                .hint("see 'klog group list'; to create the group, use -t TOPIC and --to earliest, latest, N or @TIME")
+        ResetTarget::Group(other) => error(format!(
+            "group '{other}' has no committed offsets{selected} to copy to '{group}'"
+        )),
+        ResetTarget::File { name, .. } => {
+            error(format!("{name} contains no offsets of group '{group}'{selected}"))
+        }
+        ResetTarget::Offset(_) | ResetTarget::Current | ResetTarget::Shift(_)
+            if !state.exists() =>
+        {
+            error(format!(
+                "group '{group}' does not exist, so it has no committed offsets to reset"
+            ))
+            .hint(
+                "see 'klog group list'; to create the group, use -t TOPIC and --to earliest, \
+                 latest, N or @TIME",
+            )
         }
         ResetTarget::Current | ResetTarget::Shift(_) if !topics.is_empty() => {
-            error(format!("group '{group}' has no committed offsets{selected}")).hint("use --to earliest, latest, N or @TIME")
+            error(format!("group '{group}' has no committed offsets{selected}"))
+                .hint("use --to earliest, latest, N or @TIME")
         }
         ResetTarget::Offset(_) | ResetTarget::Current | ResetTarget::Shift(_) => {
-            error(format!("group '{group}' has no committed offsets to reset")).hint("select topics with -t TOPIC")
+            error(format!("group '{group}' has no committed offsets to reset"))
+                .hint("select topics with -t TOPIC")
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Selects records by their own timestamps, which need not increase with their offsets.
 //!
-//! ListOffsets finds the first offset at or after a time. No record of a range precedes that offset for its start, but many can follow
-//! that offset for its end: it may belong to a transaction marker, which has the time of the commit, or to a record that came early.
+//! ListOffsets finds the first offset at or after a time. No record of a range precedes that offset
+//! for its start, but many can follow that offset for its end: it may belong to a transaction
+//! marker, which has the time of the commit, or to a record that came early.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -13,7 +14,8 @@ use super::range_reader::{RangeEvent, RangeReader, Ranges};
 use crate::client::{Client, ClientError, Consumer, Fetched};
 use crate::types::{CollectMap as _, Offset, TopicPartition};
 
-/// The search for late records ends after this many consecutive newer records, or after this many bytes of their keys and values.
+/// The search for late records ends after this many consecutive newer records, or after this many
+/// bytes of their keys and values.
 const LOOKAHEAD_RECORDS: usize = 100_000;
 const LOOKAHEAD_BYTES: usize = 16 << 20;
 
@@ -25,7 +27,8 @@ pub struct TimeFilter {
 }
 
 impl TimeFilter {
-    /// Takes the bounds that are times. A start without an end is only a position, and selects every record.
+    /// Takes the bounds that are times. A start without an end is only a position, and selects
+    /// every record.
     pub fn of(range: OffsetRange) -> TimeFilter {
         let time = |bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None };
         TimeFilter { start_ms: time(range.to.and(range.from)), end_ms: time(range.to) }
@@ -58,18 +61,34 @@ pub struct RangeEnd {
     pub end: Offset,
 }
 
-/// Resolves a range within the watermarks of every partition. The reader must still apply [`TimeFilter::bounded`].
-pub async fn resolve(client: &Client, range: OffsetRange, watermarks: &Watermarks, reporter: &dyn Reporter) -> Result<Ranges, ClientError> {
+/// Resolves a range within the watermarks of every partition. The reader must still apply
+/// [`TimeFilter::bounded`].
+pub async fn resolve(
+    client: &Client,
+    range: OffsetRange,
+    watermarks: &Watermarks,
+    reporter: &dyn Reporter,
+) -> Result<Ranges, ClientError> {
     let admin = client.admin();
-    let starts = offsets::resolve(&admin, range.from.unwrap_or(OffsetExpr::Start), watermarks).await?;
+    let starts =
+        offsets::resolve(&admin, range.from.unwrap_or(OffsetExpr::Start), watermarks).await?;
     let ends: Vec<Offset> = match range.to.unwrap_or(OffsetExpr::End) {
-        OffsetExpr::Time(ms) => find_ends(client, ms, watermarks, reporter).await?.into_values().map(|found| found.end).collect(),
-        to => offsets::resolve(&admin, to, watermarks).await?.into_iter().map(|(_, end)| end).collect(),
+        OffsetExpr::Time(ms) => find_ends(client, ms, watermarks, reporter)
+            .await?
+            .into_values()
+            .map(|found| found.end)
+            .collect(),
+        to => offsets::resolve(&admin, to, watermarks)
+            .await?
+            .into_iter()
+            .map(|(_, end)| end)
+            .collect(),
     };
     Ok(starts.into_iter().zip(ends).map(|((tp, start), end)| (tp, start.min(end)..end)).collect())
 }
 
-/// Finds where a range that ends at `end_ms` ends in each partition, by reading the records that follow the offset for that time.
+/// Finds where a range that ends at `end_ms` ends in each partition, by reading the records that
+/// follow the offset for that time.
 pub async fn find_ends(
     client: &Client,
     end_ms: i64,
@@ -77,9 +96,13 @@ pub async fn find_ends(
     reporter: &dyn Reporter,
 ) -> Result<BTreeMap<TopicPartition, RangeEnd>, ClientError> {
     let listed = offsets::resolve(&client.admin(), OffsetExpr::Time(end_ms), watermarks).await?;
-    let mut searches: BTreeMap<_, _> =
-        listed.into_iter().zip(watermarks.end_offsets()).map(|((tp, start), (_, end))| (tp, Search::new(start..end))).collect_map();
-    let ranges = searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect_map();
+    let mut searches: BTreeMap<_, _> = listed
+        .into_iter()
+        .zip(watermarks.end_offsets())
+        .map(|((tp, start), (_, end))| (tp, Search::new(start..end)))
+        .collect_map();
+    let ranges =
+        searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect_map();
     let mut consumer = Consumer::new(client);
     let mut reader = RangeReader::start(&mut consumer, ranges).await?;
     while !reader.is_done() {
@@ -91,8 +114,12 @@ pub async fn find_ends(
                     reader.finish(&mut consumer, fetched.tp());
                 }
             }
-            Some(RangeEvent::Truncated { tp, end }) => _ = searches.entry(tp).and_modify(|search| search.offsets.end = end),
-            Some(RangeEvent::Failed { error, was_finished, .. }) if !was_finished || matches!(error, ClientError::Remade { .. }) => {
+            Some(RangeEvent::Truncated { tp, end }) => {
+                _ = searches.entry(tp).and_modify(|search| search.offsets.end = end)
+            }
+            Some(RangeEvent::Failed { error, was_finished, .. })
+                if !was_finished || matches!(error, ClientError::Remade { .. }) =>
+            {
                 return Err(error);
             }
             Some(RangeEvent::Failed { .. }) | None => {}
@@ -134,11 +161,18 @@ impl Search {
             let run = self.run.get_or_insert(Run { start: record.offset, records: 0, bytes: 0 });
             run.records += 1;
             run.bytes += record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
-            if run.records > LOOKAHEAD_RECORDS || run.bytes > LOOKAHEAD_BYTES { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if run.records > LOOKAHEAD_RECORDS || run.bytes > LOOKAHEAD_BYTES {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         })
     }
 
     fn result(self) -> RangeEnd {
-        RangeEnd { first_newer: self.first_newer.unwrap_or(self.offsets.end), end: self.run.map_or(self.offsets.end, |run| run.start) }
+        RangeEnd {
+            first_newer: self.first_newer.unwrap_or(self.offsets.end),
+            end: self.run.map_or(self.offsets.end, |run| run.start),
+        }
     }
 }

@@ -4,34 +4,54 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::client::{
-    AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, NewTopic, TopicInfo, concurrently,
+    AlterConfig, AlterOp, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource,
+    ConfigSynonym, NewTopic, TopicInfo, concurrently,
 };
 use crate::config::{Layers, Scope, Settings, items};
 use crate::toolkit::{Endpoint, Reporter};
 use crate::types::{CollectMap as _, TopicName};
 
-/// The timeout for configs that are needed only for a warning. A hung broker must not block the change itself.
+/// The timeout for configs that are needed only for a warning. A hung broker must not block the
+/// change itself.
 pub const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The configs that control deletion.
 const DELETION_CONFIGS: [&str; 3] = [CLEANUP_POLICY, "retention.bytes", "retention.ms"];
 /// The configs that control how long compaction keeps obsolete records.
-const COMPACTION_CONFIGS: [&str; 3] = ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
+const COMPACTION_CONFIGS: [&str; 3] =
+    ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
 pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
 
-/// Returns a topic definition with the name, partition count and config overrides of `topic`. Warns if the broker cannot describe configs.
-pub async fn new_topic_like(client: &Client, topic: &TopicInfo, reporter: &dyn Reporter) -> Result<NewTopic, ClientError> {
+/// Returns a topic definition with the name, partition count and config overrides of `topic`. Warns
+/// if the broker cannot describe configs.
+pub async fn new_topic_like(
+    client: &Client,
+    topic: &TopicInfo,
+    reporter: &dyn Reporter,
+) -> Result<NewTopic, ClientError> {
     let configs = match fetch_overrides(client, &topic.name).await {
         Err(error) if error.is_unsupported() => {
-            reporter.warn(&format!("the configs of topic '{}' are not copied, so check the target's retention: {error}", topic.name));
+            reporter.warn(&format!(
+                "the configs of topic '{}' are not copied, so check the target's retention: \
+                 {error}",
+                topic.name
+            ));
             BTreeMap::new()
         }
         configs => configs?,
     };
-    Ok(NewTopic { name: topic.name.to_string(), partitions: i32::try_from(topic.partitions.len()).ok(), configs, ..NewTopic::default() })
+    Ok(NewTopic {
+        name: topic.name.to_string(),
+        partitions: i32::try_from(topic.partitions.len()).ok(),
+        configs,
+        ..NewTopic::default()
+    })
 }
 
 /// Fetches the topic-level config overrides.
-pub(super) async fn fetch_overrides(client: &Client, topic: &TopicName) -> Result<BTreeMap<String, String>, ClientError> {
+pub(super) async fn fetch_overrides(
+    client: &Client,
+    topic: &TopicName,
+) -> Result<BTreeMap<String, String>, ClientError> {
     Ok(overrides(&client.admin().topic_configs(topic.as_str()).await?))
 }
 
@@ -41,7 +61,8 @@ pub(super) fn overrides(all: &[ConfigEntry]) -> BTreeMap<String, String> {
     own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect_map()
 }
 
-/// Compares two values of a topic config. Brokers normalize whitespace in lists and the case of booleans.
+/// Compares two values of a topic config. Brokers normalize whitespace in lists and the case of
+/// booleans.
 pub fn values_equal(name: &str, one: &str, other: &str) -> bool {
     let value = |text| crate::config::check(Scope::Topic, name, text).ok();
     items(one).eq(items(other)) || value(one).is_some_and(|one| Some(one) == value(other))
@@ -70,54 +91,78 @@ pub fn retains_less(policy: &str, name: &str, value: &str, other: &str) -> bool 
     }
 }
 
-/// Returns the target configs that retain less than the source, each with the target and source value.
+/// Returns the target configs that retain less than the source, each with the target and source
+/// value.
 pub fn lower_limits<'a>(
     targets: &'a [ConfigEntry],
     sources: &'a [ConfigEntry],
 ) -> impl Iterator<Item = (&'a ConfigEntry, &'a str, &'a str)> {
-    let acts = |entry: &&ConfigEntry| !entry.name.starts_with("retention.") || policy_of(targets).contains("delete");
+    let acts = |entry: &&ConfigEntry| {
+        !entry.name.starts_with("retention.") || policy_of(targets).contains("delete")
+    };
     targets.iter().filter(acts).filter_map(|entry| {
         let target = entry.value.as_deref()?;
         let source = value_in(sources, &entry.name)?;
-        retains_less(policy_of(sources), &entry.name, target, source).then_some((entry, target, source))
+        retains_less(policy_of(sources), &entry.name, target, source)
+            .then_some((entry, target, source))
     })
 }
 
-/// Describes the topic defaults that retain less if the static broker config changes from `before` to `after`.
+/// Describes the topic defaults that retain less if the static broker config changes from `before`
+/// to `after`.
 pub fn lower_defaults(before: &Settings, after: &Settings) -> Vec<String> {
     let none = Settings::new();
     let lowered = crate::config::keys(Scope::Topic).filter_map(|key| {
-        let value = |fixed| Some(Layers { node: &none, cluster: &none, fixed }.own(key, &none)?.to_string());
+        let value = |fixed| {
+            Some(Layers { node: &none, cluster: &none, fixed }.own(key, &none)?.to_string())
+        };
         let was = value(before)?;
         let is = value(after)?;
         // Any topic may be compacted.
-        retains_less("compact", key.name, &is, &was).then(|| format!("{}={is} (was {was})", key.name))
+        retains_less("compact", key.name, &is, &was)
+            .then(|| format!("{}={is} (was {was})", key.name))
     });
     lowered.collect()
 }
 
 /// Deletion configs count under every policy, because they take effect if the policy changes.
 fn acts_under(policy: &str, name: &str) -> bool {
-    DELETION_CONFIGS.contains(&name) || (COMPACTION_CONFIGS.contains(&name) && policy.contains("compact"))
+    DELETION_CONFIGS.contains(&name)
+        || (COMPACTION_CONFIGS.contains(&name) && policy.contains("compact"))
 }
 
 /// A negative limit means unlimited.
 fn is_lower_limit(value: &str, other: &str) -> bool {
-    let limit = |text: &str| text.trim().parse::<i64>().ok().and_then(|limit| u64::try_from(limit).ok()).unwrap_or(u64::MAX);
+    let limit = |text: &str| {
+        text.trim()
+            .parse::<i64>()
+            .ok()
+            .and_then(|limit| u64::try_from(limit).ok())
+            .unwrap_or(u64::MAX)
+    };
     limit(value) < limit(other)
 }
 
-/// Fetches the configs of each topic. An entry is `None` if the request fails or exceeds [`DESCRIBE_TIMEOUT`].
-pub fn try_describe<'a>(endpoint: Endpoint<'_>, topics: impl IntoIterator<Item = &'a TopicName>) -> Vec<Option<Vec<ConfigEntry>>> {
+/// Fetches the configs of each topic. An entry is `None` if the request fails or exceeds
+/// [`DESCRIBE_TIMEOUT`].
+pub fn try_describe<'a>(
+    endpoint: Endpoint<'_>,
+    topics: impl IntoIterator<Item = &'a TopicName>,
+) -> Vec<Option<Vec<ConfigEntry>>> {
     let admin = endpoint.client.admin().within(DESCRIBE_TIMEOUT);
-    endpoint.wait(concurrently(topics.into_iter().map(|topic| admin.try_configs_of(ConfigResource::topic(topic.as_str()), false))))
+    endpoint.wait(concurrently(
+        topics
+            .into_iter()
+            .map(|topic| admin.try_configs_of(ConfigResource::topic(topic.as_str()), false)),
+    ))
 }
 
 /// Returns whether `op` could delete records. An unknown resulting value counts as lower.
 pub fn may_retain_less(policy: &str, entry: &ConfigEntry, op: &AlterOp) -> bool {
     let name = entry.name.as_str();
     let is = entry.value.as_deref().unwrap_or_default();
-    value_after(entry, op).map_or(acts_under(policy, name), |to| retains_less(policy, name, &to, is))
+    value_after(entry, op)
+        .map_or(acts_under(policy, name), |to| retains_less(policy, name, &to, is))
 }
 
 /// Returns the value after `op`, or `None` if the broker does not report the fallback value.
@@ -127,7 +172,9 @@ pub fn value_after(entry: &ConfigEntry, op: &AlterOp) -> Option<String> {
         AlterOp::Set(value) => return Some(value.clone()),
         AlterOp::Delete if entry.source != ConfigSource::Topic => return entry.value.clone(),
         AlterOp::Delete => return inherited(entry),
-        AlterOp::Append(more) => list.extend(items(more).filter(|item| !list.contains(item)).collect::<Vec<_>>()),
+        AlterOp::Append(more) => {
+            list.extend(items(more).filter(|item| !list.contains(item)).collect::<Vec<_>>())
+        }
         AlterOp::Subtract(less) => list.retain(|item| !items(less).any(|gone| gone == *item)),
     }
     Some(list.join(","))
@@ -135,7 +182,11 @@ pub fn value_after(entry: &ConfigEntry, op: &AlterOp) -> Option<String> {
 
 /// Returns the broker-level value that applies without an override.
 fn inherited(entry: &ConfigEntry) -> Option<String> {
-    entry.synonyms.iter().find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some()).and_then(synonym_as_topic_value)
+    entry
+        .synonyms
+        .iter()
+        .find(|synonym| synonym.source != ConfigSource::Topic && synonym.value.is_some())
+        .and_then(synonym_as_topic_value)
 }
 
 /// Returns whether `source` sets the config, even if another source takes precedence.
@@ -143,23 +194,41 @@ pub fn is_set_by(entry: &ConfigEntry, source: ConfigSource) -> bool {
     entry.source == source || entry.synonyms.iter().any(|synonym| synonym.source == source)
 }
 
-/// Returns whether the change lowers the retention of topics on a broker with these configs. `source` is the level that changes.
-pub fn lowers_retention(entries: &[ConfigEntry], change: &AlterConfig, source: ConfigSource) -> bool {
-    let fallbacks: &[&str] = if change.name == "log.retention.ms" { &["log.retention.minutes", "log.retention.hours"] } else { &[] };
+/// Returns whether the change lowers the retention of topics on a broker with these configs.
+/// `source` is the level that changes.
+pub fn lowers_retention(
+    entries: &[ConfigEntry],
+    change: &AlterConfig,
+    source: ConfigSource,
+) -> bool {
+    let fallbacks: &[&str] = if change.name == "log.retention.ms" {
+        &["log.retention.minutes", "log.retention.hours"]
+    } else {
+        &[]
+    };
     let names = [change.name.as_str()].into_iter().chain(fallbacks.iter().copied());
     let found = names.filter_map(|name| entries.iter().find(|entry| entry.name == name));
-    let mut synonyms = found.flat_map(|entry| &entry.synonyms).filter(|synonym| synonym.value.is_some());
+    let mut synonyms =
+        found.flat_map(|entry| &entry.synonyms).filter(|synonym| synonym.value.is_some());
     let old = synonyms.clone().next().and_then(synonym_as_topic_value);
     let new = match &change.op {
-        AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => Some(value.clone()),
-        AlterOp::Delete => synonyms.find(|synonym| synonym.source != source).and_then(synonym_as_topic_value),
+        AlterOp::Set(value) | AlterOp::Append(value) | AlterOp::Subtract(value) => {
+            Some(value.clone())
+        }
+        AlterOp::Delete => {
+            synonyms.find(|synonym| synonym.source != source).and_then(synonym_as_topic_value)
+        }
     };
-    let topic_config = change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
+    let topic_config =
+        change.name.strip_prefix("log.cleaner.").or_else(|| change.name.strip_prefix("log."));
     // Assume compaction, because any topic may be compacted.
-    topic_config.zip(new.zip(old)).is_some_and(|(name, (new, old))| retains_less("compact", name, &new, &old))
+    topic_config
+        .zip(new.zip(old))
+        .is_some_and(|(name, (new, old))| retains_less("compact", name, &new, &old))
 }
 
-/// Converts a broker config value to its topic equivalent, turning hours and minutes into milliseconds.
+/// Converts a broker config value to its topic equivalent, turning hours and minutes into
+/// milliseconds.
 fn synonym_as_topic_value(synonym: &ConfigSynonym) -> Option<String> {
     let unit_ms = match synonym.name.rsplit('.').next() {
         Some("hours") => 3_600_000,
@@ -167,7 +236,17 @@ fn synonym_as_topic_value(synonym: &ConfigSynonym) -> Option<String> {
         _ => return synonym.value.clone(),
     };
     // A negative limit means unlimited.
-    Some(synonym.value.as_ref()?.trim().parse::<i64>().ok()?.saturating_mul(unit_ms).max(-1).to_string())
+    Some(
+        synonym
+            .value
+            .as_ref()?
+            .trim()
+            .parse::<i64>()
+            .ok()?
+            .saturating_mul(unit_ms)
+            .max(-1)
+            .to_string(),
+    )
 }
 
 #[cfg(test)]
@@ -176,9 +255,11 @@ mod tests {
 
     #[test]
     fn a_value_is_the_same_however_it_is_written() {
-        for (name, one, other) in
-            [("preallocate", "False", "false"), ("cleanup.policy", "compact, delete", "compact,delete"), ("x", "a", " a")]
-        {
+        for (name, one, other) in [
+            ("preallocate", "False", "false"),
+            ("cleanup.policy", "compact, delete", "compact,delete"),
+            ("x", "a", " a"),
+        ] {
             assert!(values_equal(name, one, other) && !values_equal(name, one, "true"), "{name}");
         }
     }
@@ -194,6 +275,9 @@ mod tests {
             let is_less = |value, other| retains_less("compact", name, value, other);
             assert!(is_less(less, more) && !is_less(more, less) && !is_less(less, less), "{name}");
         }
-        assert!(!retains_less("compact", "segment.ms", "1", "2") && !retains_less("delete", "min.compaction.lag.ms", "0", "1"));
+        assert!(
+            !retains_less("compact", "segment.ms", "1", "2")
+                && !retains_less("delete", "min.compaction.lag.ms", "0", "1")
+        );
     }
 }

@@ -17,7 +17,8 @@ use crate::types::{Offset, TopicName, TopicPartition};
 /// The pause between checks is a tenth of the time waited so far, within these limits.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
-/// The first check gets this long even if the timeout is shorter, so that a timeout of zero checks once.
+/// The first check gets this long even if the timeout is shorter, so that a timeout of zero checks
+/// once.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Descriptions of what is still missing. It is empty if the wait is over.
@@ -42,26 +43,48 @@ impl TopicWait {
     }
 
     /// Waits until the topic exists and has the records, or until the timeout.
-    pub async fn run(&mut self, client: &Client, timeout: Duration, reporter: &dyn Reporter) -> Result<Missing, ClientError> {
+    pub async fn run(
+        &mut self,
+        client: &Client,
+        timeout: Duration,
+        reporter: &dyn Reporter,
+    ) -> Result<Missing, ClientError> {
         let mut consumer = Consumer::new(client);
         poll(timeout, async || self.check(&mut consumer, reporter).await).await
     }
 
-    async fn check(&mut self, consumer: &mut Consumer, reporter: &dyn Reporter) -> Result<Missing, ClientError> {
+    async fn check(
+        &mut self,
+        consumer: &mut Consumer,
+        reporter: &dyn Reporter,
+    ) -> Result<Missing, ClientError> {
         let client = consumer.client().clone();
         let info = client.refresh_topic(&self.topic, false).await?;
         let tps: Vec<_> = info.partitions.iter().map(|partition| info.tp(partition)).collect();
-        let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted).await?.require_all()?;
-        // A new topic id or leader epoch can mean that counted records are gone, as after 'klog cluster reset'.
-        let identity = |info: &TopicInfo| (info.id, Vec::from_iter(info.partitions.iter().map(|partition| partition.epoch)));
-        if self.counted_in.replace(info.clone()).is_some_and(|old| identity(&old) != identity(&info)) {
+        let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted)
+            .await?
+            .require_all()?;
+        // A new topic id or leader epoch can mean that counted records are gone, as after 'klog
+        // cluster reset'.
+        let identity = |info: &TopicInfo| {
+            (info.id, Vec::from_iter(info.partitions.iter().map(|partition| partition.epoch)))
+        };
+        if self
+            .counted_in
+            .replace(info.clone())
+            .is_some_and(|old| identity(&old) != identity(&info))
+        {
             (self.count, self.positions) = (0, BTreeMap::new());
         }
         let range = |tp: &TopicPartition| {
             let (start, end) = stable.of(tp)?;
-            Some((tp.clone(), self.positions.get(tp).map_or(start, |position| start.max(*position))..end))
+            Some((
+                tp.clone(),
+                self.positions.get(tp).map_or(start, |position| start.max(*position))..end,
+            ))
         };
-        let mut reader = RangeReader::start(consumer, tps.iter().filter_map(range).collect()).await?;
+        let mut reader =
+            RangeReader::start(consumer, tps.iter().filter_map(range).collect()).await?;
         while !reader.is_done() && self.count < self.wanted {
             match reader.next(consumer, reporter).await? {
                 Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_none() => {
@@ -73,7 +96,9 @@ impl TopicWait {
                 }
                 Some(RangeEvent::Records { .. } | RangeEvent::Truncated { .. }) => {
                     (self.count, self.positions) = (0, BTreeMap::new());
-                    return Ok(vec!["the log was truncated while its records were counted".to_owned()]);
+                    return Ok(vec![
+                        "the log was truncated while its records were counted".to_owned(),
+                    ]);
                 }
                 Some(RangeEvent::Failed { error, .. }) => return Err(error),
                 None => (),
@@ -82,8 +107,11 @@ impl TopicWait {
         if self.count >= self.wanted {
             return Ok(Vec::new());
         }
-        let mut missing = vec![format!("it has {} of {}", self.count, count_of(self.wanted, "record"))];
-        if stable.holds_back(&Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?) {
+        let mut missing =
+            vec![format!("it has {} of {}", self.count, count_of(self.wanted, "record"))];
+        if stable.holds_back(
+            &Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?,
+        ) {
             missing.push("more may be behind an open transaction".to_owned());
         }
         Ok(missing)
@@ -93,12 +121,14 @@ impl TopicWait {
 /// Watches the members and committed offsets of a group. The client must use `read_committed`.
 pub struct GroupWait {
     group: String,
-    /// The topics to wait for. If there are none and `wanted_members` is `None`, it waits for all topics of the group.
+    /// The topics to wait for. If there are none and `wanted_members` is `None`, it waits for all
+    /// topics of the group.
     topics: Vec<TopicName>,
     wanted_members: Option<usize>,
     /// The high watermark of each partition when it was first seen.
     targets: BTreeMap<TopicPartition, Offset>,
-    /// The offset of a record that the group has yet to commit. A partition is read again only once the group has passed it.
+    /// The offset of a record that the group has yet to commit. A partition is read again only once
+    /// the group has passed it.
     pending: BTreeMap<TopicPartition, Offset>,
     /// The number of members at the last check.
     pub members: usize,
@@ -109,30 +139,61 @@ pub struct GroupWait {
 impl GroupWait {
     /// Prepares to wait for the offsets in `topics`, for `members`, or for both.
     pub fn new(group: String, topics: Vec<TopicName>, members: Option<usize>) -> GroupWait {
-        GroupWait { group, topics, wanted_members: members, targets: BTreeMap::new(), pending: BTreeMap::new(), members: 0, partitions: 0 }
+        GroupWait {
+            group,
+            topics,
+            wanted_members: members,
+            targets: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            members: 0,
+            partitions: 0,
+        }
     }
 
     /// Waits until the group exists and meets the conditions, or until the timeout.
-    pub async fn run(&mut self, client: &Client, timeout: Duration, reporter: &dyn Reporter) -> Result<Missing, ClientError> {
+    pub async fn run(
+        &mut self,
+        client: &Client,
+        timeout: Duration,
+        reporter: &dyn Reporter,
+    ) -> Result<Missing, ClientError> {
         let mut consumer = Consumer::new(client);
         let mut is_first = true;
-        poll(timeout, async || self.check(&mut consumer, std::mem::take(&mut is_first), reporter).await).await
+        poll(timeout, async || {
+            self.check(&mut consumer, std::mem::take(&mut is_first), reporter).await
+        })
+        .await
     }
 
-    async fn check(&mut self, consumer: &mut Consumer, is_first: bool, reporter: &dyn Reporter) -> Result<Missing, ClientError> {
+    async fn check(
+        &mut self,
+        consumer: &mut Consumer,
+        is_first: bool,
+        reporter: &dyn Reporter,
+    ) -> Result<Missing, ClientError> {
         let client = consumer.client().clone();
         let group = GroupState::fetch(&client.admin(), &self.group).await?;
         let state = group.info.state.as_str();
         let mut missing = Vec::new();
         self.members = group.info.members.len();
-        if let Some(wanted) = self.wanted_members.filter(|wanted| *wanted != self.members || !["Stable", "Empty"].contains(&state)) {
-            missing.push(format!("it has {} of {} and its state is {state}", self.members, count_of(wanted as u64, "member")));
+        if let Some(wanted) = self
+            .wanted_members
+            .filter(|wanted| *wanted != self.members || !["Stable", "Empty"].contains(&state))
+        {
+            missing.push(format!(
+                "it has {} of {} and its state is {state}",
+                self.members,
+                count_of(wanted as u64, "member")
+            ));
         }
         if self.wanted_members.is_none() || !self.topics.is_empty() {
-            let topics = if self.topics.is_empty() { topics_of(&group) } else { self.topics.clone() };
+            let topics =
+                if self.topics.is_empty() { topics_of(&group) } else { self.topics.clone() };
             if is_first && topics.is_empty() {
-                // The group may later subscribe to any topic. If this fails, the targets are taken then.
-                let _ = tokio::time::timeout(BEST_EFFORT_TIMEOUT, self.take_all_targets(&client)).await;
+                // The group may later subscribe to any topic. If this fails, the targets are taken
+                // then.
+                let _ =
+                    tokio::time::timeout(BEST_EFFORT_TIMEOUT, self.take_all_targets(&client)).await;
             }
             missing.extend(self.check_offsets(consumer, &group, &topics, reporter).await?);
         }
@@ -142,9 +203,19 @@ impl GroupWait {
     async fn take_all_targets(&mut self, client: &Client) -> Result<(), ClientError> {
         let cluster = client.metadata(Topics::All).await?;
         let topics = cluster.topics.values().filter(|topic| !topic.internal);
-        let led = topics.flat_map(|topic| topic.partitions.iter().filter(|it| it.leader.is_some()).map(|partition| topic.tp(partition)));
+        let led = topics.flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .filter(|it| it.leader.is_some())
+                .map(|partition| topic.tp(partition))
+        });
         let tps: Vec<_> = led.collect();
-        self.targets.extend(Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?.end_offsets());
+        self.targets.extend(
+            Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted)
+                .await?
+                .end_offsets(),
+        );
         Ok(())
     }
 
@@ -169,19 +240,32 @@ impl GroupWait {
         }
         self.partitions = tps.len();
         if tps.is_empty() {
-            return Ok(if missing.is_empty() { vec!["it has no offsets or subscription in any topic".to_owned()] } else { missing });
+            return Ok(if missing.is_empty() {
+                vec!["it has no offsets or subscription in any topic".to_owned()]
+            } else {
+                missing
+            });
         }
-        let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?.require_all()?;
-        let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted).await?.require_all()?;
+        let written = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted)
+            .await?
+            .require_all()?;
+        let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted)
+            .await?
+            .require_all()?;
         let mut behind = Vec::new();
         let mut unread = Ranges::new();
         for tp in tps {
-            let (Some((start, end)), Some((_, stable_end))) = (written.of(&tp), stable.of(&tp)) else { continue };
+            let (Some((start, end)), Some((_, stable_end))) = (written.of(&tp), stable.of(&tp))
+            else {
+                continue;
+            };
             let target = end.min(*self.targets.entry(tp.clone()).or_insert(end));
             let committed = group.committed.get(&tp).map(|committed| committed.offset);
             let from = committed.map_or(start, |committed| committed.max(start));
             if from > end {
-                missing.push(format!("{tp}: the lag is unknown, because offset {from} is past the end at {end}"));
+                missing.push(format!(
+                    "{tp}: the lag is unknown, because offset {from} is past the end at {end}"
+                ));
             } else if from < target {
                 if self.pending.get(&tp).is_none_or(|pending| !(from..target).contains(pending)) {
                     self.pending.remove(&tp);
@@ -196,8 +280,12 @@ impl GroupWait {
                 Some(committed) if self.pending.contains_key(&tp) => {
                     missing.push(format!("{tp}: committed offset {committed} of {target}"))
                 }
-                None if self.pending.contains_key(&tp) => missing.push(format!("{tp}: no committed offset, end offset {target}")),
-                _ if stable_end < target => missing.push(format!("{tp}: a transaction is open at offset {stable_end}")),
+                None if self.pending.contains_key(&tp) => {
+                    missing.push(format!("{tp}: no committed offset, end offset {target}"))
+                }
+                _ if stable_end < target => {
+                    missing.push(format!("{tp}: a transaction is open at offset {stable_end}"))
+                }
                 // Only markers, aborted records and gaps are left.
                 Some(_) | None => (),
             }
@@ -205,13 +293,20 @@ impl GroupWait {
         Ok(missing)
     }
 
-    /// Finds the first record in each range. A consumer commits the offset after its last record, which may be far from the log's end.
-    async fn find_pending(&mut self, consumer: &mut Consumer, ranges: Ranges, reporter: &dyn Reporter) -> Result<(), ClientError> {
+    /// Finds the first record in each range. A consumer commits the offset after its last record,
+    /// which may be far from the log's end.
+    async fn find_pending(
+        &mut self,
+        consumer: &mut Consumer,
+        ranges: Ranges,
+        reporter: &dyn Reporter,
+    ) -> Result<(), ClientError> {
         let mut reader = RangeReader::start(consumer, ranges.clone()).await?;
         while !reader.is_done() {
             match reader.next(consumer, reporter).await {
                 Ok(Some(RangeEvent::Records { fetched, end })) => {
-                    if let ControlFlow::Break(offset) = fetched.for_each(|record| ControlFlow::Break(record.offset))?
+                    if let ControlFlow::Break(offset) =
+                        fetched.for_each(|record| ControlFlow::Break(record.offset))?
                         && offset < end
                     {
                         self.pending.insert(fetched.tp().clone(), offset);
@@ -219,7 +314,9 @@ impl GroupWait {
                     }
                 }
                 // Without the right to read, only the offsets can be compared.
-                Ok(Some(RangeEvent::Failed { error, .. })) | Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                Ok(Some(RangeEvent::Failed { error, .. })) | Err(error)
+                    if error.code() == Some(ErrorCode::TopicAuthorizationFailed) =>
+                {
                     self.pending.extend(ranges.into_iter().map(|(tp, range)| (tp, range.start)));
                     break;
                 }
@@ -233,20 +330,30 @@ impl GroupWait {
 
 /// Returns the topics that a group subscribes to, is assigned or has offsets in.
 fn topics_of(group: &GroupState) -> Vec<TopicName> {
-    let subscribed = group.info.members.iter().flat_map(|member| &member.topics).filter_map(|topic| TopicName::new(topic).ok());
-    let mut topics: Vec<TopicName> = group.partitions().into_iter().map(|tp| tp.topic).chain(subscribed).collect();
+    let subscribed = group
+        .info
+        .members
+        .iter()
+        .flat_map(|member| &member.topics)
+        .filter_map(|topic| TopicName::new(topic).ok());
+    let mut topics: Vec<TopicName> =
+        group.partitions().into_iter().map(|tp| tp.topic).chain(subscribed).collect();
     topics.sort();
     topics.dedup();
     topics
 }
 
-/// Repeats `check` until nothing is missing or the timeout has passed, and returns its last result. An error that may end by itself counts
-/// as something missing.
-async fn poll(timeout: Duration, mut check: impl AsyncFnMut() -> Result<Missing, ClientError>) -> Result<Missing, ClientError> {
+/// Repeats `check` until nothing is missing or the timeout has passed, and returns its last result.
+/// An error that may end by itself counts as something missing.
+async fn poll(
+    timeout: Duration,
+    mut check: impl AsyncFnMut() -> Result<Missing, ClientError>,
+) -> Result<Missing, ClientError> {
     let start = Instant::now();
     // About 30 years is the most that tokio's clock is sure to represent.
     let deadline = start + timeout.min(Duration::from_secs(30 * 365 * 86_400));
-    let mut missing = vec!["the first check did not finish: a broker or partition may be unavailable".to_owned()];
+    let mut missing =
+        vec!["the first check did not finish: a broker or partition may be unavailable".to_owned()];
     let mut check_deadline = deadline.max(start + FIRST_CHECK_TIMEOUT);
     while let Ok(checked) = timeout_at(check_deadline, check()).await {
         missing = match checked {
@@ -254,7 +361,8 @@ async fn poll(timeout: Duration, mut check: impl AsyncFnMut() -> Result<Missing,
             Err(error) if is_transient(&error) => vec![error.to_string()],
             Err(error) => return Err(error),
         };
-        let next = Instant::now() + (start.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+        let next =
+            Instant::now() + (start.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
         if missing.is_empty() || Instant::now() >= deadline {
             break;
         }
@@ -267,5 +375,12 @@ async fn poll(timeout: Duration, mut check: impl AsyncFnMut() -> Result<Missing,
 fn is_transient(error: &ClientError) -> bool {
     use ClientError::{OffsetOutOfRange, Remade, Truncated, UnknownPartition, UnknownTopic};
     error.is_retriable()
-        || matches!(error, UnknownTopic { .. } | UnknownPartition { .. } | Remade { .. } | OffsetOutOfRange { .. } | Truncated { .. })
+        || matches!(
+            error,
+            UnknownTopic { .. }
+                | UnknownPartition { .. }
+                | Remade { .. }
+                | OffsetOutOfRange { .. }
+                | Truncated { .. }
+        )
 }

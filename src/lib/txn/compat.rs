@@ -3,6 +3,6 @@
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use super::{
-    InitParams as Init, TxnCoordinatorConfig as TxnRules, TxnMarkers as Marking, TxnRequest as Ask, TxnResponse as Replied,
-    TxnResult as Ending,
+    InitParams as Init, TxnCoordinatorConfig as TxnRules, TxnMarkers as Marking, TxnRequest as Ask,
+    TxnResponse as Replied, TxnResult as Ending,
 };

@@ -21,7 +21,8 @@ pub type Ticket = u64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct AppendId(pub(super) u64);
 
-/// One record of `__transaction_state`: a transactional id and its state, or `None` for a tombstone.
+/// One record of `__transaction_state`: a transactional id and its state, or `None` for a
+/// tombstone.
 pub type Record = (TransactionalId, Option<Txn>);
 
 /// The coordinator's config.
@@ -31,17 +32,23 @@ pub struct TxnCoordinatorConfig {
     pub timeout_ms_max: i32,
     /// `transactional.id.expiration.ms`
     pub id_expiration_ms: i64,
-    /// How long a request waits for a pending change of its transactional id before it fails with [`TxnError::Busy`].
+    /// How long a request waits for a pending change of its transactional id before it fails with
+    /// [`TxnError::Busy`].
     pub patience_ms: u64,
     /// The delay before a failed CompleteCommit or CompleteAbort record is written again.
     pub retry_ms: u64,
 }
 
 impl Default for TxnCoordinatorConfig {
-    /// Kafka's defaults for the two Kafka configs. `patience_ms` has no counterpart: Kafka rejects such a request at once, and its clients
-    /// back off for 20 to 100 ms and retry.
+    /// Kafka's defaults for the two Kafka configs. `patience_ms` has no counterpart: Kafka rejects
+    /// such a request at once, and its clients back off for 20 to 100 ms and retry.
     fn default() -> TxnCoordinatorConfig {
-        TxnCoordinatorConfig { timeout_ms_max: 900_000, id_expiration_ms: 7 * 24 * 3_600_000, patience_ms: 50, retry_ms: 100 }
+        TxnCoordinatorConfig {
+            timeout_ms_max: 900_000,
+            id_expiration_ms: 7 * 24 * 3_600_000,
+            patience_ms: 50,
+            retry_ms: 100,
+        }
     }
 }
 
@@ -54,14 +61,17 @@ pub enum Event {
     Marked(TransactionalId, Producer),
     /// The deadline from [`super::Transactions::next_deadline`] may have passed.
     TimePassed,
-    /// Runs the periodic check for timed-out transactions (`transaction.abort.timed.out.transaction.cleanup.interval.ms`).
+    /// Runs the periodic check for timed-out transactions
+    /// (`transaction.abort.timed.out.transaction.cleanup.interval.ms`).
     AbortOverdue,
-    /// Runs the periodic check for expired ids (`transaction.remove.expired.transaction.cleanup.interval.ms`).
+    /// Runs the periodic check for expired ids
+    /// (`transaction.remove.expired.transaction.cleanup.interval.ms`).
     ForgetUnused,
     /// This append and all before it are committed.
     Committed(AppendId),
-    /// This append is in the log, but the wait for its replication has failed. [`Event::Committed`] still follows if it commits under this
-    /// coordinator. Its transactional ids accept no other change until then.
+    /// This append is in the log, but the wait for its replication has failed. [`Event::Committed`]
+    /// still follows if it commits under this coordinator. Its transactional ids accept no other
+    /// change until then.
     Late(AppendId, AppendFailure),
     /// This append was not written.
     Refused(AppendId, AppendFailure),
@@ -124,13 +134,16 @@ pub enum TxnResult {
 /// An action for the caller. Actions must be carried out in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Append these records, then report [`Event::Committed`] or [`Event::Refused`]. [`Event::Late`] may come first.
+    /// Append these records, then report [`Event::Committed`] or [`Event::Refused`].
+    /// [`Event::Late`] may come first.
     Append(AppendId, Vec<Record>),
     /// Respond to the request with this ticket.
     Reply(Ticket, Reply),
-    /// Write a marker to every partition, retrying until it succeeds, then report [`Event::Marked`].
+    /// Write a marker to every partition, retrying until it succeeds, then report
+    /// [`Event::Marked`].
     Mark(TxnMarkers),
-    /// Log that this id's transaction is being aborted because it exceeded this timeout, in milliseconds.
+    /// Log that this id's transaction is being aborted because it exceeded this timeout, in
+    /// milliseconds.
     TimedOut(TransactionalId, i32),
 }
 
@@ -155,7 +168,8 @@ pub type Reply = Result<TxnResponse, TxnError>;
 /// The result of a successful request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TxnResponse {
-    /// To [`TxnRequest::Init`] and [`TxnRequest::End`]: the id and epoch that the producer uses from now on.
+    /// To [`TxnRequest::Init`] and [`TxnRequest::End`]: the id and epoch that the producer uses
+    /// from now on.
     Producer(Producer),
     /// To [`TxnRequest::Add`].
     Added,

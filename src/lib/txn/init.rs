@@ -1,4 +1,5 @@
-//! Decides InitProducerId, which gives a transactional id to a producer and fences its previous holder.
+//! Decides InitProducerId, which gives a transactional id to a producer and fences its previous
+//! holder.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,8 @@ use super::event::{InitParams, TxnError, TxnResponse};
 use super::state::{Decision, Producer, Protocol, Txn, TxnState};
 use crate::types::{ProducerId, WallMs};
 
-/// Decides InitProducerId. A request without a current producer id and epoch fences the previous holder of the id.
+/// Decides InitProducerId. A request without a current producer id and epoch fences the previous
+/// holder of the id.
 pub(super) fn init(txn: Option<&Txn>, request: &InitParams, now: WallMs) -> Decision {
     let Some(txn) = txn else {
         return match request.fresh {
@@ -20,13 +22,15 @@ pub(super) fn init(txn: Option<&Txn>, request: &InitParams, now: WallMs) -> Deci
     }
     match txn.state {
         TxnState::Prepared(_) => Decision::Wait,
-        // Abort the open transaction first, then decide the request again. Kafka makes the client retry instead.
+        // Abort the open transaction first, then decide the request again. Kafka makes the client
+        // retry instead.
         TxnState::Ongoing => Decision::ChangeAndRetry(fence(txn, now)),
         TxnState::Empty | TxnState::Complete(_) => renew(txn, request, now),
     }
 }
 
-/// Whether `known` is the current producer, or its identity before a response that it may have missed.
+/// Whether `known` is the current producer, or its identity before a response that it may have
+/// missed.
 fn is_same_producer(txn: &Txn, known: Producer) -> bool {
     known == txn.client() || txn.is_identity_before_end(known) || txn.is_identity_before_init(known)
 }
@@ -41,10 +45,15 @@ fn renew(txn: &Txn, request: &InitParams, now: WallMs) -> Decision {
         ..txn.with_state(TxnState::Empty, now)
     };
     if request.known.is_some_and(|known| known != txn.producer) && !txn.is_fenced_at_last_epoch() {
-        // This is a retry. The epoch was already bumped for this producer, and no other can have received it.
+        // This is a retry. The epoch was already bumped for this producer, and no other can have
+        // received it.
         return change(Txn { previous_id: txn.previous_id, ..empty });
     }
-    let producer = if txn.producer.is_exhausted() { request.fresh.map(Producer::first) } else { txn.producer.next() };
+    let producer = if txn.producer.is_exhausted() {
+        request.fresh.map(Producer::first)
+    } else {
+        txn.producer.next()
+    };
     match producer {
         Some(producer) => change(Txn { producer, ..empty }),
         None => TxnError::ProducerIdNeeded.into(),

@@ -1,4 +1,5 @@
-//! Converts records to and from Kafka's keys and values in `__transaction_state`. The formats are defined in `wire/txn_records.rs`.
+//! Converts records to and from Kafka's keys and values in `__transaction_state`. The formats are
+//! defined in `wire/txn_records.rs`.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +35,10 @@ fn value_of(txn: &Txn) -> TransactionLogValue {
     for TopicPartition { topic, partition } in &txn.partitions {
         match topics.last_mut().filter(|last| last.topic == topic.as_str()) {
             Some(last) => last.partition_ids.push(partition.get()),
-            None => topics.push(PartitionsSchema { topic: topic.to_string(), partition_ids: vec![partition.get()] }),
+            None => topics.push(PartitionsSchema {
+                topic: topic.to_string(),
+                partition_ids: vec![partition.get()],
+            }),
         }
     }
     TransactionLogValue {
@@ -60,9 +64,13 @@ fn txn_of(value: TransactionLogValue) -> Option<Txn> {
     for topic in value.transaction_partitions.unwrap_or_default() {
         let name = TopicName::new(&topic.topic).ok()?;
         let indexes = topic.partition_ids.into_iter().filter_map(PartitionIndex::new);
-        partitions.extend(indexes.map(|partition| TopicPartition { topic: name.clone(), partition }));
+        partitions
+            .extend(indexes.map(|partition| TopicPartition { topic: name.clone(), partition }));
     }
-    let producer = Producer { id: ProducerId::new(value.producer_id)?, epoch: ProducerEpoch::new(value.producer_epoch)? };
+    let producer = Producer {
+        id: ProducerId::new(value.producer_id)?,
+        epoch: ProducerEpoch::new(value.producer_epoch)?,
+    };
     Some(Txn {
         producer,
         last_epoch: None,
@@ -101,7 +109,10 @@ mod tests {
     /// Decodes a log that Apache Kafka wrote, and re-encodes each record to the same bytes.
     #[test]
     fn records_written_by_kafka_round_trip() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/kafka-data/__transaction_state-0/00000000000000000000.log");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/tests/golden/kafka-data/__transaction_state-0/00000000000000000000.log"
+        );
         let log = std::fs::read(path).expect("the golden log");
         let mut states = Vec::new();
         for batch in split_batches(&log) {
@@ -117,14 +128,23 @@ mod tests {
             }
         }
         assert_eq!(states.len(), 12);
-        assert_eq!(states[..3], ["tx-commit Empty 0", "tx-commit Ongoing 1", "tx-commit PrepareCommit 1"]);
-        assert_eq!(states[5..8], ["tx-commit CompleteCommit 0", "tx-abort PrepareAbort 1", "tx-abort CompleteAbort 0"]);
+        assert_eq!(
+            states[..3],
+            ["tx-commit Empty 0", "tx-commit Ongoing 1", "tx-commit PrepareCommit 1"]
+        );
+        assert_eq!(
+            states[5..8],
+            ["tx-commit CompleteCommit 0", "tx-abort PrepareAbort 1", "tx-abort CompleteAbort 0"]
+        );
     }
 
     #[test]
     fn transaction_v2_fields_round_trip() {
         let name = |name| TopicName::new(name).expect("a name");
-        let at = |topic, index| TopicPartition { topic: name(topic), partition: PartitionIndex::new(index).expect("positive") };
+        let at = |topic, index| TopicPartition {
+            topic: name(topic),
+            partition: PartitionIndex::new(index).expect("positive"),
+        };
         let id = |number| ProducerId::new(number).expect("positive");
         let txn = Txn {
             producer: Producer { id: id(7), epoch: ProducerEpoch::LAST },

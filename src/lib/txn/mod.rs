@@ -1,7 +1,9 @@
-//! *Internal.* The transaction coordinator for one partition of `__transaction_state` (KIP-98, KIP-360, KIP-890, KIP-1228).
+//! *Internal.* The transaction coordinator for one partition of `__transaction_state` (KIP-98,
+//! KIP-360, KIP-890, KIP-1228).
 //!
-//! [`Transactions`] is a state machine. It takes [`Event`]s and the time, returns [`Effect`]s, and performs no I/O. Each transactional id
-//! is in one of these states, where *idle* means Empty, CompleteCommit or CompleteAbort:
+//! [`Transactions`] is a state machine. It takes [`Event`]s and the time, returns [`Effect`]s, and
+//! performs no I/O. Each transactional id is in one of these states, where *idle* means Empty,
+//! CompleteCommit or CompleteAbort:
 //!
 //! | From | To | Trigger |
 //! |---|---|---|
@@ -32,8 +34,8 @@ mod script;
 
 pub use compat::*;
 pub use event::{
-    AppendFailure, AppendId, Effect, Event, InitParams, Now, Record, Reply, Ticket, TxnCoordinatorConfig, TxnError, TxnMarkers, TxnRequest,
-    TxnResponse, TxnResult,
+    AppendFailure, AppendId, Effect, Event, InitParams, Now, Record, Reply, Ticket,
+    TxnCoordinatorConfig, TxnError, TxnMarkers, TxnRequest, TxnResponse, TxnResult,
 };
 pub use state::{Producer, Protocol, Txn, TxnState};
 pub use transactions::Transactions;

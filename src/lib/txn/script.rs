@@ -1,8 +1,8 @@
 //! Runs the scripts in `tests/scripts/txn/` against one coordinator.
 //!
-//! A script consists of blocks that are separated by blank lines. Each block has commands, `----` and the expected output.
-//! `UPDATE_EXPECT=1` rewrites the expectations. In the commands below, `A` labels the request, `P:E` is a producer id and epoch, and
-//! brackets mark optional arguments.
+//! A script consists of blocks that are separated by blank lines. Each block has commands, `----`
+//! and the expected output. `UPDATE_EXPECT=1` rewrites the expectations. In the commands below, `A`
+//! labels the request, `P:E` is a producer id and epoch, and brackets mark optional arguments.
 //!
 //! ```text
 //! rules [expiration=MS]                         start a new coordinator
@@ -25,7 +25,10 @@ use std::sync::Arc;
 
 use super::*;
 use crate::types::script::{check_all, play};
-use crate::types::{PartitionIndex, ProducerEpoch, ProducerId, Tick, TopicName, TopicPartition, TransactionalId, WallMs};
+use crate::types::{
+    PartitionIndex, ProducerEpoch, ProducerId, Tick, TopicName, TopicPartition, TransactionalId,
+    WallMs,
+};
 
 #[test]
 fn scripts() {
@@ -49,7 +52,8 @@ struct Harness {
     delays_appends: bool,
     markers: Vec<TxnMarkers>,
     delays_markers: bool,
-    /// The request of each ticket. One that needs a producer id is repeated with one, as the broker does.
+    /// The request of each ticket. One that needs a producer id is repeated with one, as the broker
+    /// does.
     requests: Vec<(String, TransactionalId, TxnRequest)>,
     last_id: i64,
     output: String,
@@ -76,28 +80,59 @@ impl Harness {
     fn command(&mut self, line: &str) {
         let words: Vec<_> = line.split_whitespace().collect();
         let word = |n: usize| words.get(n).copied().unwrap_or_default();
-        let named = |name: &str| words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
+        let named =
+            |name: &str| words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
         let protocol = if words.contains(&"v2") { Protocol::V2 } else { Protocol::V1 };
         match word(0) {
             "rules" => {
-                let id_expiration_ms = named("expiration").map_or(1_000, |ms| ms.parse().expect("milliseconds"));
-                *self = Harness::new(TxnCoordinatorConfig { id_expiration_ms, ..TxnCoordinatorConfig::default() });
+                let id_expiration_ms =
+                    named("expiration").map_or(1_000, |ms| ms.parse().expect("milliseconds"));
+                *self = Harness::new(TxnCoordinatorConfig {
+                    id_expiration_ms,
+                    ..TxnCoordinatorConfig::default()
+                });
             }
             "init" => {
-                let timeout_ms = named("timeout").map_or(60_000, |ms| ms.parse().expect("milliseconds"));
-                self.send(word(1), word(2), TxnRequest::Init(InitParams { timeout_ms, known: named("known").map(producer), fresh: None }));
+                let timeout_ms =
+                    named("timeout").map_or(60_000, |ms| ms.parse().expect("milliseconds"));
+                self.send(
+                    word(1),
+                    word(2),
+                    TxnRequest::Init(InitParams {
+                        timeout_ms,
+                        known: named("known").map(producer),
+                        fresh: None,
+                    }),
+                );
             }
             "add" => {
                 let partitions = partitions(word(4));
-                self.send(word(1), word(2), TxnRequest::Add { producer: producer(word(3)), partitions, protocol });
+                self.send(
+                    word(1),
+                    word(2),
+                    TxnRequest::Add { producer: producer(word(3)), partitions, protocol },
+                );
             }
             "verify" => {
                 let partitions = partitions(word(4)).into_iter().collect();
-                self.send(word(1), word(2), TxnRequest::Verify { producer: producer(word(3)), partitions });
+                self.send(
+                    word(1),
+                    word(2),
+                    TxnRequest::Verify { producer: producer(word(3)), partitions },
+                );
             }
             "end" => {
                 let result = if word(4) == "commit" { TxnResult::Commit } else { TxnResult::Abort };
-                self.send(word(1), word(2), TxnRequest::End { producer: producer(word(3)), ending: result, protocol, fresh: None });
+                self.send(
+                    word(1),
+                    word(2),
+                    TxnRequest::End {
+                        producer: producer(word(3)),
+                        ending: result,
+                        protocol,
+                        fresh: None,
+                    },
+                );
             }
             "slow" => self.delays_markers = true,
             "marked" => {
@@ -110,21 +145,34 @@ impl Harness {
                 self.commit_appends();
             }
             "refuse" => self.reject_appends(word(1)),
-            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| self.step(Event::Late(append, AppendFailure::NotReplicated))),
+            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| {
+                self.step(Event::Late(append, AppendFailure::NotReplicated))
+            }),
             "wait" => self.wait(word(1).parse().expect("milliseconds")),
             "overdue" => self.step(Event::AbortOverdue),
             "forget" => self.step(Event::ForgetUnused),
             "aged" => {
-                let last = self.log.iter().rfind(|(id, _)| **id == *word(1)).expect("an id of the log").clone();
-                let epoch = ProducerEpoch::new(word(2).parse().expect("a number")).expect("not negative");
-                let aged = last.1.map(|txn| Txn { producer: Producer { epoch, ..txn.producer }, ..txn });
+                let last = self
+                    .log
+                    .iter()
+                    .rfind(|(id, _)| **id == *word(1))
+                    .expect("an id of the log")
+                    .clone();
+                let epoch =
+                    ProducerEpoch::new(word(2).parse().expect("a number")).expect("not negative");
+                let aged =
+                    last.1.map(|txn| Txn { producer: Producer { epoch, ..txn.producer }, ..txn });
                 self.log.push((last.0, aged));
                 self.restart();
             }
             "show" => self.show(),
             "restart" => self.restart(),
             "deadline" => {
-                let _ = writeln!(self.output, "deadline {:?}", self.transactions.next_deadline().map(Tick::as_ms));
+                let _ = writeln!(
+                    self.output,
+                    "deadline {:?}",
+                    self.transactions.next_deadline().map(Tick::as_ms)
+                );
             }
             other => panic!("no command {other}"),
         }
@@ -166,9 +214,12 @@ impl Harness {
     fn restart(&mut self) {
         self.transactions = Transactions::new(self.config.clone());
         self.markers.clear();
-        // Round-trip the records through their encoding, which drops the fields that exist only in memory.
+        // Round-trip the records through their encoding, which drops the fields that exist only in
+        // memory.
         for (key, value) in self.log.iter().map(super::layout::encode) {
-            self.transactions.replay(super::layout::decode(&key, value.as_ref()).expect("well-formed").expect("known"));
+            self.transactions.replay(
+                super::layout::decode(&key, value.as_ref()).expect("well-formed").expect("known"),
+            );
         }
         let mut out = vec![];
         self.transactions.replayed(&mut out);
@@ -186,17 +237,29 @@ impl Harness {
             match effect {
                 Effect::Append(append, records) => {
                     for (id, txn) in &records {
-                        let _ = writeln!(self.output, "record: {id} {}", txn.as_ref().map_or("is forgotten".into(), txn_text));
+                        let _ = writeln!(
+                            self.output,
+                            "record: {id} {}",
+                            txn.as_ref().map_or("is forgotten".into(), txn_text)
+                        );
                     }
                     self.waiting.push((append, records));
                 }
                 Effect::Mark(markers) => {
-                    let TxnMarkers { id, producer, ending: result, protocol, partitions } = &markers;
-                    let _ = writeln!(self.output, "mark: {id} {} {result:?} {protocol:?} {}", name(*producer), names(partitions));
+                    let TxnMarkers { id, producer, ending: result, protocol, partitions } =
+                        &markers;
+                    let _ = writeln!(
+                        self.output,
+                        "mark: {id} {} {result:?} {protocol:?} {}",
+                        name(*producer),
+                        names(partitions)
+                    );
                     self.markers.push(markers);
                 }
                 Effect::Reply(ticket, reply) => self.reply(ticket, reply),
-                Effect::TimedOut(id, timeout_ms) => _ = writeln!(self.output, "timed out: {id} after {timeout_ms} ms"),
+                Effect::TimedOut(id, timeout_ms) => {
+                    _ = writeln!(self.output, "timed out: {id} after {timeout_ms} ms")
+                }
             }
         }
         if !self.delays_appends {
@@ -217,7 +280,9 @@ impl Harness {
                 TxnRequest::End { producer, ending: result, protocol, .. } => {
                     TxnRequest::End { producer, ending: result, protocol, fresh: new_id }
                 }
-                TxnRequest::Add { .. } | TxnRequest::Verify { .. } => panic!("nobody needs an id for {request:?}"),
+                TxnRequest::Add { .. } | TxnRequest::Verify { .. } => {
+                    panic!("nobody needs an id for {request:?}")
+                }
             };
             return self.step(Event::Ask(ticket, id, request));
         }
@@ -253,7 +318,9 @@ impl Harness {
 
 fn txn_text(txn: &Txn) -> String {
     let next = txn.next_id.map_or(String::new(), |id| format!(" then {id}"));
-    format!("{} {}{next} {}", txn.state.name(), name(txn.producer), names(&txn.partitions)).trim_end().to_owned()
+    format!("{} {}{next} {}", txn.state.name(), name(txn.producer), names(&txn.partitions))
+        .trim_end()
+        .to_owned()
 }
 
 fn name(producer: Producer) -> String {
@@ -261,7 +328,11 @@ fn name(producer: Producer) -> String {
 }
 
 fn names(partitions: &BTreeSet<TopicPartition>) -> String {
-    partitions.iter().map(|at| format!("{}:{}", at.topic, at.partition)).collect::<Vec<_>>().join(",")
+    partitions
+        .iter()
+        .map(|at| format!("{}:{}", at.topic, at.partition))
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 fn producer(text: &str) -> Producer {
@@ -275,7 +346,8 @@ fn producer(text: &str) -> Producer {
 fn partitions(text: &str) -> BTreeSet<TopicPartition> {
     let one = |text: &str| {
         let (topic, index) = text.split_once(':').expect("topic:partition");
-        let partition = PartitionIndex::new(index.parse().expect("a number")).expect("not negative");
+        let partition =
+            PartitionIndex::new(index.parse().expect("a number")).expect("not negative");
         TopicPartition { topic: TopicName::new(topic).expect("a topic"), partition }
     };
     text.split(',').filter(|one| !one.is_empty()).map(one).collect()

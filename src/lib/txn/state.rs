@@ -25,7 +25,8 @@ impl Producer {
         self.epoch.next().map(|epoch| Producer { id: self.id, epoch })
     }
 
-    /// Whether no further epoch can be given to a client. The maximum epoch is reserved for the markers that fence the producer.
+    /// Whether no further epoch can be given to a client. The maximum epoch is reserved for the
+    /// markers that fence the producer.
     pub(super) fn is_exhausted(self) -> bool {
         self.epoch.next().is_none_or(|next| next == ProducerEpoch::LAST)
     }
@@ -36,7 +37,8 @@ impl Producer {
 pub enum Protocol {
     /// The epoch is kept across transactions (`transaction.version` 0 and 1).
     V1,
-    /// Every EndTxn bumps the epoch, so that a delayed write cannot join the next transaction (`transaction.version` 2, KIP-890).
+    /// Every EndTxn bumps the epoch, so that a delayed write cannot join the next transaction
+    /// (`transaction.version` 2, KIP-890).
     V2,
 }
 
@@ -82,7 +84,8 @@ impl TxnState {
 pub struct Txn {
     /// The current producer. In the Prepared state, this is the id and epoch of the markers.
     pub producer: Producer,
-    /// The client's epoch before its last InitProducerId, with which it may retry that request. It is not persisted.
+    /// The client's epoch before its last InitProducerId, with which it may retry that request. It
+    /// is not persisted.
     pub last_epoch: Option<ProducerEpoch>,
     /// The producer id before the last change.
     pub previous_id: ProducerId,
@@ -103,12 +106,14 @@ pub struct Txn {
 }
 
 impl Txn {
-    /// Returns the id and epoch that the client must use. In the Prepared state, these are already the ones for its next transaction.
+    /// Returns the id and epoch that the client must use. In the Prepared state, these are already
+    /// the ones for its next transaction.
     pub(super) fn client(&self) -> Producer {
         self.next_id.map_or(self.producer, Producer::first)
     }
 
-    /// Whether the client was fenced with the maximum epoch, which no client may use. It then needs a new producer id.
+    /// Whether the client was fenced with the maximum epoch, which no client may use. It then needs
+    /// a new producer id.
     pub(super) fn is_fenced_at_last_epoch(&self) -> bool {
         self.client().epoch == ProducerEpoch::LAST
     }
@@ -130,10 +135,12 @@ impl Txn {
         }
     }
 
-    /// Whether `producer` was the client's identity until its last transaction ended with an epoch bump. Without a bump (V1), a producer
-    /// that is one epoch behind has been fenced.
+    /// Whether `producer` was the client's identity until its last transaction ended with an epoch
+    /// bump. Without a bump (V1), a producer that is one epoch behind has been fenced.
     pub(super) fn is_identity_before_end(&self, producer: Producer) -> bool {
-        matches!(self.state, TxnState::Prepared(_) | TxnState::Complete(_)) && self.protocol == Protocol::V2 && self.follows(producer)
+        matches!(self.state, TxnState::Prepared(_) | TxnState::Complete(_))
+            && self.protocol == Protocol::V2
+            && self.follows(producer)
     }
 
     /// Whether `producer` was the client's identity until its last InitProducerId.
@@ -146,7 +153,11 @@ impl Txn {
         let client = self.client();
         match client.id == producer.id {
             true => producer.next() == Some(client),
-            false => producer.is_exhausted() && client.epoch == ProducerEpoch::FIRST && producer.id == self.replaced_id(),
+            false => {
+                producer.is_exhausted()
+                    && client.epoch == ProducerEpoch::FIRST
+                    && producer.id == self.replaced_id()
+            }
         }
     }
 

@@ -1,4 +1,5 @@
-//! The transaction coordinator's entry point. Dispatches events, queues requests per transactional id, and applies committed records.
+//! The transaction coordinator's entry point. Dispatches events, queues requests per transactional
+//! id, and applies committed records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -6,8 +7,8 @@ use std::sync::Arc;
 use super::add::{add, verify};
 use super::end::{end, end_and_bump, fence};
 use super::event::{
-    AppendFailure, AppendId, Effect, Event, Now, Record, Ticket, TxnCoordinatorConfig, TxnError, TxnMarkers, TxnRequest, TxnResponse,
-    TxnResult,
+    AppendFailure, AppendId, Effect, Event, Now, Record, Ticket, TxnCoordinatorConfig, TxnError,
+    TxnMarkers, TxnRequest, TxnResponse, TxnResult,
 };
 use super::init::init;
 use super::state::{Decision, Producer, Protocol, Txn, TxnState};
@@ -16,8 +17,9 @@ use crate::types::{Tick, TransactionalId, WallMs, limits};
 
 /// The transactional ids of one coordinator, which serves one partition of `__transaction_state`.
 ///
-/// For each change, [`Transactions::step`] requests an append, and holds the reply until [`Event::Committed`] arrives. An id has at most
-/// one record in flight. Other requests for it wait, and fail with [`TxnError::Busy`] if that takes too long.
+/// For each change, [`Transactions::step`] requests an append, and holds the reply until
+/// [`Event::Committed`] arrives. An id has at most one record in flight. Other requests for it
+/// wait, and fail with [`TxnError::Busy`] if that takes too long.
 #[derive(Debug)]
 pub struct Transactions {
     config: Arc<TxnCoordinatorConfig>,
@@ -56,7 +58,13 @@ struct InFlightAppend {
 impl Transactions {
     /// Returns a coordinator without transactional ids.
     pub fn new(config: Arc<TxnCoordinatorConfig>) -> Transactions {
-        Transactions { config, ids: BTreeMap::new(), timers: Timers::default(), appends: VecDeque::new(), last_append: 0 }
+        Transactions {
+            config,
+            ids: BTreeMap::new(),
+            timers: Timers::default(),
+            appends: VecDeque::new(),
+            last_append: 0,
+        }
     }
 
     /// Replays one record. Records must be replayed in log order before the first step.
@@ -94,11 +102,15 @@ impl Transactions {
             Event::Late(append, cause) => {
                 let late = self.appends.iter_mut().find(|in_flight| in_flight.append == append);
                 out.extend(
-                    late.and_then(|late| late.reply.take()).map(|(ticket, _)| Effect::Reply(ticket, Err(TxnError::NotCommitted(cause)))),
+                    late.and_then(|late| late.reply.take()).map(|(ticket, _)| {
+                        Effect::Reply(ticket, Err(TxnError::NotCommitted(cause)))
+                    }),
                 );
             }
             Event::Refused(append, cause) => {
-                if let Some(at) = self.appends.iter().position(|in_flight| in_flight.append == append) {
+                if let Some(at) =
+                    self.appends.iter().position(|in_flight| in_flight.append == append)
+                {
                     let failed = self.appends.remove(at).expect("its place was just found");
                     self.on_rejected(now, failed, cause, out);
                 }
@@ -116,10 +128,15 @@ impl Transactions {
         self.ids.get(id)?.txn.as_ref()
     }
 
-    /// Whether the id's PrepareCommit record is in flight. Its transaction is then no longer open, but not yet certain to commit.
+    /// Whether the id's PrepareCommit record is in flight. Its transaction is then no longer open,
+    /// but not yet certain to commit.
     pub fn is_undecided(&self, id: &str) -> bool {
-        let decides =
-            |(of, txn): &Record| **of == *id && txn.as_ref().is_some_and(|txn| txn.state == TxnState::Prepared(TxnResult::Commit));
+        let decides = |(of, txn): &Record| {
+            **of == *id
+                && txn
+                    .as_ref()
+                    .is_some_and(|txn| txn.state == TxnState::Prepared(TxnResult::Commit))
+        };
         self.ids.get(id).is_some_and(|entry| entry.has_record_in_flight)
             && self.appends.iter().flat_map(|in_flight| &in_flight.records).any(decides)
     }
@@ -129,16 +146,26 @@ impl Transactions {
         self.ids.iter().filter_map(|(id, entry)| Some((id, entry.txn.as_ref()?)))
     }
 
-    fn handle_request(&mut self, now: Now, id: &TransactionalId, pending: WaitingRequest, out: &mut Vec<Effect>) {
+    fn handle_request(
+        &mut self,
+        now: Now,
+        id: &TransactionalId,
+        pending: WaitingRequest,
+        out: &mut Vec<Effect>,
+    ) {
         let entry = self.ids.get_mut(id);
         let decision = match &entry {
             Some(entry) if entry.has_record_in_flight => Decision::Wait,
-            Some(TxnEntry { txn, .. }) => decide(txn.as_ref(), id, &pending.request, &self.config, now.wall),
+            Some(TxnEntry { txn, .. }) => {
+                decide(txn.as_ref(), id, &pending.request, &self.config, now.wall)
+            }
             None => decide(None, id, &pending.request, &self.config, now.wall),
         };
         match decision {
             Decision::Reply(reply) => out.push(Effect::Reply(pending.ticket, reply)),
-            Decision::Change(txn, response) => self.append(vec![(id.clone(), Some(txn))], Some((pending.ticket, response)), out),
+            Decision::Change(txn, response) => {
+                self.append(vec![(id.clone(), Some(txn))], Some((pending.ticket, response)), out)
+            }
             Decision::ChangeAndRetry(txn) => {
                 self.wait(id, pending);
                 self.append(vec![(id.clone(), Some(txn))], None, out);
@@ -154,7 +181,12 @@ impl Transactions {
     }
 
     /// Appends records, at most one per id. None of the ids may have a record in flight.
-    fn append(&mut self, records: Vec<Record>, reply: Option<(Ticket, TxnResponse)>, out: &mut Vec<Effect>) {
+    fn append(
+        &mut self,
+        records: Vec<Record>,
+        reply: Option<(Ticket, TxnResponse)>,
+        out: &mut Vec<Effect>,
+    ) {
         self.last_append += 1;
         let append = AppendId(self.last_append);
         for (id, _) in &records {
@@ -162,7 +194,12 @@ impl Transactions {
             assert!(!entry.has_record_in_flight, "an id changes by one record at a time");
             entry.has_record_in_flight = true;
         }
-        self.appends.push_back(InFlightAppend { append, records: records.clone(), reply, notice: None });
+        self.appends.push_back(InFlightAppend {
+            append,
+            records: records.clone(),
+            reply,
+            notice: None,
+        });
         out.push(Effect::Append(append, records));
     }
 
@@ -182,7 +219,13 @@ impl Transactions {
         }
     }
 
-    fn on_rejected(&mut self, now: Now, failed: InFlightAppend, cause: AppendFailure, out: &mut Vec<Effect>) {
+    fn on_rejected(
+        &mut self,
+        now: Now,
+        failed: InFlightAppend,
+        cause: AppendFailure,
+        out: &mut Vec<Effect>,
+    ) {
         if let Some((ticket, _)) = failed.reply {
             out.push(Effect::Reply(ticket, Err(TxnError::NotCommitted(cause))));
         }
@@ -198,7 +241,8 @@ impl Transactions {
         }
     }
 
-    /// Fails the waiting requests after a failed append, instead of immediately attempting another append for each.
+    /// Fails the waiting requests after a failed append, instead of immediately attempting another
+    /// append for each.
     fn fail_waiting(&mut self, id: &TransactionalId, cause: AppendFailure, out: &mut Vec<Effect>) {
         for waiting in self.take_waiting(id) {
             out.push(Effect::Reply(waiting.ticket, Err(TxnError::NotCommitted(cause))));
@@ -212,7 +256,8 @@ impl Transactions {
         }
     }
 
-    /// Takes the waiting requests of an id and cancels their timers. Removes the id if it has no state.
+    /// Takes the waiting requests of an id and cancels their timers. Removes the id if it has no
+    /// state.
     fn take_waiting(&mut self, id: &TransactionalId) -> Vec<WaitingRequest> {
         let Some(entry) = self.ids.get_mut(id) else { return Vec::new() };
         let waiting = std::mem::take(&mut entry.waiting);
@@ -225,9 +270,18 @@ impl Transactions {
         waiting
     }
 
-    /// Completes a transaction whose markers are all written. `marked` is the producer in the markers, or `None` for a retry.
-    fn complete(&mut self, now: Now, id: &TransactionalId, marked: Option<Producer>, out: &mut Vec<Effect>) {
-        let Some(entry) = self.ids.get(id).filter(|entry| !entry.has_record_in_flight) else { return };
+    /// Completes a transaction whose markers are all written. `marked` is the producer in the
+    /// markers, or `None` for a retry.
+    fn complete(
+        &mut self,
+        now: Now,
+        id: &TransactionalId,
+        marked: Option<Producer>,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(entry) = self.ids.get(id).filter(|entry| !entry.has_record_in_flight) else {
+            return;
+        };
         let Some(txn) = &entry.txn else { return };
         if let TxnState::Prepared(result) = txn.state
             && marked.is_none_or(|marked| marked == txn.producer)
@@ -242,7 +296,10 @@ impl Transactions {
             match timer {
                 Timer::RetryComplete => self.complete(now, &id, None, out),
                 Timer::RequestTimeout(ticket) => {
-                    let entry = self.ids.get_mut(&id).expect("an id with waiting requests is never removed");
+                    let entry = self
+                        .ids
+                        .get_mut(&id)
+                        .expect("an id with waiting requests is never removed");
                     entry.waiting.retain(|waiting| waiting.ticket != ticket);
                     out.push(Effect::Reply(ticket, Err(TxnError::Busy)));
                 }
@@ -253,17 +310,22 @@ impl Transactions {
     /// Returns the ids that have no record in flight and match `filter`.
     fn idle_ids(&self, filter: impl Fn(&Txn) -> bool) -> Vec<(TransactionalId, &Txn)> {
         let idle_ids = self.ids.iter().filter(|(_, entry)| !entry.has_record_in_flight);
-        let picked = idle_ids.filter_map(|(id, entry)| Some((id.clone(), entry.txn.as_ref().filter(|txn| filter(txn))?)));
+        let picked = idle_ids.filter_map(|(id, entry)| {
+            Some((id.clone(), entry.txn.as_ref().filter(|txn| filter(txn))?))
+        });
         picked.collect()
     }
 
     fn abort_timed_out(&mut self, now: Now, out: &mut Vec<Effect>) {
         let overdue = self.idle_ids(|txn| txn.is_timed_out(now.wall));
-        let aborts: Vec<_> = overdue.into_iter().map(|(id, txn)| (id, txn.timeout_ms, fence(txn, now.wall))).collect();
+        let aborts: Vec<_> = overdue
+            .into_iter()
+            .map(|(id, txn)| (id, txn.timeout_ms, fence(txn, now.wall)))
+            .collect();
         for (id, timeout_ms, abort) in aborts {
             self.append(vec![(id.clone(), Some(abort))], None, out);
-            // Log the timeout only after the commit. An isolated coordinator keeps retrying the abort, while another may commit the
-            // transaction.
+            // Log the timeout only after the commit. An isolated coordinator keeps retrying the
+            // abort, while another may commit the transaction.
             if let Some(in_flight) = self.appends.back_mut() {
                 in_flight.notice = Some(Effect::TimedOut(id, timeout_ms));
             }
@@ -280,22 +342,38 @@ impl Transactions {
 }
 
 /// Decides a request without changing any state.
-fn decide(txn: Option<&Txn>, id: &str, request: &TxnRequest, config: &TxnCoordinatorConfig, now: WallMs) -> Decision {
+fn decide(
+    txn: Option<&Txn>,
+    id: &str,
+    request: &TxnRequest,
+    config: &TxnCoordinatorConfig,
+    now: WallMs,
+) -> Decision {
     if id.is_empty() {
         return TxnError::EmptyId.into();
     }
     match (request, txn) {
-        (TxnRequest::Init(request), _) if request.timeout_ms <= 0 || request.timeout_ms > config.timeout_ms_max => {
+        (TxnRequest::Init(request), _)
+            if request.timeout_ms <= 0 || request.timeout_ms > config.timeout_ms_max =>
+        {
             TxnError::InvalidTimeout.into()
         }
         (TxnRequest::Init(request), txn) => init(txn, request, now),
-        (TxnRequest::Add { .. } | TxnRequest::Verify { .. } | TxnRequest::End { .. }, None) => TxnError::NotItsProducer.into(),
-        (TxnRequest::Add { producer, partitions, protocol }, Some(txn)) => add(txn, *producer, partitions, *protocol, now),
-        (TxnRequest::Verify { producer, partitions }, Some(txn)) => verify(txn, *producer, partitions),
-        (TxnRequest::End { producer, ending: result, protocol, fresh: new_id }, Some(txn)) => match protocol {
-            Protocol::V1 => end(txn, *producer, *result, now),
-            Protocol::V2 => end_and_bump(txn, *producer, *result, *new_id, now),
-        },
+        (TxnRequest::Add { .. } | TxnRequest::Verify { .. } | TxnRequest::End { .. }, None) => {
+            TxnError::NotItsProducer.into()
+        }
+        (TxnRequest::Add { producer, partitions, protocol }, Some(txn)) => {
+            add(txn, *producer, partitions, *protocol, now)
+        }
+        (TxnRequest::Verify { producer, partitions }, Some(txn)) => {
+            verify(txn, *producer, partitions)
+        }
+        (TxnRequest::End { producer, ending: result, protocol, fresh: new_id }, Some(txn)) => {
+            match protocol {
+                Protocol::V1 => end(txn, *producer, *result, now),
+                Protocol::V2 => end_and_bump(txn, *producer, *result, *new_id, now),
+            }
+        }
     }
 }
 
@@ -305,5 +383,11 @@ fn markers_for(id: &TransactionalId, txn: &Txn) -> Option<TxnMarkers> {
         TxnState::Prepared(result) => result,
         TxnState::Empty | TxnState::Ongoing | TxnState::Complete(_) => return None,
     };
-    Some(TxnMarkers { id: id.clone(), producer: txn.producer, ending: result, protocol: txn.protocol, partitions: txn.partitions.clone() })
+    Some(TxnMarkers {
+        id: id.clone(),
+        producer: txn.producer,
+        ending: result,
+        protocol: txn.protocol,
+        partitions: txn.partitions.clone(),
+    })
 }

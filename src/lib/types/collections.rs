@@ -1,7 +1,8 @@
 //! Collecting into maps and sorting without a copy of the sort algorithm for each caller.
 //!
-//! The standard library compiles its sort, about 13 KB, once for every comparison closure. `collect()` into a `BTreeMap` sorts with a closure
-//! too. With hundreds of callers that lengthens the build, so code that does not run for each record uses these methods.
+//! The standard library compiles its sort, about 13 KB, once for every comparison closure.
+//! `collect()` into a `BTreeMap` sorts with a closure too. With hundreds of callers that lengthens
+//! the build, so code that does not run for each record uses these methods.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -67,7 +68,8 @@ mod tests {
     fn results_equal_those_of_the_standard_library() {
         let mut random = fastrand::Rng::with_seed(1);
         for len in 0..200 {
-            let mut pairs: Vec<(u8, usize)> = (0..len).map(|index| (random.u8(..20), index)).collect();
+            let mut pairs: Vec<(u8, usize)> =
+                (0..len).map(|index| (random.u8(..20), index)).collect();
             assert_eq!(pairs.iter().copied().collect_map(), BTreeMap::from_iter(pairs.clone()));
             let mut expected = pairs.clone();
             expected.sort_by_key(|(key, _)| *key);

@@ -1,10 +1,13 @@
-//! Orders partitions so that the least recently served is fetched first, like Kafka's `PartitionStates`.
+//! Orders partitions so that the least recently served is fetched first, like Kafka's
+//! `PartitionStates`.
 //!
-//! A broker fills a fetch response in request order until it is full, so a fixed order would starve the last partitions.
+//! A broker fills a fetch response in request order until it is full, so a fixed order would starve
+//! the last partitions.
 
 use std::collections::BTreeMap;
 
-/// Entries kept beyond twice the number of fetched partitions, so that a partition that is omitted for a while keeps its rank.
+/// Entries kept beyond twice the number of fetched partitions, so that a partition that is omitted
+/// for a while keeps its rank.
 const SPARE_COUNT: usize = 1024;
 
 /// Records the order in which partitions last returned records.
@@ -27,12 +30,14 @@ impl<K: Ord> FetchOrder<K> {
         self.served.insert(key, self.served_count);
     }
 
-    /// Returns the sort key: lower for a partition that has waited longer, and 0 if it was never served.
+    /// Returns the sort key: lower for a partition that has waited longer, and 0 if it was never
+    /// served.
     pub fn rank(&self, key: &K) -> u64 {
         self.served.get(key).copied().unwrap_or(0)
     }
 
-    /// Drops the entries that are no longer wanted, once they far outnumber the `wanted_count` others.
+    /// Drops the entries that are no longer wanted, once they far outnumber the `wanted_count`
+    /// others.
     pub fn prune(&mut self, wanted_count: usize, is_wanted: impl Fn(&K) -> bool) {
         if self.served.len() > 2 * wanted_count + SPARE_COUNT {
             self.served.retain(|key, _| is_wanted(key));

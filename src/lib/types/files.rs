@@ -30,15 +30,30 @@ pub const BROKER_EPOCH: &str = "klog-broker-epoch";
 pub const OLD_METADATA: &str = "klog-metadata.log";
 /// The directory of the metadata quorum's files.
 pub const QUORUM: &str = "klog-quorum";
-/// The name that an operator gives to that directory to discard metadata that has diverged from the cluster's.
+/// The name that an operator gives to that directory to discard metadata that has diverged from the
+/// cluster's.
 pub(crate) const DIVERGED_QUORUM: &str = "klog-quorum.diverged";
-/// Marker file inside [`QUORUM`] or [`DIVERGED_QUORUM`]: the node wrote that log as the only voter of a cluster that has other voters.
+/// Marker file inside [`QUORUM`] or [`DIVERGED_QUORUM`]: the node wrote that log as the only voter
+/// of a cluster that has other voters.
 pub(crate) const OUTDATED: &str = "outdated";
 /// The Raft log, inside [`QUORUM`].
 pub const QUORUM_LOG: &str = "raft.log";
 /// All entries of a data directory that are not partitions.
-pub const OF_NODE: [&str; 13] =
-    [LOCK, CLEAN, META, RECOVERY_POINTS, LOG_STARTS, HIGH_WATERMARKS, CLEANED, BOOT, OPENING, APPLIED, BROKER_EPOCH, OLD_METADATA, QUORUM];
+pub const OF_NODE: [&str; 13] = [
+    LOCK,
+    CLEAN,
+    META,
+    RECOVERY_POINTS,
+    LOG_STARTS,
+    HIGH_WATERMARKS,
+    CLEANED,
+    BOOT,
+    OPENING,
+    APPLIED,
+    BROKER_EPOCH,
+    OLD_METADATA,
+    QUORUM,
+];
 
 /// In a partition directory: the topic id.
 pub const PARTITION_METADATA: &str = "partition.metadata";
@@ -49,12 +64,14 @@ pub const SPARE: &str = "klog-spare";
 
 /// Parses a segment file name, `20_DIGITS.EXTENSION`, into its base offset and extension.
 pub fn of_segment(name: &str) -> Option<(Offset, &str)> {
-    let (digits, extension) =
-        name.split_once('.').filter(|(digits, _)| digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit()))?;
+    let (digits, extension) = name.split_once('.').filter(|(digits, _)| {
+        digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit())
+    })?;
     Some((Offset::new(digits.parse().ok()?)?, extension))
 }
 
-/// Returns `NAME` for a directory named `NAME.UNIQUE-delete`. A very long name was shortened when the directory was renamed.
+/// Returns `NAME` for a directory named `NAME.UNIQUE-delete`. A very long name was shortened when
+/// the directory was renamed.
 pub fn before_deletion(name: &str) -> Option<&str> {
     let (before, unique) = name.strip_suffix("-delete")?.rsplit_once('.')?;
     (unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(before)

@@ -36,8 +36,8 @@ id! {
     BrokerId(i32)
 }
 id! {
-    /// Identifies one registration of a broker (KIP-631). It increases with each registration, and requests with an older epoch are
-    /// rejected.
+    /// Identifies one registration of a broker (KIP-631). It increases with each registration, and
+    /// requests with an older epoch are rejected.
     BrokerEpoch(i64)
 }
 id! {
@@ -65,7 +65,8 @@ impl ProducerEpoch {
     }
 }
 
-/// A 128-bit id of a topic, cluster or directory. Kafka formats it as 22 characters of URL-safe base64.
+/// A 128-bit id of a topic, cluster or directory. Kafka formats it as 22 characters of URL-safe
+/// base64.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid([u8; 16]);
 
@@ -131,7 +132,10 @@ pub enum TopicNameError {
     #[error("a topic name must not be empty")]
     Empty,
     /// The name is longer than [`limits::TOPIC_NAME_LEN_MAX`] bytes.
-    #[error("a topic name must have at most {} characters, but this one has {len}", limits::TOPIC_NAME_LEN_MAX)]
+    #[error(
+        "a topic name must have at most {} characters, but this one has {len}",
+        limits::TOPIC_NAME_LEN_MAX
+    )]
     TooLong {
         /// The length in bytes.
         len: usize,
@@ -140,7 +144,10 @@ pub enum TopicNameError {
     #[error("a topic name must not be '.' or '..'")]
     Dots,
     /// The name contains a character that is not allowed.
-    #[error("invalid character {character:?} in topic name '{name}': only ASCII letters, digits, '.', '_' and '-' are allowed")]
+    #[error(
+        "invalid character {character:?} in topic name '{name}': only ASCII letters, digits, '.', \
+         '_' and '-' are allowed"
+    )]
     BadCharacter {
         /// The rejected name.
         name: String,
@@ -156,9 +163,13 @@ impl TopicName {
         match name {
             "" => Err(TopicNameError::Empty),
             "." | ".." => Err(TopicNameError::Dots),
-            _ if name.len() > limits::TOPIC_NAME_LEN_MAX => Err(TopicNameError::TooLong { len: name.len() }),
+            _ if name.len() > limits::TOPIC_NAME_LEN_MAX => {
+                Err(TopicNameError::TooLong { len: name.len() })
+            }
             _ => match name.chars().find(is_invalid) {
-                Some(character) => Err(TopicNameError::BadCharacter { name: name.to_owned(), character }),
+                Some(character) => {
+                    Err(TopicNameError::BadCharacter { name: name.to_owned(), character })
+                }
                 None => Ok(TopicName(name.into())),
             },
         }
@@ -169,7 +180,8 @@ impl TopicName {
         &self.0
     }
 
-    /// Returns whether this is one of the topics that store committed offsets and transaction state.
+    /// Returns whether this is one of the topics that store committed offsets and transaction
+    /// state.
     pub fn is_internal(&self) -> bool {
         matches!(self.as_str(), "__consumer_offsets" | "__transaction_state")
     }
@@ -187,7 +199,8 @@ impl fmt::Display for TopicName {
     }
 }
 
-/// A partition of a topic. It is displayed as `topic-partition`, which is also the name of its directory.
+/// A partition of a topic. It is displayed as `topic-partition`, which is also the name of its
+/// directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
     /// The topic.
@@ -200,7 +213,8 @@ impl TopicPartition {
     /// Parses `topic-partition`. Returns `None` for any other text.
     pub fn parse(text: &str) -> Option<TopicPartition> {
         let (topic, partition) = text.rsplit_once('-')?;
-        let partition = PartitionIndex::new(partition.parse().ok()?).filter(|number| number.to_string() == partition)?;
+        let partition = PartitionIndex::new(partition.parse().ok()?)
+            .filter(|number| number.to_string() == partition)?;
         Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition })
     }
 }

@@ -1,4 +1,5 @@
-//! Basic types that all modules share: offsets, epochs, ids, time, limits, file names and replica placement.
+//! Basic types that all modules share: offsets, epochs, ids, time, limits, file names and replica
+//! placement.
 
 pub mod files;
 pub mod limits;
@@ -22,8 +23,8 @@ pub(crate) use address::{host_addresses, host_identity};
 pub use collections::{CollectMap, OrderBy};
 pub(crate) use fetch_order::FetchOrder;
 pub use ids::{
-    BrokerEpoch, BrokerId, GroupId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
-    TransactionalId, Uuid,
+    BrokerEpoch, BrokerId, GroupId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
+    TopicNameError, TopicPartition, TransactionalId, Uuid,
 };
 pub use offsets::{LeaderEpoch, Offset, RecordCount, Sequence};
 pub use placement::{Host, Placement};

@@ -1,4 +1,5 @@
-//! Offsets, leader epochs and producer sequence numbers. Each type offers only the arithmetic that is meaningful for it.
+//! Offsets, leader epochs and producer sequence numbers. Each type offers only the arithmetic that
+//! is meaningful for it.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -113,7 +114,8 @@ impl Sequence {
         self.0
     }
 
-    /// The sequence `count` records later, wrapping from 2³¹−1 to 0 (Kafka's `DefaultRecordBatch.incrementSequence`).
+    /// The sequence `count` records later, wrapping from 2³¹−1 to 0 (Kafka's
+    /// `DefaultRecordBatch.incrementSequence`).
     pub fn plus(self, count: i32) -> Sequence {
         let sum = (i64::from(self.0) + i64::from(count)).rem_euclid(1 << 31);
         Sequence(i32::try_from(sum).expect("a remainder of 2^31 fits"))
@@ -124,7 +126,8 @@ impl Sequence {
         Sequence::ZERO.plus(number)
     }
 
-    /// Compares with wraparound: returns whether `other` is ahead by less than half the sequence space.
+    /// Compares with wraparound: returns whether `other` is ahead by less than half the sequence
+    /// space.
     pub fn is_before(self, other: Sequence) -> bool {
         (1..1 << 30).contains(&other.plus(-self.0).0)
     }
@@ -141,7 +144,10 @@ mod tests {
         assert_eq!(last.plus(3).get(), 2);
         assert_eq!(Sequence::ZERO.plus(-1), last);
         let is_before = |one, other| Sequence::wrapped(one).is_before(Sequence::wrapped(other));
-        assert_eq!([is_before(1, 2), is_before(2, 2), is_before(i32::MAX, 0), is_before(0, i32::MAX)], [true, false, true, false]);
+        assert_eq!(
+            [is_before(1, 2), is_before(2, 2), is_before(i32::MAX, 0), is_before(0, i32::MAX)],
+            [true, false, true, false]
+        );
     }
 
     #[test]

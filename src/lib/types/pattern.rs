@@ -1,24 +1,26 @@
 //! Compiles the regular expressions that clients send.
 //!
-//! Kafka's brokers use RE2 syntax. This module translates it to the slightly different syntax of the `regex` crate, and rejects patterns
-//! that would be slow to compile.
+//! Kafka's brokers use RE2 syntax. This module translates it to the slightly different syntax of
+//! the `regex` crate, and rejects patterns that would be slow to compile.
 
 use regex::{Regex, RegexBuilder, escape};
 use regex_syntax::ast::parse::Parser;
 use regex_syntax::ast::{self, Ast, ClassAsciiKind, ClassSetItem, Flag};
 
-/// Maximum pattern length in bytes, enough for a few thousand alternatives. A coordinator is blocked while it compiles a pattern.
+/// Maximum pattern length in bytes, enough for a few thousand alternatives. A coordinator is
+/// blocked while it compiles a pattern.
 const PATTERN_LEN_MAX: usize = 64 << 10;
 /// The number of Unicode code points.
 const CODE_POINTS: u64 = char::MAX as u64;
-/// Maximum total code points in a pattern's character classes, its *span*. A named class such as `\pL` counts as all code points, because
-/// it needs several KiB during compilation.
+/// Maximum total code points in a pattern's character classes, its *span*. A named class such as
+/// `\pL` counts as all code points, because it needs several KiB during compilation.
 const SPAN_MAX: u64 = 1000 * CODE_POINTS;
-/// Replaces [`SPAN_MAX`] for case-insensitive patterns. Folding all code points takes 10 ms, and no limit of the `regex` crate bounds that.
+/// Replaces [`SPAN_MAX`] for case-insensitive patterns. Folding all code points takes 10 ms, and no
+/// limit of the `regex` crate bounds that.
 const FOLDED_SPAN_MAX: u64 = 8 * CODE_POINTS + CODE_POINTS / 2;
 
-/// Compiles an RE2 pattern that must match a whole name. Returns `None` if it is invalid, too expensive, or needs more than `bytes_max`
-/// bytes.
+/// Compiles an RE2 pattern that must match a whole name. Returns `None` if it is invalid, too
+/// expensive, or needs more than `bytes_max` bytes.
 pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
     if pattern.len() > PATTERN_LEN_MAX {
         return None;
@@ -30,7 +32,11 @@ pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
     if cost.span > span_max {
         return None;
     }
-    RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(bytes_max).dfa_size_limit(bytes_max).build().ok()
+    RegexBuilder::new(&format!("^(?:{pattern})$"))
+        .size_limit(bytes_max)
+        .dfa_size_limit(bytes_max)
+        .build()
+        .ok()
 }
 
 /// An upper bound on the cost of compiling a pattern.
@@ -38,12 +44,13 @@ pub fn compile(pattern: &str, bytes_max: usize) -> Option<Regex> {
 struct Cost {
     /// Whether any part of the pattern is case-insensitive.
     is_case_insensitive: bool,
-    /// Total code points in its character classes. Negation is applied last, so `[^a]` counts like `[a]`.
+    /// Total code points in its character classes. Negation is applied last, so `[^a]` counts like
+    /// `[a]`.
     span: u64,
 }
 
-/// The pattern uses the flag `x`, which RE2 lacks. With that flag, `regex` may end a `[…]` elsewhere than [`translate`] did, which would
-/// allow deeply nested classes.
+/// The pattern uses the flag `x`, which RE2 lacks. With that flag, `regex` may end a `[…]`
+/// elsewhere than [`translate`] did, which would allow deeply nested classes.
 struct NotRe2;
 
 impl ast::Visitor for Cost {
@@ -65,26 +72,39 @@ impl ast::Visitor for Cost {
             return Err(NotRe2);
         }
         self.is_case_insensitive |= sets(Flag::CaseInsensitive);
-        self.span += if matches!(part, Ast::ClassUnicode(_) | Ast::ClassPerl(_)) { CODE_POINTS } else { 0 };
+        self.span +=
+            if matches!(part, Ast::ClassUnicode(_) | Ast::ClassPerl(_)) { CODE_POINTS } else { 0 };
         Ok(())
     }
 
     fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), NotRe2> {
         self.span += match item {
             ClassSetItem::Empty(_) | ClassSetItem::Literal(_) | ClassSetItem::Union(_) => 0,
-            ClassSetItem::Range(range) => u64::from(range.end.c).saturating_sub(range.start.c.into()),
+            ClassSetItem::Range(range) => {
+                u64::from(range.end.c).saturating_sub(range.start.c.into())
+            }
             ClassSetItem::Ascii(set) if !set.negated => 0,
-            // A nested class can only be the translation of `\w` or similar, which contains no further class.
+            // A nested class can only be the translation of `\w` or similar, which contains no
+            // further class.
             ClassSetItem::Bracketed(set) if !set.negated => 0,
-            ClassSetItem::Ascii(_) | ClassSetItem::Bracketed(_) | ClassSetItem::Unicode(_) | ClassSetItem::Perl(_) => CODE_POINTS,
+            ClassSetItem::Ascii(_)
+            | ClassSetItem::Bracketed(_)
+            | ClassSetItem::Unicode(_)
+            | ClassSetItem::Perl(_) => CODE_POINTS,
         };
         Ok(())
     }
 }
 
 /// RE2's ASCII-only definitions of the Perl classes.
-const ASCII_CLASSES: [(char, &str); 6] =
-    [('d', "[0-9]"), ('D', "[^0-9]"), ('s', r"[\t\n\f\r ]"), ('S', r"[^\t\n\f\r ]"), ('w', "[0-9A-Za-z_]"), ('W', "[^0-9A-Za-z_]")];
+const ASCII_CLASSES: [(char, &str); 6] = [
+    ('d', "[0-9]"),
+    ('D', "[^0-9]"),
+    ('s', r"[\t\n\f\r ]"),
+    ('S', r"[^\t\n\f\r ]"),
+    ('w', "[0-9A-Za-z_]"),
+    ('W', "[^0-9A-Za-z_]"),
+];
 
 /// Translates an RE2 pattern for the `regex` crate, which differs as follows:
 ///
@@ -128,7 +148,10 @@ fn push_escape<'a>(text: &'a str, out: &mut String) -> &'a str {
     // A single digit other than 0 is a backreference, which neither syntax supports.
     if octal_len > 1 || escaped.starts_with('0') {
         let (digits, after) = escaped.split_at(octal_len);
-        let number = u32::from_str_radix(digits, 8).ok().and_then(char::from_u32).expect("three octal digits are a valid code point");
+        let number = u32::from_str_radix(digits, 8)
+            .ok()
+            .and_then(char::from_u32)
+            .expect("three octal digits are a valid code point");
         out.push_str(&escape(&number.to_string()));
         return after;
     }
@@ -173,10 +196,14 @@ fn push_class<'a>(text: &'a str, out: &mut String) -> &'a str {
             rest = after;
             continue;
         }
-        let is_set = rest.starts_with('\\') && rest[1..].starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P']);
+        let is_set = rest.starts_with('\\')
+            && rest[1..].starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P']);
         rest = push_member(rest, out);
         // A `-` starts a range unless it is the last character of the class.
-        if !is_set && let Some(to) = rest.strip_prefix('-').filter(|to| !to.is_empty() && !to.starts_with(']')) {
+        if !is_set
+            && let Some(to) =
+                rest.strip_prefix('-').filter(|to| !to.is_empty() && !to.starts_with(']'))
+        {
             out.push('-');
             rest = push_member(to, out);
         }
@@ -184,7 +211,8 @@ fn push_class<'a>(text: &'a str, out: &mut String) -> &'a str {
     rest
 }
 
-/// Strips a leading `[:alpha:]` or `[:^alpha:]`. Unknown names are not stripped, because `regex` would parse them as a nested class.
+/// Strips a leading `[:alpha:]` or `[:^alpha:]`. Unknown names are not stripped, because `regex`
+/// would parse them as a nested class.
 fn strip_named_class(text: &str) -> Option<&str> {
     let name = text.strip_prefix("[:^").or(text.strip_prefix("[:"))?;
     let (name, after) = name.split_at(name.find(|c: char| !c.is_ascii_lowercase())?);
@@ -207,8 +235,9 @@ mod tests {
 
     /// Asserts which of `names` match. `expected` is `None` if the pattern must be rejected.
     fn check(pattern: &str, names: &[&str], expected: Option<&str>) {
-        let matched =
-            compile(pattern, 1 << 20).map(|regex| names.iter().copied().filter(|name| regex.is_match(name)).collect::<Vec<_>>().join(" "));
+        let matched = compile(pattern, 1 << 20).map(|regex| {
+            names.iter().copied().filter(|name| regex.is_match(name)).collect::<Vec<_>>().join(" ")
+        });
         assert_eq!(matched.as_deref(), expected, "{pattern} is {}", translate(pattern));
     }
 
@@ -246,9 +275,10 @@ mod tests {
 
     #[test]
     fn invalid_and_expensive_patterns_are_rejected() {
-        for pattern in
-            ["a)|(b", "(", "[", "[a", "[^", "[]", "*", "\\", "a\\", "[\\", r"\1", r"(a)\1", r"\8", "[b-a]", r"\p{No", "a{2", r"\Qa\E)"]
-        {
+        for pattern in [
+            "a)|(b", "(", "[", "[a", "[^", "[]", "*", "\\", "a\\", "[\\", r"\1", r"(a)\1", r"\8",
+            "[b-a]", r"\p{No", "a{2", r"\Qa\E)",
+        ] {
             let expected = (pattern == "a{2").then_some("");
             check(pattern, &["b"], expected);
         }
@@ -256,7 +286,11 @@ mod tests {
         check(&r"\pL|".repeat(300_000), &["b"], None);
         // Each of these would take 10 ms.
         for wide in [r"\p{Any}", r"[\D]", "[[:^alpha:]]", r"[\x00-\x{10FFFF}]", "[a-\u{10FFFF}]"] {
-            check(&format!("(?i){}", format!("{wide}|").repeat(8)), &["b"], Some(if wide.contains("alpha") { "" } else { "b" }));
+            check(
+                &format!("(?i){}", format!("{wide}|").repeat(8)),
+                &["b"],
+                Some(if wide.contains("alpha") { "" } else { "b" }),
+            );
             check(&format!("(?i){}", format!("{wide}|").repeat(9)), &["b"], None);
         }
         for hiding in [r"[[:\S:]]", r"(?x:[\x00- \x{10FFFF}])"] {

@@ -1,5 +1,5 @@
-//! Replica placement: spreads leaders and replicas over brokers and racks. The controller, the local cluster launcher and the CLI all use
-//! it.
+//! Replica placement: spreads leaders and replicas over brokers and racks. The controller, the
+//! local cluster launcher and the CLI all use it.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ pub struct Host<'a> {
     pub id: BrokerId,
     /// The `broker.rack`, if set.
     pub rack: Option<&'a str>,
-    /// Whether it can join the ISR immediately. As in Kafka's `StripedReplicaPlacer`, an inactive broker is chosen last and catches up
-    /// later.
+    /// Whether it can join the ISR immediately. As in Kafka's `StripedReplicaPlacer`, an inactive
+    /// broker is chosen last and catches up later.
     pub is_active: bool,
 }
 
@@ -45,9 +45,15 @@ struct FollowerCounts {
 }
 
 impl<'a> Placement<'a> {
-    /// Computes the load of `hosts` from the existing partitions. Each partition is a replica list with the preferred leader first.
-    pub fn new<'p>(hosts: impl Iterator<Item = Host<'a>>, partitions: impl Iterator<Item = &'p [BrokerId]>) -> Placement<'a> {
-        let nodes = hosts.map(|host| (host.id, Load { rack: host.rack, is_active: host.is_active, ..Load::default() }));
+    /// Computes the load of `hosts` from the existing partitions. Each partition is a replica list
+    /// with the preferred leader first.
+    pub fn new<'p>(
+        hosts: impl Iterator<Item = Host<'a>>,
+        partitions: impl Iterator<Item = &'p [BrokerId]>,
+    ) -> Placement<'a> {
+        let nodes = hosts.map(|host| {
+            (host.id, Load { rack: host.rack, is_active: host.is_active, ..Load::default() })
+        });
         let mut placement = Placement { nodes: nodes.collect_map() };
         partitions.for_each(|replicas| placement.count(replicas, 1));
         placement
@@ -70,8 +76,8 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Starts placing a topic whose existing partitions have these preferred leaders. Balance within the topic takes priority over balance
-    /// across topics.
+    /// Starts placing a topic whose existing partitions have these preferred leaders. Balance
+    /// within the topic takes priority over balance across topics.
     pub fn begin_topic(&mut self, leaders: impl Iterator<Item = BrokerId>) {
         for load in self.nodes.values_mut() {
             load.topic_leaders_count = 0;
@@ -88,9 +94,14 @@ impl<'a> Placement<'a> {
     }
 
     /// Returns whether a different broker among `others` is in the same rack as `id`.
-    pub fn shares_rack<'o>(&self, id: BrokerId, mut others: impl Iterator<Item = &'o BrokerId>) -> bool {
+    pub fn shares_rack<'o>(
+        &self,
+        id: BrokerId,
+        mut others: impl Iterator<Item = &'o BrokerId>,
+    ) -> bool {
         let rack_of = |id: &BrokerId| self.nodes.get(id)?.rack;
-        rack_of(&id).is_some_and(|rack| others.any(|other| *other != id && rack_of(other) == Some(rack)))
+        rack_of(&id)
+            .is_some_and(|rack| others.any(|other| *other != id && rack_of(other) == Some(rack)))
     }
 
     /// Returns whether the broker is one of the hosts.
@@ -110,8 +121,9 @@ impl<'a> Placement<'a> {
 
     /// Chooses `replicas_count` replicas for a partition that has the replicas `before`.
     ///
-    /// The replicas in `kept` stay. Brokers that are `allowed` first take the positions of the removed ones, so the leader's replacement
-    /// becomes the preferred leader. Returns `None` if there are too few brokers.
+    /// The replicas in `kept` stay. Brokers that are `allowed` first take the positions of the
+    /// removed ones, so the leader's replacement becomes the preferred leader. Returns `None` if
+    /// there are too few brokers.
     pub fn extend(
         &mut self,
         before: &[BrokerId],
@@ -120,21 +132,29 @@ impl<'a> Placement<'a> {
         allowed: impl Fn(BrokerId) -> bool,
     ) -> Option<Vec<BrokerId>> {
         // Reject an impossible count before allocating for it.
-        let slots_count = Some(replicas_count).filter(|count| *count <= kept.len() + self.nodes.len())?;
+        let slots_count =
+            Some(replicas_count).filter(|count| *count <= kept.len() + self.nodes.len())?;
         let mut free = kept.len()..slots_count;
         let slots = before.iter().map(|id| kept.contains(id).then_some(*id));
-        let mut slots: Vec<Option<BrokerId>> = slots.filter(|slot| slot.is_some() || free.next().is_some()).collect();
+        let mut slots: Vec<Option<BrokerId>> =
+            slots.filter(|slot| slot.is_some() || free.next().is_some()).collect();
         slots.resize(slots_count, None);
         self.fill(before, slots, allowed)
     }
 
-    /// Replaces `leaving` with another broker at the same position. Returns `None` if no broker is available.
+    /// Replaces `leaving` with another broker at the same position. Returns `None` if no broker is
+    /// available.
     pub fn replace(&mut self, replicas: &[BrokerId], leaving: BrokerId) -> Option<Vec<BrokerId>> {
         let slots = replicas.iter().map(|id| Some(*id).filter(|id| *id != leaving)).collect();
         self.fill(replicas, slots, |id| id != leaving)
     }
 
-    fn fill(&mut self, before: &[BrokerId], mut slots: Vec<Option<BrokerId>>, allowed: impl Fn(BrokerId) -> bool) -> Option<Vec<BrokerId>> {
+    fn fill(
+        &mut self,
+        before: &[BrokerId],
+        mut slots: Vec<Option<BrokerId>>,
+        allowed: impl Fn(BrokerId) -> bool,
+    ) -> Option<Vec<BrokerId>> {
         while let Some(slot) = slots.iter().position(Option::is_none) {
             slots[slot] = Some(self.choose_broker(&slots, slot, before.is_empty(), &allowed)?);
         }
@@ -149,20 +169,40 @@ impl<'a> Placement<'a> {
     /// 1. It is active.
     /// 2. Its rack is not used yet.
     /// 3. For the leader: it has the fewest leaderships.
-    /// 4. For the second of three or more replicas of a new partition: it is least often second to this leader in this topic. Otherwise a
-    ///    newly added broker would be second everywhere. The third replica restores the balance.
+    /// 4. For the second of three or more replicas of a new partition: it is least often second to
+    ///    this leader in this topic. Otherwise a newly added broker would be second everywhere. The
+    ///    third replica restores the balance.
     /// 5. It has the fewest replicas.
-    /// 6. It follows this leader least often, so that a failed broker's leaderships spread over all others.
-    fn choose_broker(&self, slots: &[Option<BrokerId>], slot: usize, is_new: bool, allowed: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
+    /// 6. It follows this leader least often, so that a failed broker's leaderships spread over all
+    ///    others.
+    fn choose_broker(
+        &self,
+        slots: &[Option<BrokerId>],
+        slot: usize,
+        is_new: bool,
+        allowed: impl Fn(BrokerId) -> bool,
+    ) -> Option<BrokerId> {
         let leader = slots.first().and_then(|leader| self.nodes.get(&(*leader)?));
-        let free = self.nodes.iter().filter(|(id, _)| !slots.contains(&Some(**id)) && allowed(**id));
+        let free =
+            self.nodes.iter().filter(|(id, _)| !slots.contains(&Some(**id)) && allowed(**id));
         let best = free.min_by_key(|(id, load)| {
             let rack_is_used = self.shares_rack(**id, slots.iter().flatten());
-            let leaders_count = if slot == 0 { (load.topic_leaders_count, load.leaders_count) } else { (0, 0) };
-            let follows = leader.and_then(|leader| leader.followers.get(id)).copied().unwrap_or_default();
+            let leaders_count =
+                if slot == 0 { (load.topic_leaders_count, load.leaders_count) } else { (0, 0) };
+            let follows =
+                leader.and_then(|leader| leader.followers.get(id)).copied().unwrap_or_default();
             let follows_count = if slot == 1 { follows.second_count } else { follows.all_count };
-            let topic_second_count = if is_new && slot == 1 && slots.len() > 2 { follows.topic_second_count } else { 0 };
-            (!load.is_active, rack_is_used, leaders_count, topic_second_count, load.replicas_count, follows_count, **id)
+            let topic_second_count =
+                if is_new && slot == 1 && slots.len() > 2 { follows.topic_second_count } else { 0 };
+            (
+                !load.is_active,
+                rack_is_used,
+                leaders_count,
+                topic_second_count,
+                load.replicas_count,
+                follows_count,
+                **id,
+            )
         });
         best.map(|(id, _)| *id)
     }
@@ -176,7 +216,11 @@ mod tests {
         assert_eq!(placed(racks, replicas_count, expected.len()), expected);
     }
 
-    fn placed(racks: &[&'static str], replicas_count: usize, partitions_count: usize) -> Vec<Vec<i32>> {
+    fn placed(
+        racks: &[&'static str],
+        replicas_count: usize,
+        partitions_count: usize,
+    ) -> Vec<Vec<i32>> {
         let host = |(id, rack): (i32, &&'static str)| Host {
             id: BrokerId::new(id).expect("positive"),
             rack: Some(*rack).filter(|rack| !rack.is_empty()),
@@ -189,23 +233,39 @@ mod tests {
 
     #[test]
     fn failed_brokers_leaderships_spread_over_all_others() {
-        for (nodes_count, replicas_count) in (3..=9).flat_map(|nodes_count| [(nodes_count, 2), (nodes_count, 3)]) {
+        for (nodes_count, replicas_count) in
+            (3..=9).flat_map(|nodes_count| [(nodes_count, 2), (nodes_count, 3)])
+        {
             let mut successors: BTreeMap<(i32, i32), usize> = BTreeMap::new();
-            for replicas in placed(&vec![""; nodes_count], replicas_count, 20 * nodes_count * (nodes_count - 1)) {
+            for replicas in
+                placed(&vec![""; nodes_count], replicas_count, 20 * nodes_count * (nodes_count - 1))
+            {
                 *successors.entry((replicas[0], replicas[1])).or_default() += 1;
             }
-            assert!(successors.values().all(|count| *count <= 30), "{nodes_count} nodes, {replicas_count} replicas: {successors:?}");
+            assert!(
+                successors.values().all(|count| *count <= 30),
+                "{nodes_count} nodes, {replicas_count} replicas: {successors:?}"
+            );
         }
     }
 
     #[test]
     fn new_broker_is_not_second_replica_everywhere() {
         let ids = [1, 2, 3, 4].map(|id| BrokerId::new(id).expect("positive"));
-        let mut placement = Placement::new(ids.iter().map(|id| Host { id: *id, rack: None, is_active: true }), [&ids[..3]; 60].into_iter());
+        let mut placement = Placement::new(
+            ids.iter().map(|id| Host { id: *id, rack: None, is_active: true }),
+            [&ids[..3]; 60].into_iter(),
+        );
         placement.begin_topic(std::iter::empty());
         let placed: Vec<Vec<BrokerId>> = (0..24).filter_map(|_| placement.place(3)).collect();
-        assert_eq!(ids.map(|id| placed.iter().filter(|replicas| replicas[1] == id).count()), [6; 4]);
-        assert!(placed.iter().all(|replicas| replicas.contains(&ids[3])), "the new broker has the lowest load");
+        assert_eq!(
+            ids.map(|id| placed.iter().filter(|replicas| replicas[1] == id).count()),
+            [6; 4]
+        );
+        assert!(
+            placed.iter().all(|replicas| replicas.contains(&ids[3])),
+            "the new broker has the lowest load"
+        );
     }
 
     #[test]
@@ -219,7 +279,9 @@ mod tests {
     #[test]
     fn unequal_racks_give_no_node_more_replicas() {
         let all = placed(&["a", "b", "c", "a"], 2, 120).concat();
-        assert!((1..=4).all(|id| all.iter().filter(|other| **other == id).count().abs_diff(60) <= 1));
+        assert!(
+            (1..=4).all(|id| all.iter().filter(|other| **other == id).count().abs_diff(60) <= 1)
+        );
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Makes untrusted text safe to show in terminals and logs.
 
-/// Returns a key for display. Anything after `=`, `:` or a space is elided, because it may be a password.
+/// Returns a key for display. Anything after `=`, `:` or a space is elided, because it may be a
+/// password.
 pub fn shown_key(text: &str) -> String {
     text.split_once(['=', ':', ' ']).map_or_else(|| text.to_owned(), |(key, _)| format!("{key}…"))
 }
 
-/// Escapes control, zero-width and bidirectional characters in the shell's `$'…'` syntax. The result is one line that cannot control a
-/// terminal or hide text. Joiners are kept, because some writing systems need them.
+/// Escapes control, zero-width and bidirectional characters in the shell's `$'…'` syntax. The
+/// result is one line that cannot control a terminal or hide text. Joiners are kept, because some
+/// writing systems need them.
 pub fn visible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for letter in text.chars() {

@@ -32,7 +32,8 @@ impl Tick {
     }
 }
 
-/// Milliseconds since the Unix epoch, as in record timestamps. The wire's −1 for "no timestamp" is not a value of this type.
+/// Milliseconds since the Unix epoch, as in record timestamps. The wire's −1 for "no timestamp" is
+/// not a value of this type.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WallMs(pub i64);
 
@@ -51,7 +52,8 @@ pub trait Clock: Send + Sync {
     fn wall(&self) -> WallMs;
 }
 
-/// The operating system's clock. On a node of a cluster, its wall-clock time is the one that a majority of the nodes agrees on.
+/// The operating system's clock. On a node of a cluster, its wall-clock time is the one that a
+/// majority of the nodes agrees on.
 #[derive(Clone)]
 pub struct SystemClock {
     started: Instant,
@@ -60,7 +62,9 @@ pub struct SystemClock {
 
 impl SystemClock {
     /// Creates a clock that takes its wall-clock time from `wall`.
-    pub(crate) fn with_wall(wall: impl Fn() -> WallMs + Send + Sync + RefUnwindSafe + 'static) -> SystemClock {
+    pub(crate) fn with_wall(
+        wall: impl Fn() -> WallMs + Send + Sync + RefUnwindSafe + 'static,
+    ) -> SystemClock {
         SystemClock { started: Instant::now(), wall: Some(Arc::new(wall)) }
     }
 }

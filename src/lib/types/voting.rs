@@ -14,8 +14,9 @@ pub struct Voting {
 impl Voting {
     /// Returns whether a node should be promoted to voter.
     ///
-    /// The number of voters should be odd, because four tolerate no more failures than three, and at least [`VOTERS_MIN`]. Growing from one
-    /// voter to three passes through two, so it starts only if there are candidates for both steps.
+    /// The number of voters should be odd, because four tolerate no more failures than three, and
+    /// at least [`VOTERS_MIN`]. Growing from one voter to three passes through two, so it starts
+    /// only if there are candidates for both steps.
     pub fn lacks_voter(self) -> bool {
         let Voting { voters_count, followers_count } = self;
         let has_few = voters_count < VOTERS_MIN && voters_count + followers_count >= VOTERS_MIN;

@@ -1,7 +1,9 @@
-//! The primitive types of the Kafka protocol, and the `message!` macro that generates a struct with its encoder and decoder.
+//! The primitive types of the Kafka protocol, and the `message!` macro that generates a struct with
+//! its encoder and decoder.
 //!
-//! Decoding never trusts a length. Each count is checked against the remaining bytes, and the memory of decoded arrays is charged to a
-//! budget proportional to the frame size ([`limits::DECODE_BYTES_PER_FRAME_BYTE`]).
+//! Decoding never trusts a length. Each count is checked against the remaining bytes, and the
+//! memory of decoded arrays is charged to a budget proportional to the frame size
+//! ([`limits::DECODE_BYTES_PER_FRAME_BYTE`]).
 
 use bytes::Bytes;
 
@@ -41,7 +43,8 @@ pub enum DecodeError {
     },
 }
 
-/// Decodes values from one frame. Byte strings and records share the frame's buffer instead of being copied.
+/// Decodes values from one frame. Byte strings and records share the frame's buffer instead of
+/// being copied.
 #[derive(Debug)]
 pub struct Reader {
     frame: Bytes,
@@ -53,12 +56,13 @@ pub struct Reader {
 impl Reader {
     /// Creates a reader at the start of `frame`.
     pub fn new(frame: Bytes) -> Self {
-        let budget = limits::DECODE_BYTES_MIN + frame.len().saturating_mul(limits::DECODE_BYTES_PER_FRAME_BYTE);
+        let budget = limits::DECODE_BYTES_MIN
+            + frame.len().saturating_mul(limits::DECODE_BYTES_PER_FRAME_BYTE);
         Reader { frame, position: 0, budget, text_bytes_max: usize::MAX }
     }
 
-    /// Creates a reader for a client's request. Like Kafka, it rejects strings over 32,767 bytes, which older versions and internal records
-    /// cannot hold.
+    /// Creates a reader for a client's request. Like Kafka, it rejects strings over 32,767 bytes,
+    /// which older versions and internal records cannot hold.
     pub fn of_client(frame: Bytes) -> Self {
         Reader { text_bytes_max: limits::TEXT_BYTES_MAX, ..Reader::new(frame) }
     }
@@ -105,7 +109,8 @@ impl Reader {
         Err(DecodeError::BadVarint)
     }
 
-    /// Reads the length of a string, byte string or array; `None` is null. `narrow` selects the two-byte length of non-flexible strings.
+    /// Reads the length of a string, byte string or array; `None` is null. `narrow` selects the
+    /// two-byte length of non-flexible strings.
     fn length(&mut self, v: Version, narrow: bool) -> Result<Option<usize>, DecodeError> {
         let length = if v.flexible {
             i64::from(self.uvarint()?) - 1
@@ -124,9 +129,12 @@ impl Reader {
         Ok(())
     }
 
-    /// Reads a section of tagged fields. `known` receives each tag and a reader limited to that field, and ignores tags that it does not
-    /// know.
-    pub fn tagged(&mut self, known: &mut dyn FnMut(u32, &mut Reader) -> Result<(), DecodeError>) -> Result<(), DecodeError> {
+    /// Reads a section of tagged fields. `known` receives each tag and a reader limited to that
+    /// field, and ignores tags that it does not know.
+    pub fn tagged(
+        &mut self,
+        known: &mut dyn FnMut(u32, &mut Reader) -> Result<(), DecodeError>,
+    ) -> Result<(), DecodeError> {
         for _ in 0..self.uvarint()? {
             let tag = self.uvarint()?;
             let len = self.uvarint()? as usize;
@@ -139,7 +147,8 @@ impl Reader {
     }
 }
 
-/// A position in an encoded response where the sender inserts external bytes, such as a range of a segment file.
+/// A position in an encoded response where the sender inserts external bytes, such as a range of a
+/// segment file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
     /// The position in [`Writer::bytes`] at which to insert them.
@@ -157,7 +166,8 @@ pub struct Writer {
     pub bytes: Vec<u8>,
     /// The external bytes to insert, in ascending order of position.
     pub gaps: Vec<Gap>,
-    /// Whether a string exceeded [`limits::TEXT_BYTES_MAX`], which every broker rejects. A non-flexible version truncates such a string.
+    /// Whether a string exceeded [`limits::TEXT_BYTES_MAX`], which every broker rejects. A
+    /// non-flexible version truncates such a string.
     pub has_long_text: bool,
 }
 
@@ -180,10 +190,14 @@ impl Writer {
         if v.flexible {
             self.put_uvarint(length.map_or(0, |n| to_u32(n) + 1));
         } else if narrow {
-            let n = length.map_or(-1, |n| i16::try_from(n).expect("non-flexible strings are truncated to fit"));
+            let n = length.map_or(-1, |n| {
+                i16::try_from(n).expect("non-flexible strings are truncated to fit")
+            });
             self.put(&n.to_be_bytes());
         } else {
-            let n = length.map_or(-1, |n| i32::try_from(n).expect("callers keep arrays and byte strings below 2 GiB"));
+            let n = length.map_or(-1, |n| {
+                i32::try_from(n).expect("callers keep arrays and byte strings below 2 GiB")
+            });
             self.put(&n.to_be_bytes());
         }
     }
@@ -279,9 +293,14 @@ impl Nullable for String {
     }
     fn get_nullable(v: Version, input: &mut Reader) -> Result<Option<Self>, DecodeError> {
         let Some(n) = input.length(v, true)? else { return Ok(None) };
-        // As in Kafka, invalid UTF-8 becomes replacement characters. A lookup of such a name then finds nothing.
+        // As in Kafka, invalid UTF-8 becomes replacement characters. A lookup of such a name then
+        // finds nothing.
         let text = String::from_utf8_lossy(input.take(n)?).into_owned();
-        if text.len() <= input.text_bytes_max { Ok(Some(text)) } else { Err(DecodeError::BadLength) }
+        if text.len() <= input.text_bytes_max {
+            Ok(Some(text))
+        } else {
+            Err(DecodeError::BadLength)
+        }
     }
 }
 
@@ -320,7 +339,8 @@ impl<T: Wire> Nullable for Vec<T> {
     }
 }
 
-/// The record batches in a message, either in memory or as a reference to bytes that are sent separately.
+/// The record batches in a message, either in memory or as a reference to bytes that are sent
+/// separately.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Records {
     /// A null field.
@@ -366,10 +386,11 @@ impl Wire for Records {
     }
 }
 
-/// Declares message structs. A field is `field: Type => versions; tag N; null versions; default value`.
+/// Declares message structs. A field is `field: Type => versions; tag N; null versions; default
+/// value`.
 ///
-/// The `tag`, `null` and `default` parts are optional. A field with a `null` part must be an `Option`. The tags of a struct must be in
-/// ascending order.
+/// The `tag`, `null` and `default` parts are optional. A field with a `null` part must be an
+/// `Option`. The tags of a struct must be in ascending order.
 macro_rules! message {
     ($( $(#[$meta:meta])* $name:ident { $(
         $field:ident: $ty:ty => $range:expr $(; tag $tag:literal)? $(; null $null:expr)? $(; default $default:expr)?
@@ -501,7 +522,8 @@ macro_rules! message {
         }
     };
 
-    // Only tagged fields that differ from their default are written. A struct without tagged fields writes a count of zero.
+    // Only tagged fields that differ from their default are written. A struct without tagged fields
+    // writes a count of zero.
     (@put_tags $self:ident, $name:ident, $v:ident, $out:ident, $([$field:ident, $range:expr,])*) => { $out.put_uvarint(0) };
     (@put_tags $self:ident, $name:ident, $v:ident, $out:ident, $([$field:ident, $range:expr, $($tag:literal)?])*) => {
         let default = $name::default();
@@ -516,7 +538,8 @@ macro_rules! message {
 }
 pub(crate) use message;
 
-/// The value of a tagged field. It is written only if it differs from its default, so a nullable one is never null.
+/// The value of a tagged field. It is written only if it differs from its default, so a nullable
+/// one is never null.
 pub trait TaggedValue {
     /// Writes the value.
     fn put_tagged(&self, v: Version, out: &mut Writer);
@@ -567,8 +590,14 @@ fn truncate_to_fit(text: &str) -> &str {
     &text[..text.floor_char_boundary(limits::TEXT_BYTES_MAX)]
 }
 
-/// Writes an optional value. If this version does not allow null, `None` is written as the type's default.
-pub fn put_option<T: Nullable + Default>(value: &Option<T>, null_allowed: bool, v: Version, out: &mut Writer) {
+/// Writes an optional value. If this version does not allow null, `None` is written as the type's
+/// default.
+pub fn put_option<T: Nullable + Default>(
+    value: &Option<T>,
+    null_allowed: bool,
+    v: Version,
+    out: &mut Writer,
+) {
     match (value, null_allowed) {
         (_, true) => T::put_nullable(value.as_ref(), v, out),
         (Some(value), false) => value.put(v, out),
@@ -577,6 +606,10 @@ pub fn put_option<T: Nullable + Default>(value: &Option<T>, null_allowed: bool, 
 }
 
 /// Reads an optional value. Null is an error if this version does not allow it.
-pub fn get_option<T: Nullable>(null_allowed: bool, v: Version, input: &mut Reader) -> Result<Option<T>, DecodeError> {
+pub fn get_option<T: Nullable>(
+    null_allowed: bool,
+    v: Version,
+    input: &mut Reader,
+) -> Result<Option<T>, DecodeError> {
     if null_allowed { T::get_nullable(v, input) } else { T::get(v, input).map(Some) }
 }

@@ -1,4 +1,5 @@
-//! The records that consumer groups (KIP-848) store in `__consumer_offsets`, in the format of Kafka 4.3.
+//! The records that consumer groups (KIP-848) store in `__consumer_offsets`, in the format of Kafka
+//! 4.3.
 //!
 //! The first two bytes of a key are the record type.
 

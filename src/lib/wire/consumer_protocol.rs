@@ -1,9 +1,12 @@
-//! Kafka's `ConsumerProtocol`: the subscriptions and assignments that members of a classic group exchange through the coordinator.
+//! Kafka's `ConsumerProtocol`: the subscriptions and assignments that members of a classic group
+//! exchange through the coordinator.
 //!
-//! - Subscription: version (i16), topics, user data, owned partitions (since version 1), generation (since 2), rack (since 3).
+//! - Subscription: version (i16), topics, user data, owned partitions (since version 1), generation
+//!   (since 2), rack (since 3).
 //! - Assignment: version (i16), partitions, user data.
 //!
-//! Both use the non-flexible encoding. A decoder reads the fields that it knows from a newer version and ignores the rest.
+//! Both use the non-flexible encoding. A decoder reads the fields that it knows from a newer
+//! version and ignores the rest.
 
 use std::collections::BTreeSet;
 
@@ -46,13 +49,15 @@ impl Subscription {
     pub fn decode(bytes: Bytes) -> Result<Subscription, DecodeError> {
         let mut input = Reader::new(bytes);
         let version = i16::get(NON_FLEXIBLE, &mut input)?;
-        let mut read = Subscription { topics: Vec::get(NON_FLEXIBLE, &mut input)?, ..Subscription::default() };
+        let mut read =
+            Subscription { topics: Vec::get(NON_FLEXIBLE, &mut input)?, ..Subscription::default() };
         read.user_data = Bytes::get_nullable(NON_FLEXIBLE, &mut input)?;
         if version >= 1 {
             read.owned = get_partitions(&mut input)?;
         }
         if version >= 2 {
-            read.generation = Some(i32::get(NON_FLEXIBLE, &mut input)?).filter(|generation| *generation >= 0);
+            read.generation =
+                Some(i32::get(NON_FLEXIBLE, &mut input)?).filter(|generation| *generation >= 0);
         }
         if version >= 3 {
             read.rack = String::get_nullable(NON_FLEXIBLE, &mut input)?;
@@ -113,7 +118,10 @@ pub fn get_partitions(input: &mut Reader) -> Result<BTreeSet<TopicPartition>, De
         let numbers = Vec::<i32>::get(NON_FLEXIBLE, input)?;
         let Ok(topic) = TopicName::new(&topic) else { continue };
         partitions.extend(
-            numbers.into_iter().filter_map(PartitionIndex::new).map(|partition| TopicPartition { topic: topic.clone(), partition }),
+            numbers
+                .into_iter()
+                .filter_map(PartitionIndex::new)
+                .map(|partition| TopicPartition { topic: topic.clone(), partition }),
         );
     }
     Ok(partitions)
@@ -143,10 +151,14 @@ mod tests {
     #[test]
     fn decodes_java_client_encoding() {
         // What Java's ConsumerProtocol writes for version 0: topics [foo], no user data.
-        let old = Bytes::from_static(&[0, 0, 0, 0, 0, 1, 0, 3, b'f', b'o', b'o', 0xff, 0xff, 0xff, 0xff]);
+        let old =
+            Bytes::from_static(&[0, 0, 0, 0, 0, 1, 0, 3, b'f', b'o', b'o', 0xff, 0xff, 0xff, 0xff]);
         let read = Subscription::decode(old).expect("version 0");
         assert_eq!(read, Subscription { topics: vec!["foo".into()], ..Subscription::default() });
-        let assigned = Bytes::from_static(&[0, 0, 0, 0, 0, 1, 0, 3, b'f', b'o', b'o', 0, 0, 0, 1, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff]);
+        let assigned = Bytes::from_static(&[
+            0, 0, 0, 0, 0, 1, 0, 3, b'f', b'o', b'o', 0, 0, 0, 1, 0, 0, 0, 5, 0xff, 0xff, 0xff,
+            0xff,
+        ]);
         assert_eq!(decode_assignment(assigned), Ok([tp("foo", 5)].into()));
     }
 

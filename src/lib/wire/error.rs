@@ -1,4 +1,5 @@
-//! Kafka's error codes. `broker/to_wire.rs` produces them and the client interprets them. The state machines use typed errors instead.
+//! Kafka's error codes. `broker/to_wire.rs` produces them and the client interprets them. The state
+//! machines use typed errors instead.
 #![allow(missing_docs)]
 
 use std::fmt;

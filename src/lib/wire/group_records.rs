@@ -74,12 +74,17 @@ const OFFSET_VALUE: i16 = 4;
 const GROUP_VALUE: i16 = 3;
 
 impl GroupRecordKey {
-    /// Decodes a key. Returns `None` for another record type, such as those of other group protocols.
+    /// Decodes a key. Returns `None` for another record type, such as those of other group
+    /// protocols.
     pub fn decode(bytes: &Bytes) -> Result<Option<GroupRecordKey>, DecodeError> {
         let (version, mut input) = versioned(bytes, false)?;
         match version.number {
-            n if OFFSET_KEYS.contains(&n) => OffsetCommitKey::get(version, &mut input).map(GroupRecordKey::Offset).map(Some),
-            GROUP_KEY => GroupMetadataKey::get(version, &mut input).map(GroupRecordKey::Group).map(Some),
+            n if OFFSET_KEYS.contains(&n) => {
+                OffsetCommitKey::get(version, &mut input).map(GroupRecordKey::Offset).map(Some)
+            }
+            GROUP_KEY => {
+                GroupMetadataKey::get(version, &mut input).map(GroupRecordKey::Group).map(Some)
+            }
             _ => Ok(None),
         }
     }

@@ -21,7 +21,8 @@ pub struct RequestHeader {
 const NON_FLEXIBLE: Version = Version { number: 1, flexible: false };
 
 impl RequestHeader {
-    /// Reads a header. Its tagged fields are skipped if the API is known and the version is flexible.
+    /// Reads a header. Its tagged fields are skipped if the API is known and the version is
+    /// flexible.
     pub fn read(input: &mut Reader) -> Result<RequestHeader, DecodeError> {
         let key = i16::get(NON_FLEXIBLE, input)?;
         let version = i16::get(NON_FLEXIBLE, input)?;
@@ -55,7 +56,11 @@ impl Api {
     }
 
     /// Reads a response header and returns its correlation id.
-    pub fn read_response_header(self, version: i16, input: &mut Reader) -> Result<i32, DecodeError> {
+    pub fn read_response_header(
+        self,
+        version: i16,
+        input: &mut Reader,
+    ) -> Result<i32, DecodeError> {
         let correlation_id = i32::get(NON_FLEXIBLE, input)?;
         if self.has_flexible_response_header(version) {
             input.tagged(&mut |_, _| Ok(()))?;
@@ -74,7 +79,11 @@ pub fn write_response_header(api: ApiKey, version: i16, correlation_id: i32, out
 }
 
 /// [`Api::read_response_header`] for an [`ApiKey`].
-pub fn read_response_header(api: ApiKey, version: i16, input: &mut Reader) -> Result<i32, DecodeError> {
+pub fn read_response_header(
+    api: ApiKey,
+    version: i16,
+    input: &mut Reader,
+) -> Result<i32, DecodeError> {
     api.api().read_response_header(version, input)
 }
 
@@ -86,8 +95,12 @@ pub fn encode_request<R: ApiRequest>(header: &RequestHeader, request: &R) -> Wri
     out
 }
 
-/// Decodes a response frame without its length prefix. Returns the correlation id, which the caller must check, and the response.
-pub fn decode_response<R: ApiRequest>(version: i16, frame: Bytes) -> Result<(i32, R::Response), DecodeError> {
+/// Decodes a response frame without its length prefix. Returns the correlation id, which the caller
+/// must check, and the response.
+pub fn decode_response<R: ApiRequest>(
+    version: i16,
+    frame: Bytes,
+) -> Result<(i32, R::Response), DecodeError> {
     let mut input = Reader::new(frame);
     let correlation_id = R::API.read_response_header(version, &mut input)?;
     let response = R::Response::get(R::API.version(version), &mut input)?;

@@ -1,4 +1,5 @@
-//! *Internal.* Encodes and decodes the Kafka protocol: messages of every version, record batches and the records of internal topics. It does no I/O.
+//! *Internal.* Encodes and decodes the Kafka protocol: messages of every version, record batches
+//! and the records of internal topics. It does no I/O.
 
 pub mod api;
 pub mod codec;

@@ -99,6 +99,10 @@ impl<T: Sample> Sample for Vec<T> {
 }
 
 /// Returns a random value, which may be `None` if this version allows null.
-pub fn sample_option<T: Sample + Nullable>(null_allowed: bool, v: Version, dice: &mut Dice) -> Option<T> {
+pub fn sample_option<T: Sample + Nullable>(
+    null_allowed: bool,
+    v: Version,
+    dice: &mut Dice,
+) -> Option<T> {
     (!null_allowed || dice.below(3) != 0).then(|| T::sample(v, dice))
 }

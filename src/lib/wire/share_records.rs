@@ -1,4 +1,5 @@
-//! The share group records of `__consumer_offsets`. Types 10, 11 and 14 have Kafka's layout; share-partition state is klog's own.
+//! The share group records of `__consumer_offsets`. Types 10, 11 and 14 have Kafka's layout;
+//! share-partition state is klog's own.
 
 use bytes::Bytes;
 

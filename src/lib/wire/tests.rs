@@ -1,4 +1,5 @@
-//! Tests every message in every version against the `kafka-protocol` crate (the oracle), and with corrupt input.
+//! Tests every message in every version against the `kafka-protocol` crate (the oracle), and with
+//! corrupt input.
 
 use std::fmt::Debug;
 
@@ -65,7 +66,8 @@ impl Compared {
             self.compared += 1;
             for seed in 0..SAMPLES_PER_VERSION {
                 if let Err(problem) = compare::<Ours, Theirs>(api.version(number), seed) {
-                    self.wrong.push(format!("{} {side} v{number}, seed {seed}: {problem}", api.name()));
+                    self.wrong
+                        .push(format!("{} {side} v{number}, seed {seed}: {problem}", api.name()));
                     break;
                 }
             }
@@ -73,7 +75,8 @@ impl Compared {
     }
 }
 
-/// Encodes a sample, passes it through the oracle's decoder and encoder, and checks that the bytes and the decoded struct are unchanged.
+/// Encodes a sample, passes it through the oracle's decoder and encoder, and checks that the bytes
+/// and the decoded struct are unchanged.
 fn compare<Ours, Theirs>(v: Version, seed: u64) -> Result<(), String>
 where
     Ours: Wire + Sample + PartialEq + Debug,
@@ -82,16 +85,23 @@ where
     let ours = Ours::sample(v, &mut Dice::new(seed));
     let our_bytes = encode(&ours, v);
     let mut left = our_bytes.clone();
-    let theirs = Theirs::decode(&mut left, v.number).map_err(|error| format!("they cannot read {ours:?}: {error}"))?;
+    let theirs = Theirs::decode(&mut left, v.number)
+        .map_err(|error| format!("they cannot read {ours:?}: {error}"))?;
     if !left.is_empty() {
         return Err(format!("they leave {} bytes of {ours:?}", left.len()));
     }
     let mut their_bytes = BytesMut::new();
-    theirs.encode(&mut their_bytes, v.number).map_err(|error| format!("they cannot write {theirs:?}: {error}"))?;
+    theirs
+        .encode(&mut their_bytes, v.number)
+        .map_err(|error| format!("they cannot write {theirs:?}: {error}"))?;
     if their_bytes != our_bytes {
-        return Err(format!("the bytes differ:\n  {ours:?}\n  {theirs:?}\n  {our_bytes:02x?}\n  {:02x?}", &their_bytes[..]));
+        return Err(format!(
+            "the bytes differ:\n  {ours:?}\n  {theirs:?}\n  {our_bytes:02x?}\n  {:02x?}",
+            &their_bytes[..]
+        ));
     }
-    let again = decode::<Ours>(v, their_bytes.freeze()).map_err(|error| format!("we cannot read {theirs:?}: {error}"))?;
+    let again = decode::<Ours>(v, their_bytes.freeze())
+        .map_err(|error| format!("we cannot read {theirs:?}: {error}"))?;
     if again != ours { Err(format!("we read {again:?} for {ours:?}")) } else { Ok(()) }
 }
 
@@ -99,8 +109,17 @@ where
 fn every_message_round_trips_through_the_oracle() {
     let mut compared = Compared::default();
     api::compare_with_oracle(&mut compared);
-    assert!(compared.wrong.is_empty(), "{} messages:\n{}", compared.wrong.len(), compared.wrong.join("\n"));
-    let unknown: Vec<String> = compared.unknown.iter().map(|(api, side, number)| format!("{} {side} v{number}", api.name())).collect();
+    assert!(
+        compared.wrong.is_empty(),
+        "{} messages:\n{}",
+        compared.wrong.len(),
+        compared.wrong.join("\n")
+    );
+    let unknown: Vec<String> = compared
+        .unknown
+        .iter()
+        .map(|(api, side, number)| format!("{} {side} v{number}", api.name()))
+        .collect();
     assert_eq!(unknown, NOT_IN_THE_ORACLE);
     assert_eq!(compared.compared, 497, "messages times versions");
 }
@@ -114,14 +133,26 @@ pub(super) struct Sampled<'a> {
 
 pub(super) type EachSample<'a> = dyn FnMut(&Sampled<'_>) + 'a;
 
-pub(super) fn samples<T: Wire + Sample + PartialEq + Debug>(api: Api, side: &'static str, dice: &mut Dice, each: &mut EachSample<'_>) {
+pub(super) fn samples<T: Wire + Sample + PartialEq + Debug>(
+    api: Api,
+    side: &'static str,
+    dice: &mut Dice,
+    each: &mut EachSample<'_>,
+) {
     let (first, last) = api.versions();
     for number in first..=last {
         let version = api.version(number);
         let message = T::sample(version, dice);
         let bytes = encode(&message, version);
-        assert_eq!(decode::<T>(version, bytes.clone()).as_ref(), Ok(&message), "{} {side} v{number}", api.name());
-        let again = |bytes: Bytes| decode::<T>(version, bytes).map(|message| encode(&message, version).len());
+        assert_eq!(
+            decode::<T>(version, bytes.clone()).as_ref(),
+            Ok(&message),
+            "{} {side} v{number}",
+            api.name()
+        );
+        let again = |bytes: Bytes| {
+            decode::<T>(version, bytes).map(|message| encode(&message, version).len())
+        };
         each(&Sampled { name: format!("{} {side} v{number}", api.name()), bytes, decode: &again });
     }
 }
@@ -175,7 +206,10 @@ fn unknown_tagged_fields_are_skipped() {
 #[test]
 fn long_error_message_is_truncated_in_every_version() {
     use super::api::k33_alter_configs::ResponseResource;
-    let response = ResponseResource { error_message: Some("é".repeat(20_000)), ..ResponseResource::default() };
+    let response = ResponseResource {
+        error_message: Some("é".repeat(20_000)),
+        ..ResponseResource::default()
+    };
     for number in [0, 2] {
         let v = Api::AlterConfigs.version(number);
         let read: ResponseResource = decode(v, encode(&response, v)).expect("is whole");

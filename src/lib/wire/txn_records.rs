@@ -1,4 +1,5 @@
-//! The records of `__transaction_state`, in Kafka's format. Each key and value is a two-byte version followed by the message.
+//! The records of `__transaction_state`, in Kafka's format. Each key and value is a two-byte
+//! version followed by the message.
 
 #![allow(missing_docs)]
 

@@ -8,7 +8,8 @@ use klog::config::{BrokerConfig, Key, Rule, Scope, Settings, keys};
 use klog::registry::RegistryProperty;
 
 /// The text above this line is edited in the page itself.
-const MARKER: &str = "<!-- Generated from here on. To update: UPDATE_EXPECT=1 cargo test --test it cli_pages -->\n";
+const MARKER: &str =
+    "<!-- Generated from here on. To update: UPDATE_EXPECT=1 cargo test --test it cli_pages -->\n";
 
 #[test]
 fn config_reference_is_up_to_date() {
@@ -19,7 +20,11 @@ fn config_reference_is_up_to_date() {
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(&path, expected).unwrap();
     } else {
-        assert!(page == expected, "{} is stale: UPDATE_EXPECT=1 cargo test --test it cli_pages", path.display());
+        assert!(
+            page == expected,
+            "{} is stale: UPDATE_EXPECT=1 cargo test --test it cli_pages",
+            path.display()
+        );
     }
 }
 
@@ -34,9 +39,18 @@ fn tables() -> String {
         text.extend(keys(scope).map(key_row));
     }
     text.push_str(&heading("Client properties", &["Property", "Values"]));
-    text.extend(PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])));
-    text.extend(CONNECT_PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])));
-    text.extend(RegistryProperty::all().map(|property| row(&[code(&property.key), escape(property.expects)])));
+    text.extend(
+        PROPERTIES.iter().map(|property| row(&[code(property.key), escape(property.expects)])),
+    );
+    text.extend(
+        CONNECT_PROPERTIES
+            .iter()
+            .map(|property| row(&[code(property.key), escape(property.expects)])),
+    );
+    text.extend(
+        RegistryProperty::all()
+            .map(|property| row(&[code(&property.key), escape(property.expects)])),
+    );
     text
 }
 
@@ -74,7 +88,9 @@ fn valid_values(key: &Key) -> String {
     match key.rule {
         Rule::Any | Rule::Throttled | Rule::AddressCounts => kind,
         Rule::AtLeast(min) => format!("{kind}, at least {min}"),
-        Rule::Between(from, to) | Rule::Level { from, to, or: None } => format!("{kind}, {from} to {to}"),
+        Rule::Between(from, to) | Rule::Level { from, to, or: None } => {
+            format!("{kind}, {from} to {to}")
+        }
         Rule::Level { from, to, or: Some(other) } => format!("{kind}, {from} to {to}, or {other}"),
         Rule::NotZero => format!("{kind}, not 0"),
         Rule::Fraction => format!("{kind}, 0 to 1"),

@@ -1,4 +1,5 @@
-//! A client's request that is delayed or retried does not act on state that has replaced the one it was made for.
+//! A client's request that is delayed or retried does not act on state that has replaced the one it
+//! was made for.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,12 @@ use crate::txn_offsets::{ID, TOPIC, init, produce};
 /// Polls until the consumer gets an event for which `is_awaited` holds.
 async fn poll_until(consumer: &mut Consumer, is_awaited: fn(&Event) -> bool) {
     let started = Instant::now();
-    while !consumer.poll(Duration::from_millis(50)).await.unwrap().is_some_and(|event| is_awaited(&event)) {
+    while !consumer
+        .poll(Duration::from_millis(50))
+        .await
+        .unwrap()
+        .is_some_and(|event| is_awaited(&event))
+    {
         assert!(started.elapsed() < TEST_TIMEOUT, "no such event in time");
     }
 }
@@ -27,10 +33,18 @@ fn is_assignment(event: &Event) -> bool {
 
 #[tokio::test]
 async fn commit_of_an_evicted_member_is_not_sent_after_it_rejoins() {
-    let heartbeats = ["--set", "group.consumer.min.heartbeat.interval.ms=100", "--set", "group.consumer.heartbeat.interval.ms=100"];
+    let heartbeats = [
+        "--set",
+        "group.consumer.min.heartbeat.interval.ms=100",
+        "--set",
+        "group.consumer.heartbeat.interval.ms=100",
+    ];
     let node = Node::start_with(&heartbeats);
     ok(&node, &["produce", "t"], lines(1..=1_000).as_bytes());
-    let tp = TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex::new(0).unwrap() };
+    let tp = TopicPartition {
+        topic: TopicName::new("t").unwrap(),
+        partition: PartitionIndex::new(0).unwrap(),
+    };
     let at = |offset| [(tp.clone(), CommittedOffset::at(Offset::new(offset).unwrap()))];
     for protocol in ["classic", "consumer"] {
         let mut config = ClientConfig::new(node.address());
@@ -65,12 +79,17 @@ fn retried_trim_spares_a_recreated_topic() {
     });
     let output = klog(&proxy.node, &["topic", "trim", "t", "-o", "end", "-y"], b"");
     check(&proxy.node, &["consume", "t", "-e"], "new\n");
-    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains("recreated"), "{output:?}");
+    assert!(
+        output.status.code() == Some(1)
+            && String::from_utf8_lossy(&output.stderr).contains("recreated"),
+        "{output:?}"
+    );
 }
 
 #[test]
 fn retried_abort_of_a_hanging_transaction_spares_the_next_one() {
-    let proxy = ProxiedNode::with_arguments(&["--set", "transaction.partition.verification.enable=false"]);
+    let proxy =
+        ProxiedNode::with_arguments(&["--set", "transaction.partition.verification.enable=false"]);
     ok(&proxy.node, &["topic", "create", TOPIC], b"");
     let mut conn = RawConnection::connect(proxy.node.address()).unwrap();
     let find = FindCoordinatorRequest { key: ID.into(), key_type: 1, ..Default::default() };

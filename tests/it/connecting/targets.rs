@@ -13,7 +13,13 @@ fn a_current_profile_is_named_if_it_hides_a_local_cluster() {
     sandbox.run(&format!("profile set prod -b {}", prod.address())).assert_success();
     sandbox.run("profile use prod").assert_success();
     let up = sandbox.cluster("up -d -n 1 --port auto -q").assert_success();
-    assert!(up.stderr.contains(&format!("client commands go to {} (the profile 'prod'), not to cluster 'dev'", prod.address())), "{up:?}");
+    assert!(
+        up.stderr.contains(&format!(
+            "client commands go to {} (the profile 'prod'), not to cluster 'dev'",
+            prod.address()
+        )),
+        "{up:?}"
+    );
     for words in ["topic create demo", "topic delete demo -y"] {
         let stderr = sandbox.run(words).assert_success().stderr;
         assert_eq!(stderr.matches("current profile 'prod'").count(), 1, "{words}: {stderr}");
@@ -22,7 +28,12 @@ fn a_current_profile_is_named_if_it_hides_a_local_cluster() {
         assert!(!sandbox.run(words).assert_success().stderr.contains("profile"), "{words}");
     }
     for (brokers, is_ignored) in [("", true), (prod.address(), true), (up.stdout.trim(), false)] {
-        let output = sandbox.command(&["topic", "list", "-q"]).env("KLOG_CLUSTER", "dev").env("KLOG_BROKERS", brokers).output().unwrap();
+        let output = sandbox
+            .command(&["topic", "list", "-q"])
+            .env("KLOG_CLUSTER", "dev")
+            .env("KLOG_BROKERS", brokers)
+            .output()
+            .unwrap();
         let stderr = CommandOutput::from_output(&output).assert_success().stderr;
         assert_eq!(stderr.contains("ignoring KLOG_CLUSTER=dev"), is_ignored, "{brokers}: {stderr}");
     }
@@ -37,19 +48,31 @@ fn the_launcher_ignores_an_advertised_address_of_another_broker() {
     fs::write(sandbox.path("seed.txt"), "private\n").unwrap();
     fs::write(sandbox.path("a.avsc"), "\"int\"").unwrap();
     let yaml = format!(
-        "settings: {{advertised.listeners: 'PLAINTEXT://{}'}}\nseeds: [{{topic: t, file: seed.txt}}]\nschemas: [{{subject: a, file: a.avsc}}]",
+        "settings: {{advertised.listeners: 'PLAINTEXT://{}'}}\n\
+         seeds: [{{topic: t, file: seed.txt}}]\n\
+         schemas: [{{subject: a, file: a.avsc}}]",
         other.address()
     );
     let own = up_from(&sandbox, &yaml).assert_success().stdout;
-    assert_eq!(sandbox.run(&format!("topic list --names --no-headers -b {}", other.address())).assert_success().stdout, "");
-    let consumed = sandbox.run(&format!("consume t -e --address-map {}={}", other.address(), own.trim())).assert_success();
+    assert_eq!(
+        sandbox
+            .run(&format!("topic list --names --no-headers -b {}", other.address()))
+            .assert_success()
+            .stdout,
+        ""
+    );
+    let consumed = sandbox
+        .run(&format!("consume t -e --address-map {}={}", other.address(), own.trim()))
+        .assert_success();
     assert_eq!(consumed.stdout, "private\n");
 }
 
 #[test]
 fn up_prints_every_address_that_it_binds() {
     let sandbox = Sandbox::new();
-    let up = sandbox.cluster("up -d -n 1 --port auto --expose 127.0.0.1 --with registry --json").assert_success();
+    let up = sandbox
+        .cluster("up -d -n 1 --port auto --expose 127.0.0.1 --with registry --json")
+        .assert_success();
     let started = up.json();
     let text = |value: &serde_json::Value| value.as_str().unwrap().replace("http://", "");
     for expected in [
@@ -59,10 +82,17 @@ fn up_prints_every_address_that_it_binds() {
     ] {
         assert!(up.stderr.contains(&expected), "{expected}: {}", up.stderr);
     }
-    let listeners =
-        "--set listeners=PLAINTEXT://:1,MORE://127.0.0.1:0 --set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,MORE:PLAINTEXT";
-    let stderr = sandbox.cluster(&format!("up more -d -n 1 --port auto {listeners}")).assert_success().stderr;
-    assert!(stderr.contains("127.0.0.1:0 (MORE)") && stderr.contains("client commands go to cluster 'dev'"), "{stderr}");
+    let listeners = "--set listeners=PLAINTEXT://:1,MORE://127.0.0.1:0 --set \
+         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,MORE:PLAINTEXT";
+    let stderr = sandbox
+        .cluster(&format!("up more -d -n 1 --port auto {listeners}"))
+        .assert_success()
+        .stderr;
+    assert!(
+        stderr.contains("127.0.0.1:0 (MORE)")
+            && stderr.contains("client commands go to cluster 'dev'"),
+        "{stderr}"
+    );
 }
 
 #[test]
@@ -70,6 +100,10 @@ fn schema_commands_name_the_local_cluster() {
     let sandbox = Sandbox::new();
     sandbox.cluster("up -d -n 1 --port auto --with registry").assert_success();
     for words in ["schema list", "topic list"] {
-        assert_eq!(sandbox.run(words).assert_success().stderr.matches("local cluster 'dev'").count(), 1, "{words}");
+        assert_eq!(
+            sandbox.run(words).assert_success().stderr.matches("local cluster 'dev'").count(),
+            1,
+            "{words}"
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! Damage to one replica's files is detected and repaired from the others, without an operator and without losing a record.
+//! Damage to one replica's files is detected and repaired from the others, without an operator and
+//! without losing a record.
 
 #[path = "../../../src/lib/log/tests/harm.rs"]
 mod harm;
@@ -27,8 +28,10 @@ struct Cluster {
 impl Cluster {
     fn new() -> Cluster {
         let sandbox = Sandbox::new();
-        let settings = "--set broker.session.timeout.ms=20000 --set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \
-                        --set log.segment.bytes=1048576 --set log.cleaner.backoff.ms=100 --set log.retention.check.interval.ms=100";
+        let settings = "--set broker.session.timeout.ms=20000 --set \
+             offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 --set \
+             log.segment.bytes=1048576 --set log.cleaner.backoff.ms=100 --set \
+             log.retention.check.interval.ms=100";
         sandbox.cluster(&format!("up -d --port auto {settings}")).assert_success();
         sandbox.run("topic create t --assign 1:2:3 -c min.insync.replicas=2").assert_success();
         let mut cluster = Cluster { sandbox, expected: Vec::new() };
@@ -41,10 +44,16 @@ impl Cluster {
     fn fill(&self, topic: &str) {
         let lines: String = (0..400).map(|n| format!("{}:{n:09000}\n", n % 150)).collect();
         fs::write(self.sandbox.path("lines"), lines).unwrap();
-        self.sandbox.run(&format!("produce {topic} -K: -X batch.size=16384 -l {}", self.sandbox.path("lines").display())).assert_success();
+        self.sandbox
+            .run(&format!(
+                "produce {topic} -K: -X batch.size=16384 -l {}",
+                self.sandbox.path("lines").display()
+            ))
+            .assert_success();
     }
 
-    /// Adds topic `x` with a committed, an aborted and a committed transaction, and group `g` with a committed offset.
+    /// Adds topic `x` with a committed, an aborted and a committed transaction, and group `g` with
+    /// a committed offset.
     fn with_internal_topics(mut self) -> Cluster {
         self.sandbox.run("topic create x --assign 1:2:3").assert_success();
         let producer = BlockingProducer::connect(&self.sandbox.brokers(), Some("id"), &[]);
@@ -52,8 +61,12 @@ impl Cluster {
             producer.begin_with("x", "k", value);
             if value == "b" { producer.abort() } else { producer.commit() }
         }
-        until("the last marker is written", TEST_TIMEOUT, || (self.sandbox.run("consume x -e").stdout == "a\nc\n").then_some(()));
-        (20..23).for_each(|to| _ = self.sandbox.run(&format!("group reset g -t t --to {to} -y")).assert_success());
+        until("the last marker is written", TEST_TIMEOUT, || {
+            (self.sandbox.run("consume x -e").stdout == "a\nc\n").then_some(())
+        });
+        (20..23).for_each(|to| {
+            _ = self.sandbox.run(&format!("group reset g -t t --to {to} -y")).assert_success()
+        });
         self.remember("consume x -e");
         self.remember("group describe g");
         self
@@ -68,11 +81,21 @@ impl Cluster {
     }
 
     fn segment(&self, node: i32, nth: usize) -> PathBuf {
-        harm::files_in(&self.data(node).join("t-0")).into_iter().filter(|file| file.extension() == Some("log".as_ref())).nth(nth).unwrap()
+        harm::files_in(&self.data(node).join("t-0"))
+            .into_iter()
+            .filter(|file| file.extension() == Some("log".as_ref()))
+            .nth(nth)
+            .unwrap()
     }
 
     fn leader_of(&self, topic: &str) -> Option<i32> {
-        self.sandbox.run(&format!("topic describe {topic} --no-headers")).stdout.split_whitespace().nth(2)?.parse().ok()
+        self.sandbox
+            .run(&format!("topic describe {topic} --no-headers"))
+            .stdout
+            .split_whitespace()
+            .nth(2)?
+            .parse()
+            .ok()
     }
 
     fn verifies(&self, path: &Path) -> bool {
@@ -88,17 +111,22 @@ impl Cluster {
         self.recovers(&self.data(node), what);
     }
 
-    /// Waits until `path` is intact and the preferred replicas lead. Until then, no command may succeed with a different output.
+    /// Waits until `path` is intact and the preferred replicas lead. Until then, no command may
+    /// succeed with a different output.
     fn recovers(&self, path: &Path, what: &str) {
         until(what, TEST_TIMEOUT, || {
             let is_repaired = self.verifies(path) && self.sandbox.status()["under_replicated"] == 0;
             self.sandbox.cluster("elect");
             let mut serves = self.leader_of("t") == Some(1);
             for (words, expected) in &self.expected {
-                let output = self.sandbox.command(&words.split(' ').collect::<Vec<_>>()).output().unwrap();
+                let output =
+                    self.sandbox.command(&words.split(' ').collect::<Vec<_>>()).output().unwrap();
                 let is_same = output.stdout == expected.as_bytes();
                 // A group is also described while the end offset of its partition is unknown.
-                assert!(is_same || !output.status.success() || words.starts_with("group"), "{what}: '{words}' has a different output");
+                assert!(
+                    is_same || !output.status.success() || words.starts_with("group"),
+                    "{what}: '{words}' has a different output"
+                );
                 serves &= is_same;
             }
             (is_repaired && serves).then_some(())
@@ -109,11 +137,16 @@ impl Cluster {
     fn last_records(&self, node: i32, partition: &str) -> Option<LastRecords> {
         use std::ops::ControlFlow::Continue;
         let mut last = std::collections::BTreeMap::new();
-        for segment in &klog::inspect::partitions(&self.data(node).join(partition)).ok()?.first()?.segments {
+        for segment in
+            &klog::inspect::partitions(&self.data(node).join(partition)).ok()?.first()?.segments
+        {
             let scanned = klog::inspect::scan(&segment.path, |piece| {
                 if let klog::inspect::Piece::Batch(batch) = piece {
                     let read = batch.records(|offset, _, record| {
-                        last.insert(record.key.unwrap().to_vec(), (offset, record.value.map(<[u8]>::to_vec)));
+                        last.insert(
+                            record.key.unwrap().to_vec(),
+                            (offset, record.value.map(<[u8]>::to_vec)),
+                        );
                         Continue(())
                     });
                     read.unwrap();
@@ -139,9 +172,13 @@ fn replace_in(path: &Path, old: &str, new: &str) {
 #[test]
 fn damaged_segments_and_a_wrong_log_start_lose_no_record() {
     let cluster = Cluster::new();
-    cluster.survives(1, "oldest segment removed", || fs::remove_file(cluster.segment(1, 0)).unwrap());
-    cluster.survives(1, "log start raised", || replace_in(&cluster.data(1).join("log-start-offset-checkpoint"), "t 0 10\n", "t 0 90\n"));
-    cluster.survives(1, "middle segment removed", || fs::remove_file(cluster.segment(1, 1)).unwrap());
+    cluster
+        .survives(1, "oldest segment removed", || fs::remove_file(cluster.segment(1, 0)).unwrap());
+    cluster.survives(1, "log start raised", || {
+        replace_in(&cluster.data(1).join("log-start-offset-checkpoint"), "t 0 10\n", "t 0 90\n")
+    });
+    cluster
+        .survives(1, "middle segment removed", || fs::remove_file(cluster.segment(1, 1)).unwrap());
     cluster.survives(1, "middle segment emptied", || fs::write(cluster.segment(1, 1), "").unwrap());
     cluster.survives(1, "byte changed", || write_at(&cluster.segment(1, 1), 500_000, b"X"));
     cluster.sandbox.cluster("stop 1").assert_success();
@@ -153,7 +190,9 @@ fn damaged_commits_and_transaction_indexes_are_repaired() {
     let cluster = Cluster::new().with_internal_topics();
     let coordinator = cluster.leader_of("__consumer_offsets").unwrap();
     let offsets = cluster.data(coordinator).join("__consumer_offsets-0/00000000000000000000.log");
-    cluster.survives(coordinator, "byte changed in the last commit", || write_at(&offsets, offsets.metadata().unwrap().len() - 20, b"?"));
+    cluster.survives(coordinator, "byte changed in the last commit", || {
+        write_at(&offsets, offsets.metadata().unwrap().len() - 20, b"?")
+    });
     let index = cluster.data(1).join("x-0/00000000000000000000.txnindex");
     cluster.survives(1, "transaction index removed", || fs::remove_file(&index).unwrap());
     cluster.survives(1, "first offset zeroed", || write_at(&index, 10, &[0; 8]));
@@ -163,7 +202,9 @@ fn damaged_commits_and_transaction_indexes_are_repaired() {
 fn all_replicas_damaged_in_different_places_repair_each_other() {
     let cluster = Cluster::new();
     cluster.sandbox.cluster("down").assert_success();
-    (1..=3).for_each(|node| _ = cluster.sandbox.cluster(&format!("corrupt {node} t -o {}", 20 * node)).assert_success());
+    (1..=3).for_each(|node| {
+        _ = cluster.sandbox.cluster(&format!("corrupt {node} t -o {}", 20 * node)).assert_success()
+    });
     cluster.sandbox.cluster("up -d").assert_success();
     (1..=3).for_each(|node| cluster.recovers(&cluster.data(node), "each has what the others lack"));
 }
@@ -172,9 +213,19 @@ fn all_replicas_damaged_in_different_places_repair_each_other() {
 fn damage_under_a_running_leader_is_repaired() {
     let mut cluster = Cluster::new();
     cluster.sandbox.cluster("corrupt 1 nothing").assert_failure(1, &["no matching records"]);
-    assert_eq!(cluster.sandbox.cluster("corrupt 1 t -o 200 --json").assert_success().json()["offset"], 200);
+    assert_eq!(
+        cluster.sandbox.cluster("corrupt 1 t -o 200 --json").assert_success().json()["offset"],
+        200
+    );
     cluster.recovers(&cluster.data(1), "byte changed");
-    assert!(cluster.sandbox.cluster("logs 1").assert_success().stdout.contains("offsets 200 to 200 are affected"));
+    assert!(
+        cluster
+            .sandbox
+            .cluster("logs 1")
+            .assert_success()
+            .stdout
+            .contains("offsets 200 to 200 are affected")
+    );
     assert_eq!(harm::files_in(&cluster.data(1).join("t-0/quarantine")).len(), 1);
 
     // Small appends go through a mapping, where a truncated file raises SIGBUS.
@@ -191,38 +242,59 @@ fn damage_under_a_running_leader_is_repaired() {
     let second = cluster.segment(1, 1);
     fs::remove_file(cluster.segment(1, 0)).unwrap();
     cluster.sandbox.run("topic config set t retention.ms=1").assert_success();
-    until("retention passes the removed segment", TEST_TIMEOUT, || (!second.exists()).then_some(()));
+    until("retention passes the removed segment", TEST_TIMEOUT, || {
+        (!second.exists()).then_some(())
+    });
 }
 
-/// `KLOG_DAMAGE_SEEDS` sets how many seeds run. The log's own property test covers many more without a cluster.
+/// `KLOG_DAMAGE_SEEDS` sets how many seeds run. The log's own property test covers many more
+/// without a cluster.
 #[test]
 fn any_damage_to_any_file_of_one_replica_loses_no_record() {
-    const PARTITIONS: [&str; 5] = ["t-0", "c-0", "x-0", "__consumer_offsets-0", "__transaction_state-0"];
+    const PARTITIONS: [&str; 5] =
+        ["t-0", "c-0", "x-0", "__consumer_offsets-0", "__transaction_state-0"];
     let cluster = Cluster::new().with_internal_topics();
     cluster.sandbox.run("topic create c --assign 1:2:3 -c cleanup.policy=compact").assert_success();
     cluster.fill("c");
-    let expected = PARTITIONS.map(|partition| until("the replica is read", TEST_TIMEOUT, || cluster.last_records(2, partition)));
+    let expected = PARTITIONS.map(|partition| {
+        until("the replica is read", TEST_TIMEOUT, || cluster.last_records(2, partition))
+    });
     for seed in 0..std::env::var("KLOG_DAMAGE_SEEDS").map_or(14, |count| count.parse().unwrap()) {
         let mut rng = fastrand::Rng::with_seed(seed as u64);
         cluster.sandbox.cluster("stop 1").assert_success();
-        let mut files = harm::files_in(&cluster.data(1).join([&PARTITIONS[..], &["", "klog-quorum"]].concat()[seed % 7]));
+        let mut files = harm::files_in(
+            &cluster.data(1).join([&PARTITIONS[..], &["", "klog-quorum"]].concat()[seed % 7]),
+        );
         files.retain(|file| seed % 14 >= 5 || file.extension() == Some("log".as_ref()));
         let file = rng.choice(files).unwrap();
         let original = fs::read(&file).unwrap();
         let what = format!("seed {seed}: {}", harm::harm(&file, &mut rng));
         let started = cluster.sandbox.command(&["cluster", "start", "1"]).output().unwrap();
-        let is_newer = || cluster.sandbox.run(&format!("log verify {}", cluster.data(1).display())).stderr.contains("newer version");
+        let is_newer = || {
+            cluster
+                .sandbox
+                .run(&format!("log verify {}", cluster.data(1).display()))
+                .stderr
+                .contains("newer version")
+        };
         if !started.status.success() || is_newer() {
             // A node guesses neither its identity nor a format.
             assert!(
-                file.ends_with("meta.properties") || format!("{started:?}").contains("newer version") || is_newer(),
+                file.ends_with("meta.properties")
+                    || format!("{started:?}").contains("newer version")
+                    || is_newer(),
                 "{what}: {started:?}"
             );
             fs::write(&file, original).unwrap();
             cluster.sandbox.cluster("up -d").assert_success();
         }
         cluster.recovers(&cluster.data(1), &what);
-        let has_all = |node| PARTITIONS.iter().zip(&expected).all(|(name, it)| cluster.last_records(node, name).as_ref() == Some(it));
+        let has_all = |node| {
+            PARTITIONS
+                .iter()
+                .zip(&expected)
+                .all(|(name, it)| cluster.last_records(node, name).as_ref() == Some(it))
+        };
         until(&what, TEST_TIMEOUT, || (1..=3).all(has_all).then_some(()));
     }
 }
@@ -235,10 +307,14 @@ fn status_shows_damage_until_the_good_copy_is_back() {
     sandbox.run(&format!("produce t -l {}", sandbox.path("line").display())).assert_success();
     sandbox.cluster("stop 2").assert_success();
     sandbox.cluster("corrupt 1 t").assert_success();
-    until("it is shown", TEST_TIMEOUT, || sandbox.cluster("status").stderr.contains("node 1 has damaged records in t-0").then_some(()));
+    until("it is shown", TEST_TIMEOUT, || {
+        sandbox.cluster("status").stderr.contains("node 1 has damaged records in t-0").then_some(())
+    });
     assert_eq!(sandbox.status()["nodes"][0]["damaged"][0], "t-0");
     sandbox.cluster("start 2").assert_success();
-    until("it is repaired", TEST_TIMEOUT, || sandbox.status()["nodes"][0]["damaged"][0].is_null().then_some(()));
+    until("it is repaired", TEST_TIMEOUT, || {
+        sandbox.status()["nodes"][0]["damaged"][0].is_null().then_some(())
+    });
     assert_eq!(sandbox.run("consume t -e").assert_success().stdout, "a\n");
 }
 
@@ -252,14 +328,20 @@ async fn a_node_is_not_ready_while_it_waits_for_a_good_copy() {
     let http = nodes.server(1).http_address().unwrap().to_string();
     fs::write(sandbox.path("line"), "a").unwrap();
     sandbox.run(&format!("topic create t --assign 1:2 -b {address}")).assert_success();
-    sandbox.run(&format!("produce t -b {address} -l {}", sandbox.path("line").display())).assert_success();
+    sandbox
+        .run(&format!("produce t -b {address} -l {}", sandbox.path("line").display()))
+        .assert_success();
     nodes.stop(2).await;
     // Nothing reads the partition, so only the scrub can find this.
     write_at(&nodes.data(1).join("t-0/00000000000000000000.log"), 30, b"???");
-    until("it is not ready", TEST_TIMEOUT, || get(&http, "/readyz").1.contains("repairing a damaged replica").then_some(()));
+    until("it is not ready", TEST_TIMEOUT, || {
+        get(&http, "/readyz").1.contains("repairing a damaged replica").then_some(())
+    });
     assert!(get(&http, "/metrics").1.contains("klog_log_damaged_partitions 1\n"));
     nodes.open(2).await;
-    until("it is repaired", TEST_TIMEOUT, || get(&http, "/metrics").1.contains("klog_log_repaired_files_total 1\n").then_some(()));
+    until("it is repaired", TEST_TIMEOUT, || {
+        get(&http, "/metrics").1.contains("klog_log_repaired_files_total 1\n").then_some(())
+    });
     until("it is ready", TEST_TIMEOUT, || (get(&http, "/readyz").0 == 200).then_some(()));
     nodes.stop_all().await;
 }
@@ -268,7 +350,9 @@ async fn a_node_is_not_ready_while_it_waits_for_a_good_copy() {
 fn single_node() -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
     let mut node = Node::open(data.path(), &["--set", "log.segment.bytes=1048576"]);
-    (0..9).for_each(|key| drop(ok(&node, &["produce", "t", "-k", &key.to_string()], &[b'x'; 300_000])));
+    (0..9).for_each(|key| {
+        drop(ok(&node, &["produce", "t", "-k", &key.to_string()], &[b'x'; 300_000]))
+    });
     node.stop();
     data
 }
@@ -281,9 +365,16 @@ fn without_a_good_copy_the_rest_is_served_until_the_loss_is_accepted() {
         let name = format!("{base:020}.log");
         fs::remove_file(dir.join(&name)).unwrap();
         let mut node = Node::open(data.path(), &["--http", "127.0.0.1:0"]);
-        node.wait_for_log(&format!("{name}: the file is missing; offsets {base} to {} are affected", base + 2));
+        node.wait_for_log(&format!(
+            "{name}: the file is missing; offsets {base} to {} are affected",
+            base + 2
+        ));
         node.wait_for_log(&format!("accept the loss with: klog log repair {}", dir.display()));
-        assert!(get(&http_address(&node), "/metrics").1.contains("klog_log_unrepairable_partitions 1\n"));
+        assert!(
+            get(&http_address(&node), "/metrics")
+                .1
+                .contains("klog_log_unrepairable_partitions 1\n")
+        );
         assert_eq!(get(&http_address(&node), "/readyz").0, 200);
         assert!(!klog(&node, &["consume", "t", "-e"], b"").status.success());
         check(&node, &["consume", "t", "-o", intact, "-c", "1", "-f", "%k"], intact);
@@ -301,7 +392,8 @@ fn without_a_good_copy_the_rest_is_served_until_the_loss_is_accepted() {
 fn a_file_from_a_newer_version_is_reported_and_left_alone() {
     let data = single_node();
     let sandbox = Sandbox::new();
-    let manifest = format!("klog-manifest 9\ncrc32c {}\n", crc_fast::crc32_iscsi(b"klog-manifest 9\n"));
+    let manifest =
+        format!("klog-manifest 9\ncrc32c {}\n", crc_fast::crc32_iscsi(b"klog-manifest 9\n"));
     for (name, newer) in [
         ("meta.properties", "version=9\n"),
         ("log-start-offset-checkpoint", "9\n0\n"),
@@ -322,7 +414,8 @@ fn a_file_from_a_newer_version_is_reported_and_left_alone() {
     }
 }
 
-/// An older broker rewrites the checkpoints without checksums, and changes segments without updating the manifest.
+/// An older broker rewrites the checkpoints without checksums, and changes segments without
+/// updating the manifest.
 #[test]
 fn a_manifest_from_before_a_downgrade_is_discarded() {
     let data = single_node();

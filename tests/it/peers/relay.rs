@@ -1,4 +1,5 @@
-//! A TCP proxy in front of inter-broker listeners. It can hold or slow down single connections while they stay open.
+//! A TCP proxy in front of inter-broker listeners. It can hold or slow down single connections
+//! while they stay open.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -77,7 +78,10 @@ impl Relay {
 
     /// Returns the connections of one class from one node to another, oldest first.
     pub fn links(&self, from: i32, to: i32, class: PeerConnectionClass) -> Vec<Arc<Link>> {
-        self.all().into_iter().filter(|link| (link.from, link.to, link.class) == (from, to, class)).collect()
+        self.all()
+            .into_iter()
+            .filter(|link| (link.from, link.to, link.class) == (from, to, class))
+            .collect()
     }
 }
 
@@ -92,7 +96,8 @@ impl Link {
         self.wait_for(|state| state.delivered_bytes >= end).await;
     }
 
-    /// Delivers what was held for a dialer that has since closed the connection, and waits until the listener has handled it.
+    /// Delivers what was held for a dialer that has since closed the connection, and waits until
+    /// the listener has handled it.
     pub async fn deliver_late(&self) {
         let before = self.state.borrow().delivered_bytes;
         self.set(Mode::Forward);
@@ -101,10 +106,14 @@ impl Link {
     }
 
     async fn wait_for(&self, condition: impl Fn(&State) -> bool) {
-        timeout(TEST_TIMEOUT, self.state.subscribe().wait_for(condition)).await.expect("the link gets there in time").unwrap();
+        timeout(TEST_TIMEOUT, self.state.subscribe().wait_for(condition))
+            .await
+            .expect("the link gets there in time")
+            .unwrap();
     }
 
-    /// Forwards one direction until it ends. Like a tunnel, it reads nothing more while it passes on a large chunk.
+    /// Forwards one direction until it ends. Like a tunnel, it reads nothing more while it passes
+    /// on a large chunk.
     async fn pump(&self, mut input: OwnedReadHalf, mut output: OwnedWriteHalf) {
         let mut buffer = vec![0; 256 << 10];
         let mut state = self.state.subscribe();
@@ -128,7 +137,12 @@ impl Link {
     }
 }
 
-async fn serve(mut dialer: TcpStream, to: i32, target: SocketAddr, links: Arc<Mutex<Vec<Arc<Link>>>>) -> std::io::Result<()> {
+async fn serve(
+    mut dialer: TcpStream,
+    to: i32,
+    target: SocketAddr,
+    links: Arc<Mutex<Vec<Arc<Link>>>>,
+) -> std::io::Result<()> {
     let len = dialer.read_u32().await?;
     let mut hello = vec![0; len as usize];
     dialer.read_exact(&mut hello).await?;
@@ -136,7 +150,12 @@ async fn serve(mut dialer: TcpStream, to: i32, target: SocketAddr, links: Arc<Mu
     dialer.set_nodelay(true)?;
     listener.set_nodelay(true)?;
     let from = i32::from_be_bytes(*hello[HELLO_FROM_AT..].first_chunk().unwrap());
-    let link = Arc::new(Link { from, to, class: CLASSES[usize::from(hello[HELLO_CLASS_AT])], state: watch::Sender::default() });
+    let link = Arc::new(Link {
+        from,
+        to,
+        class: CLASSES[usize::from(hello[HELLO_CLASS_AT])],
+        state: watch::Sender::default(),
+    });
     links.lock().unwrap().push(Arc::clone(&link));
     listener.write_u32(len).await?;
     listener.write_all(&hello).await?;

@@ -1,4 +1,5 @@
-//! Inter-broker connections through a proxy: a silent one is replaced, a slow one is kept, and a late request has no effect.
+//! Inter-broker connections through a proxy: a silent one is replaced, a slow one is kept, and a
+//! late request has no effect.
 
 use std::time::Duration;
 
@@ -21,9 +22,14 @@ use crate::txn_offsets::{ID, TOPIC, add_partition, end, init, produce};
 
 const SHORT_DEADLINE: &str = "replica.socket.timeout.ms=2000";
 
-/// Starts two nodes that reach each other through a relay. Neither is fenced or leaves an ISR during a test.
+/// Starts two nodes that reach each other through a relay. Neither is fenced or leaves an ISR
+/// during a test.
 async fn start(settings: &[&str]) -> (InProcessCluster, Relay) {
-    let mut nodes = InProcessCluster::prepare(2, &[&NO_TIMEOUTS, &[STABLE_CONTROLLER][..], settings].concat(), "127.0.0.1");
+    let mut nodes = InProcessCluster::prepare(
+        2,
+        &[&NO_TIMEOUTS, &[STABLE_CONTROLLER][..], settings].concat(),
+        "127.0.0.1",
+    );
     let relay = Relay::default();
     nodes.route_peers(|number, address| relay.listen(number, address));
     nodes.start_prepared(1..=2).await;
@@ -37,7 +43,8 @@ fn other(number: i32) -> i32 {
 /// Sends a request from node 1 to node 2.
 async fn call(nodes: &InProcessCluster, class: PeerConnectionClass) -> Result<(), PeerError> {
     let request = ApiVersionsRequest::default();
-    let response = timeout(TEST_TIMEOUT, nodes.server(1).node().peers.call(id(2), class, 0, &request)).await;
+    let response =
+        timeout(TEST_TIMEOUT, nodes.server(1).node().peers.call(id(2), class, 0, &request)).await;
     response.expect("the request has a deadline").map(drop)
 }
 
@@ -63,8 +70,13 @@ async fn replication_and_raft_resume_after_all_connections_fall_silent() {
     replicate(&nodes, "before".to_owned()).await;
     relay.all().iter().for_each(|link| link.set(Mode::Hold));
     replicate(&nodes, "after".to_owned()).await;
-    wait_for_log(&nodes, 2, &["connection to node 1 for replica fetches", "connection to node 1 for Raft messages"]);
-    let commit_metadata = async { while nodes.server(2).node().create_on_demand(&["new"]).await.is_err() {} };
+    wait_for_log(
+        &nodes,
+        2,
+        &["connection to node 1 for replica fetches", "connection to node 1 for Raft messages"],
+    );
+    let commit_metadata =
+        async { while nodes.server(2).node().create_on_demand(&["new"]).await.is_err() {} };
     timeout(TEST_TIMEOUT, commit_metadata).await.expect("the quorum commits again");
 }
 
@@ -78,7 +90,8 @@ async fn request_on_a_silent_connection_fails_and_the_next_gets_a_new_one() {
         assert!(matches!(stalled, Err(PeerError::TimedOut)), "{class:?}: {stalled:?}");
         call(&nodes, class).await.unwrap();
     };
-    join_all(CLASSES.into_iter().filter(|class| *class != PeerConnectionClass::Raft).map(check)).await;
+    join_all(CLASSES.into_iter().filter(|class| *class != PeerConnectionClass::Raft).map(check))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -92,7 +105,8 @@ async fn request_that_its_caller_gave_up_is_retried_on_a_new_connection() {
     wait_for_log(&nodes, 1, &["connection to node 2 for transaction verification"]);
 }
 
-/// The response takes longer than the deadline, and keeps the leader's send window closed for longer than its kernel used to allow.
+/// The response takes longer than the deadline, and keeps the leader's send window closed for
+/// longer than its kernel used to allow.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_fetch_connection_is_kept() {
     let (nodes, relay) = start(&[SHORT_DEADLINE]).await;
@@ -112,11 +126,17 @@ async fn slow_fetch_connection_is_kept() {
 /// Like librdkafka, the producer keeps its epoch from one transaction to the next.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn late_marker_does_not_end_the_next_transaction() {
-    let settings = [SHORT_DEADLINE, "transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=1"];
-    let (nodes, relay) = start(&[&settings[..], &["transaction.state.log.min.isr=1"]].concat()).await;
+    let settings = [
+        SHORT_DEADLINE,
+        "transaction.state.log.num.partitions=1",
+        "transaction.state.log.replication.factor=1",
+    ];
+    let (nodes, relay) =
+        start(&[&settings[..], &["transaction.state.log.min.isr=1"]].concat()).await;
     let find = FindCoordinatorRequest { key: ID.into(), key_type: 1, ..Default::default() };
-    let coordinator =
-        until("a coordinator", TEST_TIMEOUT, || Some(connect(&nodes, 1).call(2, &find)).filter(|found| found.error_code == 0));
+    let coordinator = until("a coordinator", TEST_TIMEOUT, || {
+        Some(connect(&nodes, 1).call(2, &find)).filter(|found| found.error_code == 0)
+    });
     let coordinator = coordinator.node_id;
     let leader = other(coordinator);
     create(&nodes, &[&[leader]]).await;
@@ -140,7 +160,10 @@ async fn late_marker_does_not_end_the_next_transaction() {
 
     let topics = vec![k61::RequestTopic { name: TOPIC.into(), partition_indexes: vec![0] }];
     let describe = k61::DescribeProducersRequest { topics };
-    let open_from = async || nodes.call(leader, 0, &describe).await.topics[0].partitions[0].active_producers[0].current_txn_start_offset;
+    let open_from = async || {
+        nodes.call(leader, 0, &describe).await.topics[0].partitions[0].active_producers[0]
+            .current_txn_start_offset
+    };
     let before = open_from().await;
     assert!(before >= 4, "{before}");
     held.deliver_late().await;
@@ -154,13 +177,25 @@ async fn late_forwarded_request_does_not_undo_a_newer_change() {
     create(&nodes, &[&[1]]).await;
     let controller = nodes.controller().await;
     let set_retention = async |value: &str| {
-        let configs = vec![k44::RequestConfig { name: "retention.ms".into(), config_operation: 0, value: Some(value.into()) }];
-        let resources = vec![k44::RequestResource { resource_type: 2, resource_name: TOPIC.into(), configs }];
-        let response = nodes.call(other(controller), 1, &k44::IncrementalAlterConfigsRequest { resources, validate_only: false }).await;
+        let configs = vec![k44::RequestConfig {
+            name: "retention.ms".into(),
+            config_operation: 0,
+            value: Some(value.into()),
+        }];
+        let resources =
+            vec![k44::RequestResource { resource_type: 2, resource_name: TOPIC.into(), configs }];
+        let response = nodes
+            .call(
+                other(controller),
+                1,
+                &k44::IncrementalAlterConfigsRequest { resources, validate_only: false },
+            )
+            .await;
         assert_eq!(response.responses[0].error_code, 0);
     };
     set_retention("1000000").await;
-    let held = relay.links(other(controller), controller, PeerConnectionClass::Forward).pop().unwrap();
+    let held =
+        relay.links(other(controller), controller, PeerConnectionClass::Forward).pop().unwrap();
     held.set(Mode::Hold);
     set_retention("1").await;
     set_retention("-1").await;

@@ -1,4 +1,5 @@
-//! `--authorize`, `--read-only`, and HTTPS for the registry and the console. [`Registry::run`] describes the request scripts.
+//! `--authorize`, `--read-only`, and HTTPS for the registry and the console. [`Registry::run`]
+//! describes the request scripts.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -21,13 +22,31 @@ const PASSWORD: &str = "secret";
 const WARNING: &str = "every user of the registry can change every subject";
 
 fn broker_with_acls(sandbox: &Sandbox, flags: &[&str]) -> Node {
-    let acls = ["--set", "sasl.enabled.mechanisms=PLAIN", "--set", "authorizer.class.name=StandardAuthorizer", "--first-user", "admin"];
-    Node::open_with_env(&sandbox.path("data"), &[&acls[..], &["--set", ONE_COORDINATOR], flags].concat(), ("KLOG_NEW_PASSWORD", PASSWORD))
+    let acls = [
+        "--set",
+        "sasl.enabled.mechanisms=PLAIN",
+        "--set",
+        "authorizer.class.name=StandardAuthorizer",
+        "--first-user",
+        "admin",
+    ];
+    Node::open_with_env(
+        &sandbox.path("data"),
+        &[&acls[..], &["--set", ONE_COORDINATOR], flags].concat(),
+        ("KLOG_NEW_PASSWORD", PASSWORD),
+    )
 }
 
 fn as_admin(sandbox: &Sandbox, node: &Node) -> Command {
     let brokers = format!("SASL_PLAINTEXT://{}", node.address());
-    let mut command = sandbox.command(&["-b", &brokers, "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=admin"]);
+    let mut command = sandbox.command(&[
+        "-b",
+        &brokers,
+        "-X",
+        "sasl.mechanism=PLAIN",
+        "-X",
+        "sasl.username=admin",
+    ]);
     command.env("KLOG_SASL_PASSWORD", PASSWORD).env("KLOG_NEW_PASSWORD", PASSWORD);
     command
 }
@@ -36,9 +55,15 @@ fn as_admin(sandbox: &Sandbox, node: &Node) -> Command {
 fn a_subject_follows_the_acls_of_its_topic() {
     let sandbox = Sandbox::new();
     let node = broker_with_acls(&sandbox, &[]);
-    let admin =
-        |words: &str| CommandOutput::from_output(&as_admin(&sandbox, &node).args(words.split(' ')).output().unwrap()).assert_success();
-    for (user, operations) in [("nobody", ""), ("reader", "read"), ("writer", "write"), ("owner", "delete alter-configs")] {
+    let admin = |words: &str| {
+        CommandOutput::from_output(
+            &as_admin(&sandbox, &node).args(words.split(' ')).output().unwrap(),
+        )
+        .assert_success()
+    };
+    for (user, operations) in
+        [("nobody", ""), ("reader", "read"), ("writer", "write"), ("owner", "delete alter-configs")]
+    {
         admin(&format!("user create {user}"));
         if !operations.is_empty() {
             admin(&format!("acl add {operations} --user {user} --topic pay"));
@@ -46,7 +71,13 @@ fn a_subject_follows_the_acls_of_its_topic() {
     }
     let registry = Registry::spawn_with(&mut as_admin(&sandbox, &node), &["--authorize"]);
     let run = |user: &str, script: &str| {
-        registry.run_with(&[("authorization", &format!("Basic {}", STANDARD.encode(format!("{user}:{PASSWORD}"))))], script);
+        registry.run_with(
+            &[(
+                "authorization",
+                &format!("Basic {}", STANDARD.encode(format!("{user}:{PASSWORD}"))),
+            )],
+            script,
+        );
     };
     run(
         "admin",
@@ -108,11 +139,20 @@ fn no_spelling_reference_or_message_reveals_a_hidden_subject() {
     let sandbox = Sandbox::new();
     let node = broker_with_acls(&sandbox, &[]);
     for words in ["user create guest", "acl add all --user guest --topic open --topic money"] {
-        CommandOutput::from_output(&as_admin(&sandbox, &node).args(words.split(' ')).output().unwrap()).assert_success();
+        CommandOutput::from_output(
+            &as_admin(&sandbox, &node).args(words.split(' ')).output().unwrap(),
+        )
+        .assert_success();
     }
     let registry = Registry::spawn_with(&mut as_admin(&sandbox, &node), &["--authorize"]);
     let run = |user: &str, script: &str| {
-        registry.run_with(&[("authorization", &format!("Basic {}", STANDARD.encode(format!("{user}:{PASSWORD}"))))], script);
+        registry.run_with(
+            &[(
+                "authorization",
+                &format!("Basic {}", STANDARD.encode(format!("{user}:{PASSWORD}"))),
+            )],
+            script,
+        );
     };
     run(
         "admin",
@@ -143,8 +183,14 @@ fn no_spelling_reference_or_message_reveals_a_hidden_subject() {
 fn a_registry_that_ignores_acls_warns_at_startup() {
     for (flags, warns) in [(&[][..], true), (&["--registry-authorize"][..], false)] {
         let sandbox = Sandbox::new();
-        let mut node = broker_with_acls(&sandbox, &[&["--registry-listen", "127.0.0.1:0"], flags].concat());
-        sandbox.run(&format!("schema list --registry {} -X basic.auth.user.info=admin:{PASSWORD}", registry_url(&node))).assert_success();
+        let mut node =
+            broker_with_acls(&sandbox, &[&["--registry-listen", "127.0.0.1:0"], flags].concat());
+        sandbox
+            .run(&format!(
+                "schema list --registry {} -X basic.auth.user.info=admin:{PASSWORD}",
+                registry_url(&node)
+            ))
+            .assert_success();
         node.stop();
         assert_eq!(node.stderr().contains(WARNING), warns, "{flags:?}");
     }
@@ -155,15 +201,23 @@ fn flags_that_cannot_work_are_rejected() {
     let node = broker();
     let sandbox = Sandbox::new();
     let serve = format!("schema serve --listen 127.0.0.1:0 -b {}", node.address());
-    let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
+    let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X \
+         sasl.password=b";
     for (words, code, message) in [
         (format!("{serve} --authorize"), 2, "needs a SASL connection"),
         (format!("{serve} --authorize --no-auth {sasl}"), 2, "--no-auth"),
         (format!("{serve} --read-only"), 1, "does not exist"),
         (format!("{serve} --tls-key key.pem"), 2, "needs --tls-cert"),
-        (format!("{serve} --tls-cert {TLS}/localhost.pem --tls-key {TLS}/client-key.pem"), 1, "does not match"),
         (
-            format!("serve --listen 127.0.0.1:0 --data {} --registry-authorize", sandbox.path("data").display()),
+            format!("{serve} --tls-cert {TLS}/localhost.pem --tls-key {TLS}/client-key.pem"),
+            1,
+            "does not match",
+        ),
+        (
+            format!(
+                "serve --listen 127.0.0.1:0 --data {} --registry-authorize",
+                sandbox.path("data").display()
+            ),
             2,
             "needs --registry-listen",
         ),
@@ -176,7 +230,10 @@ fn flags_that_cannot_work_are_rejected() {
 fn a_read_only_instance_follows_the_topic_and_changes_nothing() {
     let node = broker();
     let writable = Registry::start(node.address());
-    let read_only = Registry::spawn_with(&mut Sandbox::new().command(&["-b", node.address()]), &["--read-only"]);
+    let read_only = Registry::spawn_with(
+        &mut Sandbox::new().command(&["-b", node.address()]),
+        &["--read-only"],
+    );
     writable.register("a", &record_with("first"));
     assert_eq!(read_only.register("a", &record_with("first"))["id"], 1);
     assert_eq!(read_only.register("a", &record_with("second"))["error_code"], 42205);
@@ -193,16 +250,35 @@ fn the_registry_serves_https() {
     let certificate = format!("{TLS}/localhost.pem");
     let key = format!("{TLS}/localhost-key.pem");
     let sandbox = Sandbox::new();
-    let embedded = ["--registry-listen", "127.0.0.1:0", "--registry-tls-cert", &certificate, "--registry-tls-key", &key];
+    let embedded = [
+        "--registry-listen",
+        "127.0.0.1:0",
+        "--registry-tls-cert",
+        &certificate,
+        "--registry-tls-key",
+        &key,
+    ];
     let node = Node::start_with(&[&embedded[..], &["--set", ONE_COORDINATOR]].concat());
-    let alone = Registry::spawn_with(&mut sandbox.command(&["-b", node.address()]), &["--tls-cert", &certificate, "--tls-key", &key]);
+    let alone = Registry::spawn_with(
+        &mut sandbox.command(&["-b", node.address()]),
+        &["--tls-cert", &certificate, "--tls-key", &key],
+    );
     fs::write(sandbox.path("a.avsc"), "\"int\"").unwrap();
     for (url, result) in [(registry_url(&node), "registered"), (alone.url.clone(), "unchanged")] {
         assert!(url.starts_with("https://"), "{url}");
-        let register = format!("schema register a {} --registry {url}", sandbox.path("a.avsc").display());
+        let register =
+            format!("schema register a {} --registry {url}", sandbox.path("a.avsc").display());
         let mut command = sandbox.command(&register.split(' ').collect::<Vec<_>>());
-        command.args(["-X", &format!("schema.registry.ssl.ca.location={TLS}/ca.pem")]).env("no_proxy", "*").env("NO_PROXY", "*");
-        assert!(CommandOutput::from_output(&command.output().unwrap()).assert_success().stdout.contains(result));
+        command
+            .args(["-X", &format!("schema.registry.ssl.ca.location={TLS}/ca.pem")])
+            .env("no_proxy", "*")
+            .env("NO_PROXY", "*");
+        assert!(
+            CommandOutput::from_output(&command.output().unwrap())
+                .assert_success()
+                .stdout
+                .contains(result)
+        );
     }
 }
 
@@ -211,21 +287,41 @@ fn the_registry_serves_https() {
 fn the_console_serves_https_with_a_secure_cookie() {
     let node = Node::start();
     let sandbox = Sandbox::new();
-    let mut command = sandbox.command(&["console", "--listen", "127.0.0.1:0", "-b", node.address()]);
-    command.args(["--tls-cert", &format!("{TLS}/localhost.pem"), "--tls-key", &format!("{TLS}/localhost-key.pem")]);
+    let mut command =
+        sandbox.command(&["console", "--listen", "127.0.0.1:0", "-b", node.address()]);
+    command.args([
+        "--tls-cert",
+        &format!("{TLS}/localhost.pem"),
+        "--tls-key",
+        &format!("{TLS}/localhost-key.pem"),
+    ]);
     // The console is wrapped in a `Registry` only so that dropping it kills the process.
-    let mut console =
-        Registry { child: command.env("KLOG_CONSOLE_TOKEN", "t".repeat(16)).stdout(Stdio::piped()).spawn().unwrap(), url: String::new() };
+    let mut console = Registry {
+        child: command
+            .env("KLOG_CONSOLE_TOKEN", "t".repeat(16))
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap(),
+        url: String::new(),
+    };
     BufReader::new(console.child.stdout.as_mut().unwrap()).read_line(&mut console.url).unwrap();
-    let (address, query) = console.url.trim_end().strip_prefix("https://").unwrap().split_once('/').unwrap();
+    let (address, query) =
+        console.url.trim_end().strip_prefix("https://").unwrap().split_once('/').unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(format!("{TLS}/ca.pem")).unwrap()).unwrap();
     let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
     let socket = TcpStream::connect(address).unwrap();
     socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-    let mut stream = StreamOwned::new(ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap(), socket);
-    write!(stream, "GET /{query} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").unwrap();
+    let mut stream = StreamOwned::new(
+        ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap(),
+        socket,
+    );
+    write!(stream, "GET /{query} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")
+        .unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
-    assert!(response.starts_with("HTTP/1.1 303") && response.contains("; Secure\r\n"), "{response}");
+    assert!(
+        response.starts_with("HTTP/1.1 303") && response.contains("; Secure\r\n"),
+        "{response}"
+    );
 }

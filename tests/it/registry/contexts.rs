@@ -15,7 +15,8 @@ fn pay() -> Value {
     json!({ "type": "record", "name": "Pay", "fields": [{ "name": "total", "type": "Money" }] })
 }
 
-/// Gives id 2 to `other-value` in the default context and to `pay-value` in `.eu`. Each references the `money` of its context.
+/// Gives id 2 to `other-value` in the default context and to `pay-value` in `.eu`. Each references
+/// the `money` of its context.
 fn register_both(registry: &Registry) {
     let body = json!({ "schema": pay(), "references": [{ "name": "Money", "subject": "money", "version": 1 }] });
     registry.register("money", &money("cents", "units"));
@@ -60,8 +61,14 @@ fn records_use_the_references_of_their_own_context() {
     for selector in [":.eu:pay-value", ":.eu:pay-value:1", "pay-value", "id:2"] {
         sandbox.produce(&format!("pay --value-schema {selector} {flags}"), VALUE);
     }
-    assert_eq!(sandbox.run(&format!("consume pay -e -s value=raw {flags}")).assert_success().stdout, "\0\0\0\0\x02\x02\x04\n".repeat(4));
-    assert_eq!(sandbox.run(&format!("consume pay -e -s value=avro {flags}")).assert_success().stdout, format!("{VALUE}\n").repeat(4));
+    assert_eq!(
+        sandbox.run(&format!("consume pay -e -s value=raw {flags}")).assert_success().stdout,
+        "\0\0\0\0\x02\x02\x04\n".repeat(4)
+    );
+    assert_eq!(
+        sandbox.run(&format!("consume pay -e -s value=avro {flags}")).assert_success().stdout,
+        format!("{VALUE}\n").repeat(4)
+    );
 }
 
 #[test]
@@ -72,8 +79,11 @@ fn imports_and_references_are_registered_in_the_context_of_their_schema() {
     fs::write(sandbox.path("money.avsc"), money("units", "cents").to_string()).unwrap();
     fs::write(sandbox.path("pay.avsc"), pay().to_string()).unwrap();
     let register = |words: &str| {
-        let done =
-            sandbox.run(&format!("schema register {words} {} --json --registry {}", sandbox.path("pay.avsc").display(), registry.url));
+        let done = sandbox.run(&format!(
+            "schema register {words} {} --json --registry {}",
+            sandbox.path("pay.avsc").display(),
+            registry.url
+        ));
         assert!(done.assert_success().stdout.contains("registered"), "{words}");
     };
     register(":.eu:a");
@@ -83,5 +93,7 @@ fn imports_and_references_are_registered_in_the_context_of_their_schema() {
     registry.run(r#"GET /subjects => [":.eu:Money",":.eu:a","Money","a"]"#);
     registry.register("Money", &money("cents", "units"));
     register(":.eu:b --reference Money=Money");
-    registry.run(r#"GET /subjects/:.eu:b/versions/1 => {"references":[{"subject":"Money","version":1}]}"#);
+    registry.run(
+        r#"GET /subjects/:.eu:b/versions/1 => {"references":[{"subject":"Money","version":1}]}"#,
+    );
 }

@@ -1,4 +1,5 @@
-//! The `_schemas` topic: concurrent instances, broker failures, compaction, and records in Confluent's format.
+//! The `_schemas` topic: concurrent instances, broker failures, compaction, and records in
+//! Confluent's format.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -21,14 +22,19 @@ fn compact_away(brokers: &str, text: &str) {
     let sandbox = Sandbox::new();
     let has_text = || {
         sandbox
-            .run(&format!("consume _schemas -b {brokers} -e -f %k%s -X isolation.level=read_uncommitted"))
+            .run(&format!(
+                "consume _schemas -b {brokers} -e -f %k%s -X isolation.level=read_uncommitted"
+            ))
             .assert_success()
             .stdout
             .contains(text)
     };
     assert!(has_text());
     sandbox
-        .run(&format!("topic config set _schemas -b {brokers} segment.ms=1 min.cleanable.dirty.ratio=0 delete.retention.ms=0"))
+        .run(&format!(
+            "topic config set _schemas -b {brokers} segment.ms=1 min.cleanable.dirty.ratio=0 \
+             delete.retention.ms=0"
+        ))
         .assert_success();
     until("compaction", TEST_TIMEOUT, || {
         sandbox.produce(&format!("_schemas -b {brokers} -K |"), r#"{"keytype":"NOOP","magic":0}|"#);
@@ -40,20 +46,30 @@ fn compact_away(brokers: &str, text: &str) {
 fn concurrent_instances_give_out_nothing_twice_while_brokers_are_killed() {
     let sandbox = Sandbox::new();
     sandbox
-        .cluster(&format!("up -d -n 3 --port auto --set {LONG_SESSION} --set {ONE_COORDINATOR} --set log.cleaner.backoff.ms=50"))
+        .cluster(&format!(
+            "up -d -n 3 --port auto --set {LONG_SESSION} --set {ONE_COORDINATOR} --set \
+             log.cleaner.backoff.ms=50"
+        ))
         .assert_success();
     let brokers = sandbox.status()["brokers"].as_str().unwrap().to_owned();
     let registries = [(); 3].map(|()| Registry::start(&brokers));
     let configs = sandbox.run("topic config get _schemas").assert_success().stdout;
-    assert!(configs.contains("min.insync.replicas\t2") && configs.contains("flush.messages\t1\t"), "{configs}");
+    assert!(
+        configs.contains("min.insync.replicas\t2") && configs.contains("flush.messages\t1\t"),
+        "{configs}"
+    );
     let count = AtomicUsize::new(0);
     let done = AtomicBool::new(false);
     let write = |writer: usize| {
         let mut acknowledged = Vec::new();
         while !done.load(SeqCst) {
-            let response = registries[writer].register("shared", &record_with(&format!("f{writer}_{}", acknowledged.len())));
+            let response = registries[writer]
+                .register("shared", &record_with(&format!("f{writer}_{}", acknowledged.len())));
             assert!(response["id"].is_number(), "{response}");
-            assert_eq!(registries[(writer + 1) % 3].get(&format!("/schemas/ids/{}", response["id"])), response);
+            assert_eq!(
+                registries[(writer + 1) % 3].get(&format!("/schemas/ids/{}", response["id"])),
+                response
+            );
             acknowledged.push(response);
             count.fetch_add(1, SeqCst);
         }
@@ -65,7 +81,8 @@ fn concurrent_instances_give_out_nothing_twice_while_brokers_are_killed() {
     };
     let mut acknowledged = thread::scope(|scope| {
         let writers = [0, 1, 2].map(|writer| scope.spawn(move || write(writer)));
-        // Killing each node in turn hits the partition leader, the transaction coordinator and the controller.
+        // Killing each node in turn hits the partition leader, the transaction coordinator and the
+        // controller.
         let faults = scope.spawn(|| {
             for node in 1..=3 {
                 progress();
@@ -79,7 +96,8 @@ fn concurrent_instances_give_out_nothing_twice_while_brokers_are_killed() {
         faults.map(|()| writers.map(|writer| writer.join().unwrap()).concat()).unwrap()
     });
     for field in ["id", "version"] {
-        let numbers: BTreeSet<u64> = acknowledged.iter().map(|response| response[field].as_u64().unwrap()).collect();
+        let numbers: BTreeSet<u64> =
+            acknowledged.iter().map(|response| response[field].as_u64().unwrap()).collect();
         assert_eq!(numbers, (1..=acknowledged.len() as u64).collect(), "{field}");
     }
     registries[0].run(r#"PUT /config/gone {"compatibility":"NONE"} => {}"#);
@@ -99,12 +117,22 @@ fn a_stalled_writer_is_fenced_and_its_records_never_count() {
     let first = registry.register("a", &record_with("first"));
     let stalled = runtime.block_on(async {
         let client = Client::connect(ClientConfig::new(node.address())).await.unwrap();
-        let producer = Producer::transactional(&client, "klog-registry-_schemas", |_| ()).await.unwrap();
+        let producer =
+            Producer::transactional(&client, "klog-registry-_schemas", |_| ()).await.unwrap();
         producer.begin().await.unwrap();
         let key = br#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#;
-        let record =
-            NewRecord { key: Some(key), value: Some(br#"{"subject":"a","version":1,"id":2,"schema":"stalled"}"#), ..<_>::default() };
-        producer.topic(&TopicName::new("_schemas").unwrap()).await.unwrap().send(&record).await.unwrap();
+        let record = NewRecord {
+            key: Some(key),
+            value: Some(br#"{"subject":"a","version":1,"id":2,"schema":"stalled"}"#),
+            ..<_>::default()
+        };
+        producer
+            .topic(&TopicName::new("_schemas").unwrap())
+            .await
+            .unwrap()
+            .send(&record)
+            .await
+            .unwrap();
         producer
     });
     let second = registry.register("a", &record_with("second"));
@@ -114,7 +142,8 @@ fn a_stalled_writer_is_fenced_and_its_records_never_count() {
     assert_eq!(Registry::start(node.address()).get(EVERYTHING), json!([first, second]));
 }
 
-/// Relays one connection to a broker. If `fail_commit` is set, the next EndTxn takes effect but fails with PRODUCER_FENCED.
+/// Relays one connection to a broker. If `fail_commit` is set, the next EndTxn takes effect but
+/// fails with PRODUCER_FENCED.
 fn relay(mut client: TcpStream, broker: &str, fail_commit: &AtomicBool) -> io::Result<()> {
     let read_frame = |stream: &mut TcpStream| {
         let mut size = [0; 4];
@@ -159,8 +188,13 @@ fn a_commit_that_only_seemed_to_fail_is_not_repeated() {
 fn a_confluent_topic_loads_and_survives_hard_deletes_and_compaction() {
     let node = broker();
     let sandbox = Sandbox::new();
-    sandbox.run(&format!("topic create _schemas -p 1 -c cleanup.policy=compact -b {}", node.address())).assert_success();
-    sandbox.produce(&format!("_schemas -K \t -Z -b {}", node.address()), include_str!("confluent.tsv"));
+    sandbox
+        .run(&format!("topic create _schemas -p 1 -c cleanup.policy=compact -b {}", node.address()))
+        .assert_success();
+    sandbox.produce(
+        &format!("_schemas -K \t -Z -b {}", node.address()),
+        include_str!("confluent.tsv"),
+    );
     let registry = Registry::start(node.address());
     let unchanged = r#"
         GET /subjects/soft/versions => [2]
@@ -195,7 +229,10 @@ fn a_confluent_topic_loads_and_survives_hard_deletes_and_compaction() {
     assert_eq!(registry.get(EVERYTHING), before);
     registry.run(unchanged);
     let guid = registry.register("new", &json!("boolean"))["guid"].take();
-    let records = sandbox.run(&format!("consume _schemas -e -f %k|%s\\n -b {}", node.address())).assert_success().stdout;
+    let records = sandbox
+        .run(&format!("consume _schemas -e -f %k|%s\\n -b {}", node.address()))
+        .assert_success()
+        .stdout;
     let (key, value) = records.lines().last().unwrap().split_once('|').unwrap();
     assert_eq!(key, r#"{"keytype":"SCHEMA","subject":"new","version":1,"magic":1}"#);
     let expected = json!({ "subject": "new", "version": 1, "id": 16, "guid": guid, "schema": "\"boolean\"", "deleted": false });
@@ -211,7 +248,9 @@ fn schemas_stay_readable_without_the_topic_or_the_brokers() {
     sandbox.run(&format!("topic delete _schemas -y -b {}", node.address())).assert_success();
     sandbox.run(&format!("topic create _schemas -b {}", node.address())).assert_success();
     assert_eq!(registry.register("a", &record_with("second"))["error_code"], 50001);
-    until("the diagnosis", TEST_TIMEOUT, || registry.get("/schemas/ids/2")["message"].as_str()?.contains("recreated").then_some(()));
+    until("the diagnosis", TEST_TIMEOUT, || {
+        registry.get("/schemas/ids/2")["message"].as_str()?.contains("recreated").then_some(())
+    });
     assert_eq!(registry.register("a", &record_with("first"))["error_code"], 50001);
     node.kill();
     assert_eq!(registry.get(EVERYTHING), json!([first]));
@@ -221,10 +260,18 @@ fn schemas_stay_readable_without_the_topic_or_the_brokers() {
 fn unsuitable_topics_are_rejected() {
     let node = broker();
     let sandbox = Sandbox::new();
-    for (topic, flags, reason) in
-        [("wide", "-p 2 -c cleanup.policy=compact", "one partition"), ("expiring", "-p 1", "cleanup.policy=compact")]
-    {
-        sandbox.run(&format!("topic create {topic} {flags} -b {}", node.address())).assert_success();
-        sandbox.run(&format!("schema serve --listen 127.0.0.1:0 --topic {topic} -b {}", node.address())).assert_failure(1, &[reason]);
+    for (topic, flags, reason) in [
+        ("wide", "-p 2 -c cleanup.policy=compact", "one partition"),
+        ("expiring", "-p 1", "cleanup.policy=compact"),
+    ] {
+        sandbox
+            .run(&format!("topic create {topic} {flags} -b {}", node.address()))
+            .assert_success();
+        sandbox
+            .run(&format!(
+                "schema serve --listen 127.0.0.1:0 --topic {topic} -b {}",
+                node.address()
+            ))
+            .assert_failure(1, &[reason]);
     }
 }

@@ -1,4 +1,5 @@
-//! Injects errors into every version of every API that a node advertises, and checks the field that reports them.
+//! Injects errors into every version of every API that a node advertises, and checks the field that
+//! reports them.
 
 use klog::cluster::FaultSpec;
 use klog::types::Uuid;
@@ -168,7 +169,8 @@ const INNERMOST: &[Row] = rows! { |r, v, id|
         => r.responses[0].error_code;
 };
 
-/// The position of a top-level error, for the APIs that have both kinds. The requests are those of [`INNERMOST`].
+/// The position of a top-level error, for the APIs that have both kinds. The requests are those of
+/// [`INNERMOST`].
 #[allow(unused_variables, unused_mut)]
 const OUTERMOST: &[Row] = rows! { |r, v, id|
     k01_fetch::FetchRequest {} => if v < 7 { r.responses[0].partitions[0].error_code } else { r.error_code };
@@ -196,7 +198,8 @@ impl Checker {
     fn new() -> Checker {
         let fixture = Fixture::new(1);
         let mut connection = fixture.connect(1);
-        let served = connection.call(0, &api::k18_api_versions::ApiVersionsRequest::default()).api_keys;
+        let served =
+            connection.call(0, &api::k18_api_versions::ApiVersionsRequest::default()).api_keys;
         Checker { fixture, connection, served }
     }
 
@@ -207,13 +210,18 @@ impl Checker {
             let label = format!("{} v{version}", row.api.name());
             let mut frame = Writer::default();
             println!("{label}");
-            RequestHeader { key: row.api.number(), version, correlation_id: 7, client_id: None }.write(&mut frame);
+            RequestHeader { key: row.api.number(), version, correlation_id: 7, client_id: None }
+                .write(&mut frame);
             (row.request)(version, self.fixture.topic_id, &mut frame);
             self.connection.send_frame(&frame.bytes).unwrap();
             let response = self.connection.read_frame().unwrap().expect(&label);
             let mut input = Reader::new(response);
             assert_eq!(row.api.read_response_header(version, &mut input), Ok(7), "{label}");
-            assert_eq!((ErrorCode::from((expected.error)(version, &mut input)), input.left()), (code, 0), "{label}");
+            assert_eq!(
+                (ErrorCode::from((expected.error)(version, &mut input)), input.left()),
+                (code, 0),
+                "{label}"
+            );
         }
     }
 }
@@ -222,7 +230,11 @@ impl Checker {
 fn every_version_of_every_api_reports_an_injected_error() {
     let mut checker = Checker::new();
     for served in &checker.served {
-        assert!(INNERMOST.iter().any(|row| row.api.number() == served.api_key), "API {} has no row", served.api_key);
+        assert!(
+            INNERMOST.iter().any(|row| row.api.number() == served.api_key),
+            "API {} has no row",
+            served.api_key
+        );
     }
     // No handler would return this error for these requests.
     let code = ErrorCode::UnstableOffsetCommit;
@@ -240,7 +252,9 @@ fn every_version_of_every_api_reports_an_injected_error() {
             // These requests name one kind of resource at a time.
             let names_other_kind = match row.api {
                 Api::FindCoordinator => filter.txn_id.is_some(),
-                Api::DescribeConfigs | Api::AlterConfigs | Api::IncrementalAlterConfigs => filter.group.is_some(),
+                Api::DescribeConfigs | Api::AlterConfigs | Api::IncrementalAlterConfigs => {
+                    filter.group.is_some()
+                }
                 _ => false,
             };
             let spec = FaultSpec { api: Some(row.api.name().to_owned()), ..filter.clone() };
@@ -262,7 +276,13 @@ fn errors_of_a_session_or_coordinator_are_at_the_top_level() {
             Api::ShareFetch | Api::ShareAcknowledge => ErrorCode::ShareSessionLimitReached,
             _ => ErrorCode::CoordinatorLoadInProgress,
         };
-        checker.fixture.add(&format!("--api {} --topic {NAME} --error {code}", expected.api.name()));
-        checker.check(INNERMOST.iter().find(|row| row.api == expected.api).unwrap(), expected, code);
+        checker
+            .fixture
+            .add(&format!("--api {} --topic {NAME} --error {code}", expected.api.name()));
+        checker.check(
+            INNERMOST.iter().find(|row| row.api == expected.api).unwrap(),
+            expected,
+            code,
+        );
     }
 }

@@ -23,7 +23,8 @@ impl Trace {
     fn attach(sandbox: &Sandbox, flags: &[&str]) -> Trace {
         let mut command = sandbox.command(&[&["cluster", "trace"], flags].concat());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut trace = Trace { stderr: BufReader::new(child.stderr.take().unwrap()).lines(), child };
+        let mut trace =
+            Trace { stderr: BufReader::new(child.stderr.take().unwrap()).lines(), child };
         trace.expect("tracing node");
         trace
     }
@@ -43,16 +44,20 @@ impl Trace {
 
     /// Returns these fields of each line.
     fn fields(self, keys: &[&str]) -> Value {
-        let lines: Vec<Value> = self.stop().0.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        lines.iter().map(|line| Value::from_iter(keys.iter().map(|key| line[*key].clone()))).collect()
+        let lines: Vec<Value> =
+            self.stop().0.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        lines
+            .iter()
+            .map(|line| Value::from_iter(keys.iter().map(|key| line[*key].clone())))
+            .collect()
     }
 }
 
 #[test]
 fn lines_show_results_and_hide_routine_requests() {
     let fixture = Fixture::new(1);
-    let traces =
-        [&["--json"][..], &["--json", "--all"], &["--json", "-g", "a b\n"], &[]].map(|flags| Trace::attach(&fixture.sandbox, flags));
+    let traces = [&["--json"][..], &["--json", "--all"], &["--json", "-g", "a b\n"], &[]]
+        .map(|flags| Trace::attach(&fixture.sandbox, flags));
     fixture.add("--api Produce --error NOT_ENOUGH_REPLICAS --times 1");
     fixture.add("--api Heartbeat --disconnect");
     let mut connection = fixture.connect(1);
@@ -63,7 +68,9 @@ fn lines_show_results_and_hide_routine_requests() {
         produce_errors(&mut connection, &[0, 1]);
         connection.call(16, &fetch);
     }
-    connection.send(4, &HeartbeatRequest { group_id: "a b\n".to_owned(), ..HeartbeatRequest::default() }).unwrap();
+    connection
+        .send(4, &HeartbeatRequest { group_id: "a b\n".to_owned(), ..HeartbeatRequest::default() })
+        .unwrap();
     assert_eq!(connection.read_frame().unwrap(), None);
 
     let [default, all, group, text] = traces;
@@ -74,10 +81,17 @@ fn lines_show_results_and_hide_routine_requests() {
         ["Heartbeat", 4, [], "CLOSED", [2]],
     ]);
     assert_eq!(default.fields(&["api", "version", "topics", "result", "faults"]), expected);
-    assert_eq!(all.fields(&["api"]), json!([["Produce"], ["Fetch"], ["Produce"], ["Fetch"], ["Heartbeat"]]));
+    assert_eq!(
+        all.fields(&["api"]),
+        json!([["Produce"], ["Fetch"], ["Produce"], ["Fetch"], ["Heartbeat"]])
+    );
     assert_eq!(group.fields(&["node", "client_id", "groups"]), json!([[1, "by hand", ["a b\n"]]]));
     let text = text.stop().0;
-    assert!(text.contains(r#"Z node=1 client="by hand" Heartbeat v4 group="a b\n" CLOSED "#) && !text.contains("secret"), "{text}");
+    assert!(
+        text.contains(r#"Z node=1 client="by hand" Heartbeat v4 group="a b\n" CLOSED "#)
+            && !text.contains("secret"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -89,7 +103,13 @@ fn follows_nodes_until_the_cluster_is_removed() {
     fixture.sandbox.cluster("start 2").assert_success();
     trace.expect("tracing node 2");
     (1..=3).for_each(|node| assert!(!list_groups_fails(&mut fixture.connect(node))));
-    let mut nodes: Vec<_> = trace.fields(&["node"]).as_array().unwrap().iter().map(|line| line[0].as_i64().unwrap()).collect();
+    let mut nodes: Vec<_> = trace
+        .fields(&["node"])
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|line| line[0].as_i64().unwrap())
+        .collect();
     nodes.sort_unstable();
     assert_eq!(nodes, [1, 2, 3]);
 
@@ -108,11 +128,16 @@ fn a_slow_reader_loses_counted_lines_and_blocks_no_request() {
     let trace = Trace::attach(&fixture.sandbox, &["--json"]);
     let mut connection = fixture.connect(1);
     fixture.add("--error NOT_COORDINATOR");
-    // Each line has about 25 kB, so these exceed the pipe, one response and the node's queue together.
-    let request = DescribeGroupsRequest { groups: (0..100).map(|index| format!("{index:0250}")).collect(), ..Default::default() };
+    // Each line has about 25 kB, so these exceed the pipe, one response and the node's queue
+    // together.
+    let request = DescribeGroupsRequest {
+        groups: (0..100).map(|index| format!("{index:0250}")).collect(),
+        ..Default::default()
+    };
     (0..400).for_each(|_| drop(connection.call(5, &request)));
     let (stdout, stderr) = trace.stop();
-    let lost_count: usize = stderr.iter().map(|line| line.split(' ').nth(2).unwrap().parse::<usize>().unwrap()).sum();
+    let lost_count: usize =
+        stderr.iter().map(|line| line.split(' ').nth(2).unwrap().parse::<usize>().unwrap()).sum();
     assert!(lost_count > 0);
     assert_eq!(stdout.lines().count() + lost_count, 400);
 }
@@ -124,13 +149,21 @@ fn authentication_can_fail_and_shows_no_credentials() {
     let trace = Trace::attach(&sandbox, &["--all"]);
     sandbox.cluster("fault add --api ApiVersions --delay 1ms --times 1").assert_success();
     sandbox.run("topic list").assert_success();
-    sandbox.cluster("fault add --api SaslAuthenticate --error SASL_AUTHENTICATION_FAILED --times 1").assert_success();
+    sandbox
+        .cluster("fault add --api SaslAuthenticate --error SASL_AUTHENTICATION_FAILED --times 1")
+        .assert_success();
     sandbox.run("topic list").assert_failure(1, &[]);
     assert_eq!(hits(&sandbox), [1, 1]);
-    let state = klog::cluster::Cluster::peek(&klog::cluster::Home::at(&sandbox.clusters().join("dev"))).unwrap();
+    let state =
+        klog::cluster::Cluster::peek(&klog::cluster::Home::at(&sandbox.clusters().join("dev")))
+            .unwrap();
     let text = trace.stop().0;
     assert!(!text.contains(state.client_config("").security.password.reveal()), "{text}");
-    for expected in ["SaslHandshake v1 OK", "SaslAuthenticate v2 OK", "SaslAuthenticate v2 SASL_AUTHENTICATION_FAILED"] {
+    for expected in [
+        "SaslHandshake v1 OK",
+        "SaslAuthenticate v2 OK",
+        "SaslAuthenticate v2 SASL_AUTHENTICATION_FAILED",
+    ] {
         assert!(text.contains(expected), "{text}");
     }
 }

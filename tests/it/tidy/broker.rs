@@ -1,16 +1,35 @@
-//! The layers of `broker/`: no upward import, no cycle inside a layer, and no way around panic supervision.
+//! The layers of `broker/`: no upward import, no cycle inside a layer, and no way around panic
+//! supervision.
 
 use std::collections::BTreeSet;
 
 use super::{Source, assert_none, sources, split_group};
 
 /// Bottom first. A layer may use only those before it.
-const LAYERS: [&str; 12] =
-    ["config", "error", "runtime", "telemetry", "storage", "state", "to_wire", "drivers", "api", "net", "server", "compat"];
+const LAYERS: [&str; 12] = [
+    "config",
+    "error",
+    "runtime",
+    "telemetry",
+    "storage",
+    "state",
+    "to_wire",
+    "drivers",
+    "api",
+    "net",
+    "server",
+    "compat",
+];
 
 /// The module path of a file, relative to `broker`.
 fn module_of(source: &Source) -> Vec<&str> {
-    source.path.trim_start_matches("src/lib/broker/").trim_end_matches(".rs").split('/').filter(|part| *part != "mod").collect()
+    source
+        .path
+        .trim_start_matches("src/lib/broker/")
+        .trim_end_matches(".rs")
+        .split('/')
+        .filter(|part| *part != "mod")
+        .collect()
 }
 
 fn code_of(source: &Source) -> String {
@@ -20,9 +39,15 @@ fn code_of(source: &Source) -> String {
 /// The paths at the start of `text`, with `{…}` groups expanded.
 fn expand(text: &str) -> Vec<String> {
     let text = text.trim_start();
-    let (prefix, rest) = text.split_at(text.find(|c: char| !c.is_alphanumeric() && !"_:*".contains(c)).unwrap_or(text.len()));
+    let (prefix, rest) = text.split_at(
+        text.find(|c: char| !c.is_alphanumeric() && !"_:*".contains(c)).unwrap_or(text.len()),
+    );
     match rest.strip_prefix('{') {
-        Some(group) => split_group(group).into_iter().flat_map(expand).map(|path| format!("{prefix}{path}")).collect(),
+        Some(group) => split_group(group)
+            .into_iter()
+            .flat_map(expand)
+            .map(|path| format!("{prefix}{path}"))
+            .collect(),
         None if prefix.is_empty() => Vec::new(),
         None => vec![prefix.to_owned()],
     }
@@ -44,14 +69,28 @@ fn imports(module: &[&str], code: &str) -> Vec<Vec<String>> {
         }
         Some(resolved.strip_prefix(&["broker"])?.iter().map(|part| part.to_string()).collect())
     };
-    starts.captures_iter(&code).flat_map(|found| expand(&code[found.get(1).unwrap().start()..])).filter_map(resolve).collect()
+    starts
+        .captures_iter(&code)
+        .flat_map(|found| expand(&code[found.get(1).unwrap().start()..]))
+        .filter_map(resolve)
+        .collect()
 }
 
-/// The paths that `module` must not use. A re-export from the root would hide its layer, so it is one of them.
+/// The paths that `module` must not use. A re-export from the root would hide its layer, so it is
+/// one of them.
 fn forbidden(module: &[&str], code: &str) -> Vec<String> {
-    let own = LAYERS.iter().position(|layer| *layer == module[0]).unwrap_or_else(|| panic!("{module:?} is in no layer"));
-    let is_allowed = |path: &[String]| path.first().is_some_and(|layer| LAYERS[..=own].contains(&layer.as_str()));
-    imports(module, code).iter().filter(|path| !is_allowed(path)).map(|path| path.join("::")).collect()
+    let own = LAYERS
+        .iter()
+        .position(|layer| *layer == module[0])
+        .unwrap_or_else(|| panic!("{module:?} is in no layer"));
+    let is_allowed = |path: &[String]| {
+        path.first().is_some_and(|layer| LAYERS[..=own].contains(&layer.as_str()))
+    };
+    imports(module, code)
+        .iter()
+        .filter(|path| !is_allowed(path))
+        .map(|path| path.join("::"))
+        .collect()
 }
 
 #[test]
@@ -59,7 +98,9 @@ fn no_import_runs_upward() {
     let mut bad = Vec::new();
     for source in sources("src/lib/broker").iter().filter(|source| !module_of(source).is_empty()) {
         bad.extend(
-            forbidden(&module_of(source), &code_of(source)).iter().map(|path| format!("{}: may not use broker::{path}", source.path)),
+            forbidden(&module_of(source), &code_of(source))
+                .iter()
+                .map(|path| format!("{}: may not use broker::{path}", source.path)),
         );
     }
     assert_none(bad);
@@ -71,14 +112,19 @@ fn the_modules_of_a_layer_form_no_cycle() {
     for source in sources("src/lib/broker") {
         let module = module_of(&source);
         let Some(from) = module.get(..2).map(|from| from.join("::")) else { continue };
-        let targets = imports(&module, &code_of(&source)).into_iter().filter_map(|path| Some(path.get(..2)?.join("::")));
+        let targets = imports(&module, &code_of(&source))
+            .into_iter()
+            .filter_map(|path| Some(path.get(..2)?.join("::")));
         edges.extend(targets.filter(|to| *to != from).map(|to| (from.clone(), to)));
     }
     assert!(edges.contains(&("api::dispatch".to_owned(), "api::handlers".to_owned())));
     // An edge on a cycle always has both a successor and a predecessor.
     loop {
         let before = edges.clone();
-        edges.retain(|(from, to)| before.iter().any(|next| next.0 == *to) && before.iter().any(|previous| previous.1 == *from));
+        edges.retain(|(from, to)| {
+            before.iter().any(|next| next.0 == *to)
+                && before.iter().any(|previous| previous.1 == *from)
+        });
         if edges == before {
             break;
         }
@@ -92,12 +138,23 @@ fn the_broker_does_not_call_its_compatibility_delegates() {
     let all = sources("src/lib/broker");
     let mut bad = Vec::new();
     let compat = code_of(all.iter().find(|source| module_of(source) == ["compat"]).unwrap());
-    let calls: Vec<_> = regex::Regex::new(r"fn (\w+)").unwrap().captures_iter(&compat).map(|name| format!("node.{}(", &name[1])).collect();
+    let calls: Vec<_> = regex::Regex::new(r"fn (\w+)")
+        .unwrap()
+        .captures_iter(&compat)
+        .map(|name| format!("node.{}(", &name[1]))
+        .collect();
     assert!(calls.contains(&"node.control(".to_owned()));
-    for source in all.iter().filter(|source| !matches!(module_of(source)[..], ["compat"] | ["api", "node"])) {
+    for source in
+        all.iter().filter(|source| !matches!(module_of(source)[..], ["compat"] | ["api", "node"]))
+    {
         source.ban("impl Node ", "belongs in api/node.rs", &mut bad);
         let code = code_of(source).replace(" .", ".");
-        bad.extend(calls.iter().filter(|call| code.contains(*call)).map(|call| format!("{}: {call}) is a delegate", source.path)));
+        bad.extend(
+            calls
+                .iter()
+                .filter(|call| code.contains(*call))
+                .map(|call| format!("{}: {call}) is a delegate", source.path)),
+        );
     }
     assert_none(bad);
 }
@@ -105,7 +162,10 @@ fn the_broker_does_not_call_its_compatibility_delegates() {
 #[test]
 fn panics_and_poisoned_locks_are_handled_in_one_place() {
     let mut bad = Vec::new();
-    for source in sources("src/lib/broker").iter().filter(|source| !module_of(source).starts_with(&["runtime"])) {
+    for source in sources("src/lib/broker")
+        .iter()
+        .filter(|source| !module_of(source).starts_with(&["runtime"]))
+    {
         for pattern in ["tokio::spawn", "task::spawn", "thread::spawn"] {
             source.ban(pattern, "can lose a panic: use runtime::supervisor", &mut bad);
         }
@@ -120,10 +180,16 @@ fn the_layer_check_sees_every_spelling() {
         ("use crate::broker::api::node::Node;", &["api::node::Node"][..]),
         ("use super::super::net::accept;", &["net::accept"]),
         ("fn f(node: &crate::broker::Node) {}", &["Node"]),
-        ("use crate::{log::Log, broker::{runtime::lock, state::{a, b}, }};", &["state::a", "state::b"]),
+        (
+            "use crate::{log::Log, broker::{runtime::lock, state::{a, b}, }};",
+            &["state::a", "state::b"],
+        ),
         ("use super::super::*;", &["*"]),
         ("use crate::broker;", &[""]),
-        ("use super::watch::Watch; use crate::broker::telemetry::notices; use crate::wire::api;", &[]),
+        (
+            "use super::watch::Watch; use crate::broker::telemetry::notices; use crate::wire::api;",
+            &[],
+        ),
     ] {
         assert_eq!(forbidden(&["storage", "disk"], code), expected, "{code}");
     }

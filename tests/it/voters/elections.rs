@@ -1,4 +1,5 @@
-//! Leader elections after outages and restores, and the availability of the internal topics while the cluster grows.
+//! Leader elections after outages and restores, and the availability of the internal topics while
+//! the cluster grows.
 
 use std::net::TcpListener;
 
@@ -19,7 +20,10 @@ impl Cluster {
         let strays = self.directories(node, &format!("{topic}-0."));
         let [stray] = &strays[..] else { panic!("not one directory: {strays:?}") };
         assert!(stray.ends_with("-stray"), "{stray}");
-        self.sandbox.run(&format!("log dump -f %s\\n {}", self.data(node).join(stray).display())).assert_success().stdout
+        self.sandbox
+            .run(&format!("log dump -f %s\\n {}", self.data(node).join(stray).display()))
+            .assert_success()
+            .stdout
     }
 }
 
@@ -65,16 +69,27 @@ async fn records_that_an_unclean_election_discards_are_kept_as_strays() {
     cluster.produce("moved", &numbers(100));
     cluster.end(&[1], Signal::SIGKILL);
     // As after any crash, the checkpoint may not show that the last records were committed.
-    std::fs::write(cluster.data(1).join("replication-offset-checkpoint"), "0\n2\nmoved 0 0\ntruncated 0 0\n").unwrap();
+    std::fs::write(
+        cluster.data(1).join("replication-offset-checkpoint"),
+        "0\n2\nmoved 0 0\ntruncated 0 0\n",
+    )
+    .unwrap();
     cluster.start(&[2]);
-    let reason = "no leader for truncated-0: broker 1 is offline and may have committed records that the live replicas lack";
-    until("the controller says why", TEST_TIMEOUT, || [2, 3].iter().any(|node| cluster.log(*node).contains(reason)).then_some(()));
+    let reason = "no leader for truncated-0: broker 1 is offline and may have committed records \
+         that the live replicas lack";
+    until("the controller says why", TEST_TIMEOUT, || {
+        [2, 3].iter().any(|node| cluster.log(*node).contains(reason)).then_some(())
+    });
 
     cluster.await_leader("moved", None);
     cluster.klog("topic replicas moved --assign 3 -y --no-wait").assert_success();
     cluster.klog("cluster elect --unclean -y").assert_success();
     cluster.await_leader("moved", Some(3));
-    assert_eq!(cluster.partitions("moved")[0]["replicas"], json!([3]), "the reassignment has ended");
+    assert_eq!(
+        cluster.partitions("moved")[0]["replicas"],
+        json!([3]),
+        "the reassignment has ended"
+    );
 
     cluster.start(&[1]);
     cluster.await_in_sync("truncated", 2);
@@ -95,7 +110,11 @@ async fn partitions_return_after_an_outage_although_one_node_stays_silent() {
     }
     // No node may outlive another for long enough to fence it.
     for child in cluster.running.values() {
-        nix::sys::signal::kill(nix::unistd::Pid::from_raw(child.id().cast_signed()), Signal::SIGSTOP).unwrap();
+        nix::sys::signal::kill(
+            nix::unistd::Pid::from_raw(child.id().cast_signed()),
+            Signal::SIGSTOP,
+        )
+        .unwrap();
     }
     cluster.end(&[1, 2, 3], Signal::SIGKILL);
     let _silent = TcpListener::bind(cluster.ports[&3][1].address()).unwrap();
@@ -112,8 +131,12 @@ async fn partitions_return_after_an_outage_although_one_node_stays_silent() {
 #[tokio::test]
 async fn groups_commit_while_the_second_broker_of_a_growing_cluster_is_stopped() {
     let mut cluster = Cluster::new(&[1], &["min.insync.replicas=2"]);
-    let min_isr =
-        |cluster: &Cluster| cluster.klog("topic config get __consumer_offsets min.insync.replicas --no-headers").assert_success().stdout;
+    let min_isr = |cluster: &Cluster| {
+        cluster
+            .klog("topic config get __consumer_offsets min.insync.replicas --no-headers")
+            .assert_success()
+            .stdout
+    };
     cluster.start(&[1]);
     cluster.produce("t", "a\n");
     cluster.klog("consume t -g g -e").assert_success();
@@ -127,5 +150,7 @@ async fn groups_commit_while_the_second_broker_of_a_growing_cluster_is_stopped()
     cluster.start(&[3]);
     cluster.start(&[2]);
     cluster.await_in_sync("__consumer_offsets", 3);
-    until("the brokers' minimum applies again", TEST_TIMEOUT, || (min_isr(&cluster) == configured).then_some(()));
+    until("the brokers' minimum applies again", TEST_TIMEOUT, || {
+        (min_isr(&cluster) == configured).then_some(())
+    });
 }

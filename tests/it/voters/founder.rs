@@ -1,4 +1,5 @@
-//! The node that founded a cluster as its only voter, and is restored or emptied after the cluster has grown.
+//! The node that founded a cluster as its only voter, and is restored or emptied after the cluster
+//! has grown.
 
 use std::fs;
 
@@ -7,7 +8,8 @@ use nix::sys::signal::Signal;
 use super::{Cluster, copy, numbers};
 use crate::support::{TEST_TIMEOUT, until};
 
-/// Node 1 has a backup of its time alone, with the topic `early`. The topic `later` has a replica on every voter.
+/// Node 1 has a backup of its time alone, with the topic `early`. The topic `later` has a replica
+/// on every voter.
 fn grown_cluster(voters_count: i32) -> Cluster {
     let mut cluster = Cluster::new(&[1], &[]);
     cluster.start(&[1]);
@@ -18,17 +20,22 @@ fn grown_cluster(voters_count: i32) -> Cluster {
         // The controller may have promoted the node already.
         cluster.klog(&format!("cluster quorum add {node}"));
     }
-    until("all nodes are voters", TEST_TIMEOUT, || cluster.members("observers").is_empty().then_some(()));
+    until("all nodes are voters", TEST_TIMEOUT, || {
+        cluster.members("observers").is_empty().then_some(())
+    });
     assert_eq!(cluster.members("voters").len(), voters_count as usize);
     cluster.klog(&format!("topic create later -r {voters_count}")).assert_success();
     cluster.produce("later", &numbers(100));
     cluster
 }
 
-/// Waits until node 1 serves the cluster's metadata and is in sync, and checks that no other node has stopped.
+/// Waits until node 1 serves the cluster's metadata and is in sync, and checks that no other node
+/// has stopped.
 fn assert_one_cluster(cluster: &mut Cluster, voters_count: i32) {
     let only_node_1 = format!("topic list -b {}", cluster.ports[&1][0].address());
-    until("node 1 knows the cluster's topics", TEST_TIMEOUT, || cluster.sandbox.run(&only_node_1).stdout.contains("later").then_some(()));
+    until("node 1 knows the cluster's topics", TEST_TIMEOUT, || {
+        cluster.sandbox.run(&only_node_1).stdout.contains("later").then_some(())
+    });
     cluster.await_in_sync("later", voters_count as usize);
     assert_eq!(cluster.consume("later"), numbers(100));
     for (node, process) in &mut cluster.running {
@@ -38,9 +45,15 @@ fn assert_one_cluster(cluster: &mut Cluster, voters_count: i32) {
 
 /// Returns the records of the one stray directory of a topic on node 1.
 fn stray_records(cluster: &Cluster, topic: &str) -> String {
-    let [stray] = &cluster.directories(1, &format!("{topic}-0."))[..] else { panic!("one stray directory of {topic}") };
+    let [stray] = &cluster.directories(1, &format!("{topic}-0."))[..] else {
+        panic!("one stray directory of {topic}")
+    };
     assert!(stray.ends_with("-stray"), "{stray}");
-    cluster.sandbox.run(&format!("log dump -f %s\\n {}", cluster.data(1).join(stray).display())).assert_success().stdout
+    cluster
+        .sandbox
+        .run(&format!("log dump -f %s\\n {}", cluster.data(1).join(stray).display()))
+        .assert_success()
+        .stdout
 }
 
 #[tokio::test]
@@ -127,8 +140,12 @@ async fn an_emptied_only_voter_refuses_at_every_start_until_it_has_the_metadata_
 #[tokio::test]
 async fn an_old_founder_that_returns_beside_its_replacement_does_not_serve() {
     let mut cluster = grown_cluster(3);
-    let mut old_machine = Cluster::new(&[1, 2, 3], &["broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=100"]);
-    old_machine.remote_peers = [2, 3].map(|node| (node, cluster.ports[&node][1].address().to_string())).into();
+    let mut old_machine = Cluster::new(
+        &[1, 2, 3],
+        &["broker.session.timeout.ms=1000", "broker.heartbeat.interval.ms=100"],
+    );
+    old_machine.remote_peers =
+        [2, 3].map(|node| (node, cluster.ports[&node][1].address().to_string())).into();
     copy(&cluster.data(1).with_extension("backup"), &old_machine.data(1));
     old_machine.spawn(1);
     old_machine.await_log(1, "another process is registered as node 1");

@@ -1,4 +1,5 @@
-//! A metadata log in which a controller of an earlier release has committed an entry that it decided on a stale image.
+//! A metadata log in which a controller of an earlier release has committed an entry that it
+//! decided on a stale image.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +14,16 @@ use super::{Cluster, numbers};
 /// Opens the stopped only voter's log, and appends the entry that `decide` returns for its image.
 fn append_entry(cluster: &Cluster, decide: impl FnOnce(&ClusterImage) -> Vec<Record>) {
     let me = BrokerId::new(1).unwrap();
-    let config = QuorumConfig { me, voters: BTreeSet::from([me]), election_ticks: 10, heartbeat_ticks: 1, seed: 1 };
-    let mut quorum = Quorum::open(FolderDisk::open(&cluster.data(1).join("klog-quorum")).unwrap(), config).unwrap();
+    let config = QuorumConfig {
+        me,
+        voters: BTreeSet::from([me]),
+        election_ticks: 10,
+        heartbeat_ticks: 1,
+        seed: 1,
+    };
+    let mut quorum =
+        Quorum::open(FolderDisk::open(&cluster.data(1).join("klog-quorum")).unwrap(), config)
+            .unwrap();
     let mut outputs = Vec::new();
     quorum.drain(&mut outputs).unwrap();
     let mut image = ClusterImage::default();
@@ -45,7 +54,10 @@ fn apply_entry(image: &mut ClusterImage, entry: Bytes) {
 fn creation(name: &str, number: u8, partition: &Partition) -> [Record; 2] {
     let id = TopicId::from_random([number; 16]);
     let index = PartitionIndex::new(0).unwrap();
-    [Record::Topic { name: TopicName::new(name).unwrap(), id }, Record::Partition { topic: id, index, partition: partition.clone() }]
+    [
+        Record::Topic { name: TopicName::new(name).unwrap(), id },
+        Record::Partition { topic: id, index, partition: partition.clone() },
+    ]
 }
 
 #[tokio::test]
@@ -59,7 +71,9 @@ async fn a_cluster_whose_log_creates_a_topic_twice_starts_with_all_its_data() {
     cluster.end(&[1, 2], nix::sys::signal::Signal::SIGKILL);
     append_entry(&cluster, |image| {
         let state = &image.topic("t").unwrap().partitions[0];
-        let reused_ids = Record::ProducerIds { next: ProducerId::new(image.producer_id_next().get() - 1000).unwrap() };
+        let reused_ids = Record::ProducerIds {
+            next: ProducerId::new(image.producer_id_next().get() - 1000).unwrap(),
+        };
         [&creation("t", 1, state)[..], &creation("other", 2, state), &[reused_ids]].concat()
     });
 

@@ -1,7 +1,8 @@
 //! `klog completions`, and the hidden `klog --complete`.
 //!
-//! clap's scripts complete subcommands and flags. For topic, group, profile and cluster names, a script passes the words of the line to
-//! `klog --complete`, which runs the subcommand that lists those names.
+//! clap's scripts complete subcommands and flags. For topic, group, profile and cluster names, a
+//! script passes the words of the line to `klog --complete`, which runs the subcommand that lists
+//! those names.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -16,10 +17,12 @@ use crate::args;
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
 
-const SHELLS: &[(&str, Shell)] = &[("bash", Shell::Bash), ("zsh", Shell::Zsh), ("fish", Shell::Fish)];
+const SHELLS: &[(&str, Shell)] =
+    &[("bash", Shell::Bash), ("zsh", Shell::Zsh), ("fish", Shell::Fish)];
 
 /// The flags that are passed on to the subcommand that lists the names.
-const CONNECTION_FLAGS: [&str; 7] = ["brokers", "property", "properties", "profile", "proxy", "address-map", "password-command"];
+const CONNECTION_FLAGS: [&str; 7] =
+    ["brokers", "property", "properties", "profile", "proxy", "address-map", "password-command"];
 
 /// A short timeout, because the shell blocks during the lookup.
 const TIMEOUT_PROPERTY: &str = "default.api.timeout.ms=3000";
@@ -32,8 +35,10 @@ struct CompletionsArgs {
 }
 
 pub fn command() -> Subcommand {
-    Subcommand::new("completions", "Print a shell completion script", run)
-        .examples(&[("klog completions bash > /etc/bash_completion.d/klog", "Install bash completion for all users")])
+    Subcommand::new("completions", "Print a shell completion script", run).examples(&[(
+        "klog completions bash > /etc/bash_completion.d/klog",
+        "Install bash completion for all users",
+    )])
 }
 
 fn run(CompletionsArgs { shell }: CompletionsArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -46,28 +51,46 @@ fn run(CompletionsArgs { shell }: CompletionsArgs, ctx: &Context) -> anyhow::Res
 
 fn script(root: &Subcommand, shell: Shell) -> String {
     // In zsh, a colon ends the value name, and the text after it is run as a command.
-    let mut parser = if shell == Shell::Zsh { escape_colons(help::parser(root)) } else { help::parser(root) };
+    let mut parser =
+        if shell == Shell::Zsh { escape_colons(help::parser(root)) } else { help::parser(root) };
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut parser, "klog", &mut script);
     let script = with_alias(&String::from_utf8_lossy(&script), shell);
-    let links = root.subcommands.iter().map(|command| format!("klog-{}", command.name)).collect::<Vec<_>>().join(" ");
+    let links = root
+        .subcommands
+        .iter()
+        .map(|command| format!("klog-{}", command.name))
+        .collect::<Vec<_>>()
+        .join(" ");
     match shell {
         Shell::Bash => script + &BASH.replace("LINKS", &links),
         Shell::Zsh => {
-            // zsh completes no flags after `*::`, which is right only if the remaining words belong to another command.
-            let script = script.replace("\n'*::", "\n'*:").replace("\n'*:command -- ", "\n'*::command -- ");
+            // zsh completes no flags after `*::`, which is right only if the remaining words belong
+            // to another command.
+            let script =
+                script.replace("\n'*::", "\n'*:").replace("\n'*:command -- ", "\n'*::command -- ");
             let script = script.replace("compdef klog\n", &format!("compdef klog {links}\n"));
-            script.replace("compdef _klog klog\n", &format!("compdef _klog klog {links}\n")).replacen("_klog() {", ZSH, 1)
+            script
+                .replace("compdef _klog klog\n", &format!("compdef _klog klog {links}\n"))
+                .replacen("_klog() {", ZSH, 1)
         }
-        Shell::Fish => script + &FISH.replace("LINKS", &links).replace("FLAGS", &String::from_iter(fish_name_flags(root, &global_args()))),
+        Shell::Fish => {
+            script
+                + &FISH
+                    .replace("LINKS", &links)
+                    .replace("FLAGS", &String::from_iter(fish_name_flags(root, &global_args())))
+        }
         _ => script,
     }
 }
 
-/// Makes the script accept `ls` for `list`. clap does that only for a visible alias, with which `l` would be ambiguous.
+/// Makes the script accept `ls` for `list`. clap does that only for a visible alias, with which `l`
+/// would be ambiguous.
 fn with_alias(script: &str, shell: Shell) -> String {
     let line = |line: &str| match shell {
-        Shell::Bash if let Some(before) = line.strip_suffix(",list)\n") => format!("{before},list|{},ls)\n", before.trim_start()),
+        Shell::Bash if let Some(before) = line.strip_suffix(",list)\n") => {
+            format!("{before},list|{},ls)\n", before.trim_start())
+        }
         Shell::Zsh => line.replace("(list)\n", "(list|ls)\n"),
         Shell::Fish if let Some((condition, rest)) = line.split_once("\" ") => {
             format!("{}\" {rest}", condition.replace(" list", " list ls"))
@@ -79,20 +102,33 @@ fn with_alias(script: &str, shell: Shell) -> String {
 
 fn escape_colons(command: clap::Command) -> clap::Command {
     let escape = |flag: clap::Arg| {
-        let name = flag.get_value_names().and_then(<[_]>::first).map(|name| name.replace(':', r"\:"));
+        let name =
+            flag.get_value_names().and_then(<[_]>::first).map(|name| name.replace(':', r"\:"));
         name.into_iter().fold(flag, clap::Arg::value_name)
     };
     command.mut_args(escape).mut_subcommands(escape_colons)
 }
 
-/// Returns the flags that take names, in the syntax of fish's `complete`. `args` are those of `command`.
+/// Returns the flags that take names, in the syntax of fish's `complete`. `args` are those of
+/// `command`.
 fn fish_name_flags(command: &Subcommand, args: &[Arg]) -> BTreeSet<String> {
-    let flags = args.iter().filter(|arg| takes_next_word(arg) && command.names_for(arg) != Names::None);
-    let spellings = |arg: &Arg| [arg.get_short().map(|letter| format!(" -s {letter}")), arg.get_long().map(|long| format!(" -l {long}"))];
-    flags.flat_map(spellings).flatten().chain(command.subcommands.iter().flat_map(|child| fish_name_flags(child, &child.args))).collect()
+    let flags =
+        args.iter().filter(|arg| takes_next_word(arg) && command.names_for(arg) != Names::None);
+    let spellings = |arg: &Arg| {
+        [
+            arg.get_short().map(|letter| format!(" -s {letter}")),
+            arg.get_long().map(|long| format!(" -l {long}")),
+        ]
+    };
+    flags
+        .flat_map(spellings)
+        .flatten()
+        .chain(command.subcommands.iter().flat_map(|child| fish_name_flags(child, &child.args)))
+        .collect()
 }
 
-/// Returns the command line that lists the candidates for the word at the cursor, or `None` if that word is not a name.
+/// Returns the command line that lists the candidates for the word at the cursor, or `None` if that
+/// word is not a name.
 ///
 /// `request` is the index of that word, followed by all words after `klog`.
 pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsString>> {
@@ -109,10 +145,12 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
     for (index, word) in words.iter().copied().enumerate() {
         let (arg, value) = match pending.take() {
             Some(arg) if !(takes_several_words(arg) && word.starts_with('-')) => (arg, Some(word)),
-            _ if word.starts_with('-') => match find_flag(command.args.iter().chain(&globals), word) {
-                Some(found) => found,
-                None => continue,
-            },
+            _ if word.starts_with('-') => {
+                match find_flag(command.args.iter().chain(&globals), word) {
+                    Some(found) => found,
+                    None => continue,
+                }
+            }
             _ => {
                 if let Some(child) = command.find(word).filter(|_| index != cursor) {
                     command = child;
@@ -128,7 +166,9 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
         pending = Some(arg).filter(|arg| value.is_none() || takes_several_words(arg));
         match (value, arg.get_long()) {
             (Some(_), _) if index == cursor => names = command.names_for(arg),
-            (Some(value), Some(long)) if CONNECTION_FLAGS.contains(&long) => connection.push(format!("--{long}={value}")),
+            (Some(value), Some(long)) if CONNECTION_FLAGS.contains(&long) => {
+                connection.push(format!("--{long}={value}"))
+            }
             _ => {}
         }
     }
@@ -143,7 +183,13 @@ pub fn list_command(root: &Subcommand, request: &[OsString]) -> Option<Vec<OsStr
         Names::Clusters => "klog cluster list",
         Names::None => return None,
     };
-    Some(list.split(' ').chain(["-q", "--no-headers"]).chain(connection.iter().map(String::as_str)).map(OsString::from).collect())
+    Some(
+        list.split(' ')
+            .chain(["-q", "--no-headers"])
+            .chain(connection.iter().map(String::as_str))
+            .map(OsString::from)
+            .collect(),
+    )
 }
 
 fn takes_next_word(arg: &Arg) -> bool {
@@ -155,13 +201,19 @@ fn takes_several_words(arg: &Arg) -> bool {
 }
 
 /// Finds the flag with a value that `word` names. Also returns the value if it is part of the word.
-fn find_flag<'a, 'w>(args: impl Iterator<Item = &'a Arg> + Clone, word: &'w str) -> Option<(&'a Arg, Option<&'w str>)> {
+fn find_flag<'a, 'w>(
+    args: impl Iterator<Item = &'a Arg> + Clone,
+    word: &'w str,
+) -> Option<(&'a Arg, Option<&'w str>)> {
     let flags = || args.clone().filter(|arg| takes_next_word(arg));
     if let Some(long) = word.strip_prefix("--") {
-        let (long, value) = long.split_once('=').map_or((long, None), |(long, value)| (long, Some(value)));
+        let (long, value) =
+            long.split_once('=').map_or((long, None), |(long, value)| (long, Some(value)));
         return Some((flags().find(|arg| arg.get_long() == Some(long))?, value));
     }
-    let (arg, letter) = word.chars().find_map(|letter| Some((flags().find(|arg| arg.get_short() == Some(letter))?, letter)))?;
+    let (arg, letter) = word
+        .chars()
+        .find_map(|letter| Some((flags().find(|arg| arg.get_short() == Some(letter))?, letter)))?;
     let value = word.split_once(letter).map(|(_, value)| value).filter(|value| !value.is_empty());
     Some((arg, value.map(|value| value.strip_prefix('=').unwrap_or(value))))
 }
@@ -169,11 +221,14 @@ fn find_flag<'a, 'w>(args: impl Iterator<Item = &'a Arg> + Clone, word: &'w str)
 /// Returns the argument that receives positional word `number`, counting from 1.
 fn nth_positional(command: &Subcommand, number: usize) -> Option<&Arg> {
     let positionals = command.args.iter().filter(|arg| arg.is_positional());
-    positionals.zip(1..=number).find(|(arg, position)| *position == number || help::is_repeatable(arg)).map(|(arg, _)| arg)
+    positionals
+        .zip(1..=number)
+        .find(|(arg, position)| *position == number || help::is_repeatable(arg))
+        .map(|(arg, _)| arg)
 }
 
-/// Names are untrusted, so the script never expands them and quotes each candidate. It splits the line itself, because `COMP_WORDS` also
-/// splits at `:` and `=`.
+/// Names are untrusted, so the script never expands them and quotes each candidate. It splits the
+/// line itself, because `COMP_WORDS` also splits at `:` and `=`.
 const BASH: &str = r#"
 # Complete topic, group, profile and cluster names.
 _klog_live() {
@@ -258,10 +313,23 @@ mod tests {
     #[track_caller]
     fn check(line: &str, expected: &str) {
         let cursor = line.split(' ').position(|word| word.ends_with('|')).unwrap_or_default();
-        let request: Vec<OsString> = format!("{cursor} {}", line.replace('|', "")).split(' ').map(OsString::from).collect();
-        let listing = list_command(&super::super::root(), &request).unwrap_or_default().join(" ".as_ref()).to_string_lossy().into_owned();
-        let always = ["klog ", " list", " --names", &format!(" -q --no-headers --property={TIMEOUT_PROPERTY}")];
-        assert_eq!(always.iter().fold(listing, |listing, words| listing.replace(words, "")), expected);
+        let request: Vec<OsString> =
+            format!("{cursor} {}", line.replace('|', "")).split(' ').map(OsString::from).collect();
+        let listing = list_command(&super::super::root(), &request)
+            .unwrap_or_default()
+            .join(" ".as_ref())
+            .to_string_lossy()
+            .into_owned();
+        let always = [
+            "klog ",
+            " list",
+            " --names",
+            &format!(" -q --no-headers --property={TIMEOUT_PROPERTY}"),
+        ];
+        assert_eq!(
+            always.iter().fold(listing, |listing, words| listing.replace(words, "")),
+            expected
+        );
     }
 
     #[test]
@@ -285,7 +353,10 @@ mod tests {
 
     #[test]
     fn names_come_from_the_brokers_on_the_line() {
-        check("-b h:1 topic delete | -Xa=b --profile=p", "topic --brokers=h:1 --property=a=b --profile=p");
+        check(
+            "-b h:1 topic delete | -Xa=b --profile=p",
+            "topic --brokers=h:1 --property=a=b --profile=p",
+        );
         check("-b $B topic delete |", "");
     }
 }

@@ -1,4 +1,5 @@
-//! Turns the tree of subcommands into clap's parser, with klog's help layout, and into the output of `--help-json`.
+//! Turns the tree of subcommands into clap's parser, with klog's help layout, and into the output
+//! of `--help-json`.
 
 use clap::{Arg, ArgAction, Command, ValueHint};
 use serde_json::{Value, json};
@@ -7,8 +8,8 @@ use super::global_args;
 use crate::command::{Subcommand, value_name};
 
 /// What `-h` prints instead of one line for each global option.
-const GLOBALS_SUMMARY: &str = "Global:     -b BROKERS, -X KEY=VALUE, -F FILE, --profile NAME, --proxy URL,\n            \
-                               --address-map, --password-command, --json, --no-headers, -q, -v";
+const GLOBALS_SUMMARY: &str = "Global:     -b BROKERS, -X KEY=VALUE, -F FILE, --profile NAME, \
+     --proxy URL,\n            --address-map, --password-command, --json, --no-headers, -q, -v";
 
 /// Returns the parser for the whole command line.
 pub fn parser(root: &Subcommand) -> Command {
@@ -16,8 +17,15 @@ pub fn parser(root: &Subcommand) -> Command {
         .version(env!("CARGO_PKG_VERSION"))
         .max_term_width(100)
         // Declared only for the help. It is handled before parsing, because it needs no subcommand.
-        .arg(Arg::new("help-json").long("help-json").action(ArgAction::SetTrue).help("Print all subcommands and flags as JSON"))
-        .args(global_args().iter().map(|arg| apply_conventions(arg).global(true).hide_short_help(true).help_heading("Global options")))
+        .arg(
+            Arg::new("help-json")
+                .long("help-json")
+                .action(ArgAction::SetTrue)
+                .help("Print all subcommands and flags as JSON"),
+        )
+        .args(global_args().iter().map(|arg| {
+            apply_conventions(arg).global(true).hide_short_help(true).help_heading("Global options")
+        }))
 }
 
 fn to_clap(command: &Subcommand) -> Command {
@@ -31,7 +39,9 @@ fn to_clap(command: &Subcommand) -> Command {
         .arg_required_else_help(command.handler.is_none())
         .disable_help_subcommand(true)
         .after_help(format_secondary_flags(&command.args) + GLOBALS_SUMMARY)
-        .after_long_help(sections.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n\n"))
+        .after_long_help(
+            sections.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n\n"),
+        )
 }
 
 /// Adds what all arguments have in common to one that clap derived.
@@ -47,9 +57,13 @@ fn apply_conventions(derived: &Arg) -> Arg {
         return arg.value_name(None);
     }
     // The help text states the default in its own words.
-    let arg = arg.hide_default_value(true).hide_possible_values(!choices.is_empty()).value_hint(ValueHint::Unknown);
+    let arg = arg
+        .hide_default_value(true)
+        .hide_possible_values(!choices.is_empty())
+        .value_hint(ValueHint::Unknown);
     if !arg.is_positional() {
-        // Values such as the offset `-5` start with a hyphen. `normalize` rejects a value that is a known flag.
+        // Values such as the offset `-5` start with a hyphen. `normalize` rejects a value that is a
+        // known flag.
         arg.allow_hyphen_values(derived.get_num_args().is_none())
     } else if is_repeatable(derived) && !arg.is_required_set() {
         arg.num_args(0..)
@@ -60,12 +74,20 @@ fn apply_conventions(derived: &Arg) -> Arg {
 
 /// Returns the summary and the details as one paragraph.
 pub fn full_help(arg: &Arg) -> String {
-    arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default().replacen("\n\n", ". ", 1)
+    arg.get_long_help()
+        .or(arg.get_help())
+        .map(ToString::to_string)
+        .unwrap_or_default()
+        .replacen("\n\n", ". ", 1)
 }
 
 /// Returns the values that `arg` accepts, or nothing if it accepts any.
 pub fn choices(arg: &Arg) -> Vec<String> {
-    arg.get_possible_values().iter().filter(|_| arg.get_action().takes_values()).map(|value| value.get_name().to_owned()).collect()
+    arg.get_possible_values()
+        .iter()
+        .filter(|_| arg.get_action().takes_values())
+        .map(|value| value.get_name().to_owned())
+        .collect()
 }
 
 pub fn is_repeatable(arg: &Arg) -> bool {
@@ -77,9 +99,13 @@ fn format_secondary_flags(args: &[Arg]) -> String {
     let mut lines: Vec<String> = Vec::new();
     for arg in args.iter().filter(|arg| arg.is_hide_short_help_set()) {
         let Some(long) = arg.get_long() else { continue };
-        let flag = arg.get_short().map_or_else(|| format!("--{long}"), |letter| format!("-{letter}/--{long}"));
+        let flag = arg
+            .get_short()
+            .map_or_else(|| format!("--{long}"), |letter| format!("-{letter}/--{long}"));
         match lines.last_mut() {
-            Some(line) if line.len() + ", ,".len() + flag.len() <= 80 => *line += &format!(", {flag}"),
+            Some(line) if line.len() + ", ,".len() + flag.len() <= 80 => {
+                *line += &format!(", {flag}")
+            }
             Some(_) => lines.push(format!("            {flag}")),
             None => lines.push(format!("More:       {flag}")),
         }
@@ -88,7 +114,10 @@ fn format_secondary_flags(args: &[Arg]) -> String {
 }
 
 fn format_examples(examples: &[(&str, &str)]) -> String {
-    let lines: String = examples.iter().map(|(line, description)| format!("\n  {line}\n      {description}")).collect();
+    let lines: String = examples
+        .iter()
+        .map(|(line, description)| format!("\n  {line}\n      {description}"))
+        .collect();
     if lines.is_empty() { lines } else { format!("Examples:{lines}") }
 }
 
@@ -101,7 +130,10 @@ pub fn to_json(root: &Subcommand) -> Value {
 }
 
 fn subcommand_json(command: &Subcommand) -> Value {
-    let examples = command.examples.iter().map(|(line, description)| json!({ "line": line, "what": description }));
+    let examples = command
+        .examples
+        .iter()
+        .map(|(line, description)| json!({ "line": line, "what": description }));
     json!({
         "name": command.name, "about": command.about, "more": command.details, "examples": Value::from_iter(examples),
         "runs": command.handler.is_some(), "flags": Value::from_iter(command.args.iter().map(arg_json)),
@@ -117,9 +149,11 @@ fn arg_json(arg: &Arg) -> Value {
     })
 }
 
-/// Returns the value that a flag with an optional value has without one. clap has no getter for it, so this parses the bare flag.
+/// Returns the value that a flag with an optional value has without one. clap has no getter for it,
+/// so this parses the bare flag.
 fn default_missing_value(arg: &Arg) -> Option<String> {
     let long = arg.get_long().filter(|_| arg.is_require_equals_set())?;
-    let matches = Command::new("klog").arg(arg).try_get_matches_from(["klog", &format!("--{long}")]).ok()?;
+    let matches =
+        Command::new("klog").arg(arg).try_get_matches_from(["klog", &format!("--{long}")]).ok()?;
     Some(matches.get_raw(arg.get_id().as_str())?.next()?.to_str()?.to_owned())
 }

@@ -19,11 +19,13 @@ struct LinksArgs {
 }
 
 pub fn command() -> Subcommand {
-    Subcommand::new("links", "Create a klog-SUBCOMMAND symlink for each subcommand", run)
-        .examples(&[("klog links ~/bin", "Create klog-produce, klog-consume and the other links in ~/bin")])
+    Subcommand::new("links", "Create a klog-SUBCOMMAND symlink for each subcommand", run).examples(
+        &[("klog links ~/bin", "Create klog-produce, klog-consume and the other links in ~/bin")],
+    )
 }
 
-/// Keeps a link that already points to this binary, and replaces a dangling one. Any other file with the name is an error.
+/// Keeps a link that already points to this binary, and replaces a dangling one. Any other file
+/// with the name is an error.
 fn run(LinksArgs { dir }: LinksArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
@@ -40,7 +42,9 @@ fn run(LinksArgs { dir }: LinksArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         match symlink(&program, &link) {
             Ok(()) => created.push(name.clone()),
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && fs::read_link(&link).is_ok_and(|to| to == program) => {}
+            Err(error)
+                if error.kind() == io::ErrorKind::AlreadyExists
+                    && fs::read_link(&link).is_ok_and(|to| to == program) => {}
             Err(error) => {
                 failures.push(error::classify(&anyhow::Error::from(error).context(name)));
                 continue;

@@ -19,8 +19,10 @@ struct ManArgs {
 }
 
 pub fn command() -> Subcommand {
-    Subcommand::new("man", "Write the man pages to a directory", run)
-        .examples(&[("klog man /usr/local/share/man/man1", "Install the pages, so that 'man klog-produce' works")])
+    Subcommand::new("man", "Write the man pages to a directory", run).examples(&[(
+        "klog man /usr/local/share/man/man1",
+        "Install the pages, so that 'man klog-produce' works",
+    )])
 }
 
 fn run(ManArgs { dir }: ManArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -43,9 +45,21 @@ fn run(ManArgs { dir }: ManArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Appends the file name and text of the page for `command` and for each subcommand below it. `parser` was built from `command`.
-fn render_pages(parser: &Command, command: &Subcommand, name: String, pages: &mut Vec<(String, Vec<u8>)>) -> std::io::Result<()> {
-    let page = parser.clone().name(name.clone()).display_name(name.clone()).disable_help_flag(true).after_help(None).after_long_help(None);
+/// Appends the file name and text of the page for `command` and for each subcommand below it.
+/// `parser` was built from `command`.
+fn render_pages(
+    parser: &Command,
+    command: &Subcommand,
+    name: String,
+    pages: &mut Vec<(String, Vec<u8>)>,
+) -> std::io::Result<()> {
+    let page = parser
+        .clone()
+        .name(name.clone())
+        .display_name(name.clone())
+        .disable_help_flag(true)
+        .after_help(None)
+        .after_long_help(None);
     let mut text = Vec::new();
     clap_mangen::Man::new(page).title(name.to_uppercase()).date("").render(&mut text)?;
     text.extend(notes_and_examples(command).bytes());

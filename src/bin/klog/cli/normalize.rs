@@ -16,47 +16,79 @@ const REPEATABLE: [&str; 2] = ["property", "address_map"];
 /// Positional arguments that are flags in other tools, and in `produce` and `consume`.
 const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
 
-/// Returns the arguments to pass to clap, and the full name of the command that they select, such as `klog topic list`.
-pub(super) fn normalize(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsString>, String), Failure> {
+/// Returns the arguments to pass to clap, and the full name of the command that they select, such
+/// as `klog topic list`.
+pub(super) fn normalize(
+    root: &Command,
+    words: Vec<OsString>,
+) -> Result<(Vec<OsString>, String), Failure> {
     let mut command = root;
     let mut words = words.into_iter().peekable();
     let mut command_name = root.get_name().to_owned();
     let mut normalized = Vec::from_iter(words.next());
-    // For a global flag, clap keeps only the values after the last subcommand that has any. So the repeatable ones are repeated after
-    // each subcommand.
+    // For a global flag, clap keeps only the values after the last subcommand that has any. So the
+    // repeatable ones are repeated after each subcommand.
     let mut properties = Vec::new();
     while let Some(word) = words.next_if(|word| word != "--") {
         let text = word.to_str().unwrap_or_default();
-        let next = words.peek().and_then(|next| next.to_str()).filter(|next| !is_flag(root, command, &command_name, next));
+        let next = words
+            .peek()
+            .and_then(|next| next.to_str())
+            .filter(|next| !is_flag(root, command, &command_name, next));
         if let Some(translation) = aliases::translate(root, command, &command_name, text, next)? {
             let rest = words.skip(usize::from(translation.uses_next));
-            words = Vec::from_iter(translation.words.into_iter().map(OsString::from).chain(rest)).into_iter().peekable();
+            words = Vec::from_iter(translation.words.into_iter().map(OsString::from).chain(rest))
+                .into_iter()
+                .peekable();
             continue;
         }
-        let with_values = || command.get_arguments().chain(root.get_arguments()).filter(|flag| flag.get_action().takes_values());
-        let (flag_name, attached) = text.split_once('=').map_or((text, None), |(flag_name, value)| (flag_name, Some(value)));
-        let name = attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
+        let with_values = || {
+            command
+                .get_arguments()
+                .chain(root.get_arguments())
+                .filter(|flag| flag.get_action().takes_values())
+        };
+        let (flag_name, attached) = text
+            .split_once('=')
+            .map_or((text, None), |(flag_name, value)| (flag_name, Some(value)));
+        let name =
+            attached.or_else(|| words.peek()?.to_str()).filter(|name| !name.starts_with('-'));
         // The flag whose value is the next word.
         let mut expects_value = None;
-        let mut remember_property = |flag: &Arg, attached: Option<&str>, next: Option<&OsString>| {
-            let value = attached.map(OsString::from).or_else(|| next.cloned()).filter(|_| REPEATABLE.contains(&flag.get_id().as_str()));
-            properties.extend(value.into_iter().flat_map(|value| [format!("--{}", flag.get_long().unwrap_or_default()).into(), value]));
-        };
+        let mut remember_property =
+            |flag: &Arg, attached: Option<&str>, next: Option<&OsString>| {
+                let value = attached
+                    .map(OsString::from)
+                    .or_else(|| next.cloned())
+                    .filter(|_| REPEATABLE.contains(&flag.get_id().as_str()));
+                properties.extend(value.into_iter().flat_map(|value| {
+                    [format!("--{}", flag.get_long().unwrap_or_default()).into(), value]
+                }));
+            };
         if name.is_some() && is_redundant_flag(command, flag_name)? {
             normalized.extend(attached.map(OsString::from).or_else(|| words.next()));
             continue;
         } else if let Some(long) = flag_name.strip_prefix("--") {
             if let Some(flag) = with_values().find(|flag| flag.get_long() == Some(long)) {
-                expects_value = (attached.is_none() && !flag.is_require_equals_set()).then_some(flag);
+                expects_value =
+                    (attached.is_none() && !flag.is_require_equals_set()).then_some(flag);
                 remember_property(flag, attached, words.peek());
             }
         } else if let Some(letters) = text.strip_prefix('-') {
-            let takes_rest = |(index, letter)| Some((with_values().find(|flag| flag.get_short() == Some(letter))?, letter, index));
+            let takes_rest = |(index, letter)| {
+                Some((with_values().find(|flag| flag.get_short() == Some(letter))?, letter, index))
+            };
             if let Some((flag, letter, index)) = letters.char_indices().find_map(takes_rest) {
                 let value = &letters[index + letter.len_utf8()..];
                 expects_value = value.is_empty().then_some(flag);
-                remember_property(flag, expects_value.is_none().then(|| value.strip_prefix('=').unwrap_or(value)), words.peek());
-                if DELIMITERS.contains(&flag.get_long().unwrap_or_default()) && is_equals_sign(letter, value)? {
+                remember_property(
+                    flag,
+                    expects_value.is_none().then(|| value.strip_prefix('=').unwrap_or(value)),
+                    words.peek(),
+                );
+                if DELIMITERS.contains(&flag.get_long().unwrap_or_default())
+                    && is_equals_sign(letter, value)?
+                {
                     normalized.push(format!("{text}=").into());
                     continue;
                 }
@@ -73,10 +105,18 @@ pub(super) fn normalize(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
             break;
         }
         if let Some(flag) = expects_value.filter(|flag| flag.is_allow_hyphen_values_set())
-            && let Some(next) = words.peek().and_then(|next| next.to_str()).filter(|next| is_flag(root, command, &command_name, next))
+            && let Some(next) = words
+                .peek()
+                .and_then(|next| next.to_str())
+                .filter(|next| is_flag(root, command, &command_name, next))
         {
-            let failure = Failure::usage(format!("{text} requires a value, but is followed by the flag {next}"));
-            return Err(failure.hint(format!("to use it as the value, write --{}={next}", flag.get_long().unwrap_or_default())));
+            let failure = Failure::usage(format!(
+                "{text} requires a value, but is followed by the flag {next}"
+            ));
+            return Err(failure.hint(format!(
+                "to use it as the value, write --{}={next}",
+                flag.get_long().unwrap_or_default()
+            )));
         }
         normalized.push(word);
         normalized.extend(words.next_if(|_| expects_value.is_some()));
@@ -85,8 +125,9 @@ pub(super) fn normalize(root: &Command, words: Vec<OsString>) -> Result<(Vec<OsS
     Ok((normalized, command_name))
 }
 
-/// Returns whether `word` is a flag of this command. Values may start with `-`, but `-g $GROUP --dry-run` with an empty variable must not
-/// use `--dry-run` as the group and make real changes.
+/// Returns whether `word` is a flag of this command. Values may start with `-`, but
+/// `-g $GROUP --dry-run` with an empty variable must not use `--dry-run` as the group and make real
+/// changes.
 fn is_flag(root: &Command, command: &Command, command_name: &str, word: &str) -> bool {
     let flags = || command.get_arguments().chain(root.get_arguments());
     if let Some(long) = word.strip_prefix("--") {
@@ -96,11 +137,15 @@ fn is_flag(root: &Command, command: &Command, command_name: &str, word: &str) ->
             || flags().any(|flag| flag.get_long() == Some(long));
     }
     let letters = word.strip_prefix('-').unwrap_or_default();
-    !letters.is_empty() && letters.chars().all(|letter| letter == 'h' || flags().any(|flag| flag.get_short() == Some(letter)))
+    !letters.is_empty()
+        && letters
+            .chars()
+            .all(|letter| letter == 'h' || flags().any(|flag| flag.get_short() == Some(letter)))
 }
 
-/// Returns whether a delimiter is `=`. kcat reads the `=` of `-K=…` as part of the delimiter, and clap does not. A longer value is
-/// rejected, because a wrong guess would silently produce different keys.
+/// Returns whether a delimiter is `=`. kcat reads the `=` of `-K=…` as part of the delimiter, and
+/// clap does not. A longer value is rejected, because a wrong guess would silently produce
+/// different keys.
 fn is_equals_sign(letter: char, value: &str) -> Result<bool, Failure> {
     match value.strip_prefix('=') {
         None => Ok(false),
@@ -112,21 +157,27 @@ fn is_equals_sign(letter: char, value: &str) -> Result<bool, Failure> {
     }
 }
 
-/// Returns whether `flag` names something that the command takes as a positional argument. Fails if the command has several, because only
-/// their order distinguishes them.
+/// Returns whether `flag` names something that the command takes as a positional argument. Fails if
+/// the command has several, because only their order distinguishes them.
 fn is_redundant_flag(command: &Command, flag: &str) -> Result<bool, Failure> {
-    let Some((name, short)) = NAMES.into_iter().find(|(name, short)| flag == *short || flag.strip_prefix("--") == Some(name)) else {
+    let Some((name, short)) = NAMES
+        .into_iter()
+        .find(|(name, short)| flag == *short || flag.strip_prefix("--") == Some(name))
+    else {
         return Ok(false);
     };
-    let is_own = |own: &Arg| own.get_long() == Some(name) || own.get_short().is_some_and(|letter| short.ends_with(letter));
-    if command.get_arguments().any(is_own) || !command.get_positionals().any(|positional| positional.get_id() == name) {
+    let is_own = |own: &Arg| {
+        own.get_long() == Some(name)
+            || own.get_short().is_some_and(|letter| short.ends_with(letter))
+    };
+    if command.get_arguments().any(is_own)
+        || !command.get_positionals().any(|positional| positional.get_id() == name)
+    {
         return Ok(false);
     }
     match command.get_positionals().count() {
         1 => Ok(true),
-        _ => {
-            Err(Failure::usage(format!("unexpected argument '{flag}' found"))
-                .hint(format!("pass the {name} name as a positional argument")))
-        }
+        _ => Err(Failure::usage(format!("unexpected argument '{flag}' found"))
+            .hint(format!("pass the {name} name as a positional argument"))),
     }
 }

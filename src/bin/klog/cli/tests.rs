@@ -34,7 +34,8 @@ fn clap_accepts_the_declarations() {
 #[test]
 fn help_fits_100_columns() {
     for_each_help(parser(), |command, _, long| {
-        long.lines().for_each(|line| assert!(line.chars().count() <= 100, "{}: {line}", command.name));
+        long.lines()
+            .for_each(|line| assert!(line.chars().count() <= 100, "{}: {line}", command.name));
     });
 }
 
@@ -42,13 +43,22 @@ fn help_fits_100_columns() {
 fn short_help_fits_one_screen_and_names_every_flag() {
     for_each_help(unwrapped_parser(), |command, short, _| {
         // Each subcommand of `cluster` needs a line.
-        assert!(short.lines().count() <= if command.name == "cluster" { 40 } else { 36 }, "too many lines:\n{short}");
+        assert!(
+            short.lines().count() <= if command.name == "cluster" { 40 } else { 36 },
+            "too many lines:\n{short}"
+        );
         for line in short.lines() {
-            assert!(line.chars().count() <= 80, "{}: move details to a second paragraph: {line}", command.name);
+            assert!(
+                line.chars().count() <= 80,
+                "{}: move details to a second paragraph: {line}",
+                command.name
+            );
         }
         for arg in command.args.iter().chain(&global_args()) {
             let Some(long) = arg.get_long() else { continue };
-            let name = arg.get_short().map_or_else(|| format!(" --{long}"), |letter| format!(" -{letter}"));
+            let name = arg
+                .get_short()
+                .map_or_else(|| format!(" --{long}"), |letter| format!(" -{letter}"));
             assert!(short.contains(&name), "{}:{name} is missing", command.name);
         }
     });
@@ -58,8 +68,16 @@ fn short_help_fits_one_screen_and_names_every_flag() {
 fn long_help_has_details_choices_and_examples() {
     for_each_help(unwrapped_parser(), |command, short, long| {
         let args = [command.args.clone(), global_args()].concat();
-        let texts: Vec<String> = args.iter().flat_map(|arg| help::choices(arg).into_iter().chain([help::full_help(arg)])).collect();
-        for text in texts.iter().map(String::as_str).chain(command.details.lines()).chain(command.examples.iter().map(|(line, _)| *line)) {
+        let texts: Vec<String> = args
+            .iter()
+            .flat_map(|arg| help::choices(arg).into_iter().chain([help::full_help(arg)]))
+            .collect();
+        for text in texts
+            .iter()
+            .map(String::as_str)
+            .chain(command.details.lines())
+            .chain(command.examples.iter().map(|(line, _)| *line))
+        {
             assert!(long.contains(text), "{}: missing from --help: {text}", command.name);
         }
         assert!(!short.contains("Examples:"), "{short}");
@@ -71,8 +89,14 @@ fn documented_defaults_match_the_declared_ones() {
     for_each_help(parser(), |command, _, _| {
         for arg in &command.args {
             let help = help::full_help(arg);
-            if let (Some(default), true) = (arg.get_default_values().first(), help.contains("[default: ")) {
-                assert!(help.contains(&format!("[default: {}]", default.display())), "{}: {help}", command.name);
+            if let (Some(default), true) =
+                (arg.get_default_values().first(), help.contains("[default: "))
+            {
+                assert!(
+                    help.contains(&format!("[default: {}]", default.display())),
+                    "{}: {help}",
+                    command.name
+                );
             }
         }
     });
@@ -82,13 +106,21 @@ fn documented_defaults_match_the_declared_ones() {
 #[test]
 fn dry_run_flags_share_one_id() {
     for_each_help(parser(), |command, _, _| {
-        assert!(command.args.iter().all(|arg| arg.get_long() != Some("dry-run") || arg.get_id() == "dry_run"), "{}", command.name);
+        assert!(
+            command
+                .args
+                .iter()
+                .all(|arg| arg.get_long() != Some("dry-run") || arg.get_id() == "dry_run"),
+            "{}",
+            command.name
+        );
     });
 }
 
 #[test]
 fn help_works_as_a_subcommand() {
-    let rewrite = |args: &[&str]| rewrite_help_subcommand(args.iter().map(OsString::from).collect());
+    let rewrite =
+        |args: &[&str]| rewrite_help_subcommand(args.iter().map(OsString::from).collect());
     assert_eq!(rewrite(&["klog", "help", "topic", "list"]), ["klog", "topic", "list", "--help"]);
     assert_eq!(rewrite(&["klog", "consume", "help"]), ["klog", "consume", "help"]);
 }
@@ -97,7 +129,10 @@ fn help_works_as_a_subcommand() {
 fn cluster_run_needs_no_double_dash() {
     for line in ["klog cluster run -n 1 ls -l -n", "klog cluster run -n 1 -- ls -l -n"] {
         let matches = parser().try_get_matches_from(line.split(' ')).unwrap();
-        let run = matches.subcommand_matches("cluster").and_then(|cluster| cluster.subcommand_matches("run")).unwrap();
+        let run = matches
+            .subcommand_matches("cluster")
+            .and_then(|cluster| cluster.subcommand_matches("run"))
+            .unwrap();
         let command: Vec<&OsString> = run.get_many("command").unwrap().collect();
         assert_eq!(command, ["ls", "-l", "-n"]);
         assert_eq!(run.get_one::<usize>("nodes"), Some(&1));
@@ -108,21 +143,52 @@ fn cluster_run_needs_no_double_dash() {
 #[test]
 fn usage_errors_are_one_sentence_and_a_hint() {
     for (line, message, hint) in [
-        ("man", "the following required arguments were not provided: <DIR>", Some("see 'klog man --help'")),
+        (
+            "man",
+            "the following required arguments were not provided: <DIR>",
+            Some("see 'klog man --help'"),
+        ),
         ("produce --nope", "unexpected argument '--nope' found", Some("see 'klog produce --help'")),
         ("produce t file", "unexpected argument 'file' found", Some("to read a file, use -l FILE")),
-        ("-b group topic ls --zzz", "unexpected argument '--zzz' found", Some("see 'klog topic list --help'")),
-        ("consme", "unrecognized subcommand 'consme'", Some("some similar subcommands exist: 'console', 'consume'; see 'klog --help'")),
-        ("topic trim t -o 1 -p x", "invalid partition list 'x'", Some("use comma-separated numbers and ranges, e.g. 0,1,5-7")),
-        ("topic create t -r 40000", "invalid --replicas '40000': not an integer, or out of range", None),
-        ("txn list --longer-than x", "invalid --longer-than 'x': not a duration, or out of range", Some("examples: 10s, 2m, 500ms")),
-        ("topic grow t ", "invalid value '' for '<N>': must not be empty", Some("see 'klog topic grow --help'")),
+        (
+            "-b group topic ls --zzz",
+            "unexpected argument '--zzz' found",
+            Some("see 'klog topic list --help'"),
+        ),
+        (
+            "consme",
+            "unrecognized subcommand 'consme'",
+            Some("some similar subcommands exist: 'console', 'consume'; see 'klog --help'"),
+        ),
+        (
+            "topic trim t -o 1 -p x",
+            "invalid partition list 'x'",
+            Some("use comma-separated numbers and ranges, e.g. 0,1,5-7"),
+        ),
+        (
+            "topic create t -r 40000",
+            "invalid --replicas '40000': not an integer, or out of range",
+            None,
+        ),
+        (
+            "txn list --longer-than x",
+            "invalid --longer-than 'x': not a duration, or out of range",
+            Some("examples: 10s, 2m, 500ms"),
+        ),
+        (
+            "topic grow t ",
+            "invalid value '' for '<N>': must not be empty",
+            Some("see 'klog topic grow --help'"),
+        ),
     ] {
         let args = ["klog"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
         let (args, command_name) = normalize::normalize(&parser(), args).unwrap();
         let error = parser().try_get_matches_from(args).unwrap_err();
         let failure = classify(&usage_error::handle(&error, parser(), &command_name).unwrap_err());
-        assert_eq!((failure.message.as_str(), failure.hint, failure.status), (message, hint.map(Into::into), crate::error::USAGE));
+        assert_eq!(
+            (failure.message.as_str(), failure.hint, failure.status),
+            (message, hint.map(Into::into), crate::error::USAGE)
+        );
     }
 }
 
@@ -135,7 +201,11 @@ fn check_examples(parser: &Command, command: &Subcommand) {
     assert!(!command.examples.is_empty(), "{} has no example", command.name);
     for (line, _) in command.examples {
         let commands = commands(line);
-        assert!(commands.iter().flatten().any(|word| word == command.name), "{line}: no example of {}", command.name);
+        assert!(
+            commands.iter().flatten().any(|word| word == command.name),
+            "{line}: no example of {}",
+            command.name
+        );
         for words in commands {
             if let Err(error) = parser.clone().try_get_matches_from(&words) {
                 panic!("{words:?}: {error}");
@@ -153,8 +223,12 @@ fn commands(line: &str) -> Vec<Vec<String>> {
         let words: Vec<&str> = if index % 2 == 1 { vec![part] } else { part.split(' ').collect() };
         for (nth, word) in words.into_iter().enumerate() {
             match (nth, commands.last_mut()) {
-                (0, Some(command)) if !command.is_empty() => command.last_mut().map(|last: &mut String| last.push_str(word)).unwrap(),
-                (_, Some(command)) if !["|", "&&", ">", "<"].contains(&word) => command.push(word.to_owned()),
+                (0, Some(command)) if !command.is_empty() => {
+                    command.last_mut().map(|last: &mut String| last.push_str(word)).unwrap()
+                }
+                (_, Some(command)) if !["|", "&&", ">", "<"].contains(&word) => {
+                    command.push(word.to_owned())
+                }
                 _ => commands.push(Vec::new()),
             }
         }

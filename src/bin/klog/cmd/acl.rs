@@ -1,8 +1,13 @@
-//! `klog acl`: lists, adds and removes ACLs. A trailing `*` in a name makes it a prefix, and `*` alone is the wildcard.
+//! `klog acl`: lists, adds and removes ACLs. A trailing `*` in a name makes it a prefix, and `*`
+//! alone is the wildcard.
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use klog::client::{Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, Permission, ResourceKind};
-use klog::toolkit::acls::{ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of};
+use klog::client::{
+    Acl, AclEntry, AclFilter, AclOperation, CLUSTER_NAME, PatternFilter, Permission, ResourceKind,
+};
+use klog::toolkit::acls::{
+    ANY, ESCAPED_STAR, USER_PREFIX, combine, display_name, principal_of, user_of,
+};
 use serde_json::{Value, json};
 
 use crate::args;
@@ -78,16 +83,24 @@ struct RemoveArgs {
 pub fn command() -> Subcommand {
     Subcommand::group("acl", "Manage access control lists (ACLs)")
         .details(
-            "ACLs are enforced only if the brokers have an authorizer (authorizer.class.name). By default it denies everything that no \
-             ACL allows. Deny ACLs take precedence over allow ACLs. Allowing read, write, delete or alter also allows describe, and \
-             allowing alter-configs also allows describe-configs.\n\n\
-             A topic, group or transactional ID that ends in * is a prefix pattern. * alone matches every resource of that type, or \
-             every user. If another client created an ACL whose literal name ends in *, that character is shown as \\*; write it the \
-             same way to remove the ACL.",
+            "ACLs are enforced only if the brokers have an authorizer (authorizer.class.name). By \
+             default it denies everything that no ACL allows. Deny ACLs take precedence over \
+             allow ACLs. Allowing read, write, delete or alter also allows describe, and allowing \
+             alter-configs also allows describe-configs.\n\n\
+             A topic, group or transactional ID that ends in * is a prefix pattern. * alone \
+             matches every resource of that type, or every user. If another client created an ACL \
+             whose literal name ends in *, that character is shown as \\*; write it the same way \
+             to remove the ACL.",
         )
         .examples(&[
-            ("klog acl add read --user alice --topic orders --group billing", "Allow alice to consume 'orders' in the group 'billing'"),
-            ("klog acl add write create --user bob --topic 'logs-*'", "Allow bob to create and produce to topics that start with 'logs-'"),
+            (
+                "klog acl add read --user alice --topic orders --group billing",
+                "Allow alice to consume 'orders' in the group 'billing'",
+            ),
+            (
+                "klog acl add write create --user bob --topic 'logs-*'",
+                "Allow bob to create and produce to topics that start with 'logs-'",
+            ),
             ("klog acl list --topic orders", "List the ACLs that apply to a topic"),
         ])
         .acls(&[(Resource::Cluster, "alter")])
@@ -98,8 +111,8 @@ pub fn command() -> Subcommand {
 fn list_command() -> Subcommand {
     Subcommand::new("list", "List ACLs", list)
         .details(
-            "A resource filter lists every ACL that applies to the resource, including prefixed and wildcard ACLs. --user also lists the \
-             ACLs for all users.",
+            "A resource filter lists every ACL that applies to the resource, including prefixed \
+             and wildcard ACLs. --user also lists the ACLs for all users.",
         )
         .examples(&[("klog acl list --user alice", "List the ACLs that apply to alice")])
         .acls(&[(Resource::Cluster, "describe")])
@@ -108,18 +121,27 @@ fn list_command() -> Subcommand {
 fn add_command() -> Subcommand {
     Subcommand::new("add", "Add ACLs that allow or deny operations", add)
         .details(
-            "Adds one ACL for each combination of user, resource and operation that is valid for the resource. For example, 'read \
-             --topic orders --group billing' adds two ACLs per user.",
+            "Adds one ACL for each combination of user, resource and operation that is valid for \
+             the resource. For example, 'read --topic orders --group billing' adds two ACLs per \
+             user.",
         )
         .examples(&[
-            ("klog acl add read --user alice --topic orders --group billing", "Allow alice to consume 'orders' in the group 'billing'"),
-            ("klog acl add all --user '*' --topic secret --deny --from 10.0.0.7", "Deny all access to a topic from one IP address"),
+            (
+                "klog acl add read --user alice --topic orders --group billing",
+                "Allow alice to consume 'orders' in the group 'billing'",
+            ),
+            (
+                "klog acl add all --user '*' --topic secret --deny --from 10.0.0.7",
+                "Deny all access to a topic from one IP address",
+            ),
         ])
 }
 
 fn remove_command() -> Subcommand {
     Subcommand::new("remove", "Remove ACLs", remove)
-        .details("Removes every ACL that matches the filters exactly. Omitted filters match anything.")
+        .details(
+            "Removes every ACL that matches the filters exactly. Omitted filters match anything.",
+        )
         .examples(&[("klog acl remove --user alice", "Remove all of alice's ACLs")])
 }
 
@@ -130,10 +152,13 @@ fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
     let is_relevant = |acl: &Acl| {
         let all_users = acl.rule.principal.strip_prefix(USER_PREFIX) == Some(ANY);
         let covers = |(kind, name): &(ResourceKind, &str)| {
-            let is_within = *kind == acl.kind && name.strip_suffix(ANY).is_some_and(|prefix| acl.name.starts_with(prefix));
+            let is_within = *kind == acl.kind
+                && name.strip_suffix(ANY).is_some_and(|prefix| acl.name.starts_with(prefix));
             let kind = Some(*kind);
             let name = Some(name.replace(ESCAPED_STAR, ANY));
-            is_within || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }.fits(acl)
+            is_within
+                || AclFilter { kind, name, pattern: PatternFilter::Match, ..AclFilter::default() }
+                    .fits(acl)
         };
         (users.is_empty() || all_users || users.iter().any(|user| is_for(acl, user)))
             && (resources.is_empty() || resources.iter().any(covers))
@@ -152,17 +177,23 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
     let resources = args.filter.resources();
     let operations = &args.operation;
     if users.is_empty() {
-        return Err(Failure::usage("no user specified").hint("use --user NAME, or --user '*' for all users").into());
+        return Err(Failure::usage("no user specified")
+            .hint("use --user NAME, or --user '*' for all users")
+            .into());
     }
     if resources.is_empty() {
-        return Err(Failure::usage("no resource specified").hint("use --topic, --group, --txn-id or --cluster").into());
+        return Err(Failure::usage("no resource specified")
+            .hint("use --topic, --group, --txn-id or --cluster")
+            .into());
     }
     let permission = if args.deny { Permission::Deny } else { Permission::Allow };
-    let acls = combine(&users, &resources, operations, args.from.as_deref().unwrap_or(ANY), permission)?;
+    let acls =
+        combine(&users, &resources, operations, args.from.as_deref().unwrap_or(ANY), permission)?;
     let mut report = Report::new(out, "acls", HEADERS);
     let session = Session::open(ctx)?;
     if args.dry_run {
-        // CreateAcls has no validate-only mode. DescribeAcls at least fails if there is no authorizer, or the user cannot describe ACLs.
+        // CreateAcls has no validate-only mode. DescribeAcls at least fails if there is no
+        // authorizer, or the user cannot describe ACLs.
         session.block_on(session.client.admin().describe_acls())?;
         acls.iter().for_each(|acl| add_row(&mut report, acl));
         return report.finish();
@@ -191,26 +222,35 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let is_match = |acl: &Acl| {
         (users.is_empty() || users.iter().any(|user| is_for(acl, user)))
-            && (resources.is_empty() || resources.iter().any(|resource| has_resource(acl, resource)))
+            && (resources.is_empty()
+                || resources.iter().any(|resource| has_resource(acl, resource)))
             && (operations.is_empty() || operations.contains(&acl.rule.operation))
             && host.is_none_or(|host| host == acl.rule.host)
             && (!only_deny || acl.rule.permission == Permission::Deny)
     };
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
-    let acls: Vec<Acl> = session.block_on(admin.describe_acls())?.into_iter().filter(is_match).collect();
+    let acls: Vec<Acl> =
+        session.block_on(admin.describe_acls())?.into_iter().filter(is_match).collect();
     if acls.is_empty() {
         let failure = Failure::failed("unknown_acl", "no matching ACL");
         return Err(failure.hint("list ACLs with 'klog acl list'").into());
     }
     let mut report = Report::new(out, "acls", HEADERS);
-    // Report each name without a match. Otherwise a typo in one of several names would silently leave its ACLs in place.
-    let unknown = |what: String| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
+    // Report each name without a match. Otherwise a typo in one of several names would silently
+    // leave its ACLs in place.
+    let unknown =
+        |what: String| Failure::failed("unknown_acl", format!("no matching ACL for {what}"));
     for user in users.iter().filter(|user| !acls.iter().any(|acl| is_for(acl, user))) {
         report.fail(json!({ "principal": user }), unknown(user.clone()));
     }
-    for (kind, name) in resources.iter().filter(|resource| !acls.iter().any(|acl| has_resource(acl, resource))) {
-        report.fail(json!({ "resource": kind.name(), "name": name }), unknown(format!("{} '{name}'", kind.name())));
+    for (kind, name) in
+        resources.iter().filter(|resource| !acls.iter().any(|acl| has_resource(acl, resource)))
+    {
+        report.fail(
+            json!({ "resource": kind.name(), "name": name }),
+            unknown(format!("{} '{name}'", kind.name())),
+        );
     }
     if args.dry_run {
         acls.iter().for_each(|acl| add_row(&mut report, acl));
@@ -236,15 +276,23 @@ impl FilterArgs {
 
     /// Returns the resources with their names as given, including any `*`.
     fn resources(&self) -> Vec<(ResourceKind, &str)> {
-        let kinds = [(ResourceKind::Topic, &self.topic), (ResourceKind::Group, &self.group), (ResourceKind::TransactionalId, &self.txn_id)];
-        let named = kinds.into_iter().flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
+        let kinds = [
+            (ResourceKind::Topic, &self.topic),
+            (ResourceKind::Group, &self.group),
+            (ResourceKind::TransactionalId, &self.txn_id),
+        ];
+        let named = kinds
+            .into_iter()
+            .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
         named.chain(self.cluster.then_some((ResourceKind::Cluster, CLUSTER_NAME))).collect()
     }
 }
 
-/// Returns whether `acl` is for `principal`. Other clients can create ACLs for principals that are not users, such as `Group:ops`.
+/// Returns whether `acl` is for `principal`. Other clients can create ACLs for principals that are
+/// not users, such as `Group:ops`.
 fn is_for(acl: &Acl, principal: &str) -> bool {
-    principal == acl.rule.principal || principal.strip_prefix(USER_PREFIX) == Some(&acl.rule.principal)
+    principal == acl.rule.principal
+        || principal.strip_prefix(USER_PREFIX) == Some(&acl.rule.principal)
 }
 
 /// Returns whether `acl` has exactly this resource pattern.
@@ -253,9 +301,10 @@ fn has_resource(acl: &Acl, (kind, name): &(ResourceKind, &str)) -> bool {
 }
 
 fn operation_parser() -> impl TypedValueParser<Value = AclOperation> {
-    let names =
-        "all read write create delete alter describe cluster-action describe-configs alter-configs idempotent-write two-phase-commit";
-    PossibleValuesParser::new(names.split(' ')).try_map(|name| AclOperation::of_name(&name).ok_or("unknown operation"))
+    let names = "all read write create delete alter describe cluster-action describe-configs \
+         alter-configs idempotent-write two-phase-commit";
+    PossibleValuesParser::new(names.split(' '))
+        .try_map(|name| AclOperation::of_name(&name).ok_or("unknown operation"))
 }
 
 fn add_row(report: &mut Report, acl: &Acl) {

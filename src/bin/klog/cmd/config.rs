@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, concurrently};
+use klog::client::{
+    AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, concurrently,
+};
 use klog::config::Scope as ConfigScope;
 use klog::toolkit::topic_config::{DESCRIBE_TIMEOUT, is_set_by, lowers_retention};
 use klog::types::{BrokerId, CollectMap as _};
 use serde_json::json;
 
 use crate::args::{self, InvalidValue, KeyValue};
-use crate::cmd::config_entry::{assigned_values, config_json, display_value, note_ineffective_configs, source_name};
+use crate::cmd::config_entry::{
+    assigned_values, config_json, display_value, note_ineffective_configs, source_name,
+};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
@@ -57,7 +61,10 @@ pub fn command() -> Subcommand {
         .details("For topic configs, use 'klog topic config'.")
         .examples(&[
             ("klog config get log.retention.ms", "Show the value and its source on each broker"),
-            ("klog config set log.retention.ms=86400000", "Set the default retention to one day, without a restart"),
+            (
+                "klog config set log.retention.ms=86400000",
+                "Set the default retention to one day, without a restart",
+            ),
         ])
         .acls(&[(Resource::Cluster, "alter-configs")])
         .scope(Scope::Brokers)
@@ -67,25 +74,43 @@ pub fn command() -> Subcommand {
 fn get_command() -> Subcommand {
     Subcommand::new("get", "Show each broker's config values and their sources", get)
         .details("Without KEY, configs that have Kafka's default value are shown only with -v.")
-        .examples(&[("klog config get log.retention.ms", "Show the value and its source on each broker")])
+        .examples(&[(
+            "klog config get log.retention.ms",
+            "Show the value and its source on each broker",
+        )])
         .acls(&[(Resource::Cluster, "describe-configs")])
 }
 
 fn describe_command() -> Subcommand {
-    Subcommand::new("describe", "Show configs with their descriptions and all their sources", describe)
-        .examples(&[("klog config describe num.io.threads", "Show what a config does and whether it is dynamic")])
-        .acls(&[(Resource::Cluster, "describe-configs")])
+    Subcommand::new(
+        "describe",
+        "Show configs with their descriptions and all their sources",
+        describe,
+    )
+    .examples(&[(
+        "klog config describe num.io.threads",
+        "Show what a config does and whether it is dynamic",
+    )])
+    .acls(&[(Resource::Cluster, "describe-configs")])
 }
 
 fn set_command() -> Subcommand {
     Subcommand::new("set", "Set dynamic broker configs", set)
-        .details("Without --broker, sets the cluster-wide default. Brokers reject configs that can only be set at startup.")
-        .examples(&[("klog config set log.retention.ms=3600000 --broker 1", "Set the default retention to one hour on broker 1")])
+        .details(
+            "Without --broker, sets the cluster-wide default. Brokers reject configs that can \
+             only be set at startup.",
+        )
+        .examples(&[(
+            "klog config set log.retention.ms=3600000 --broker 1",
+            "Set the default retention to one hour on broker 1",
+        )])
 }
 
 fn unset_command() -> Subcommand {
-    Subcommand::new("unset", "Remove dynamic broker configs", unset)
-        .examples(&[("klog config unset log.retention.ms --broker 1", "Remove the override on broker 1")])
+    Subcommand::new("unset", "Remove dynamic broker configs", unset).examples(&[(
+        "klog config unset log.retention.ms --broker 1",
+        "Remove the override on broker 1",
+    )])
 }
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -99,7 +124,9 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "configs", &["broker", "setting", "value", "source"]);
     let mut unknown: BTreeMap<&str, bool> = keys.iter().map(|key| (*key, true)).collect_map();
     let mut responded = false;
-    for (resource, entries) in session.block_on(session.client.admin().describe_configs(&resources, false))? {
+    for (resource, entries) in
+        session.block_on(session.client.admin().describe_configs(&resources, false))?
+    {
         match entries {
             Ok(entries) => {
                 responded = true;
@@ -112,12 +139,19 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
                     let mut object = config_json(entry);
                     object["broker"] = json!(resource.name.parse::<i32>().ok());
                     report.add(
-                        vec![resource.name.clone(), entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()],
+                        vec![
+                            resource.name.clone(),
+                            entry.name.clone(),
+                            display_value(entry),
+                            source_name(entry.source).to_owned(),
+                        ],
                         object,
                     );
                 }
             }
-            Err(error) => report.fail(json!({ "broker": resource.name.parse::<i32>().ok() }), error),
+            Err(error) => {
+                report.fail(json!({ "broker": resource.name.parse::<i32>().ok() }), error)
+            }
         }
     }
     for key in unknown.into_keys().filter(|_| responded) {
@@ -134,19 +168,39 @@ fn describe(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(id) => ConfigResource::broker(id),
         None => {
             let all = brokers(&session)?;
-            let first = all.first().ok_or_else(|| Failure::failed("no_broker", "the cluster metadata lists no brokers"))?;
+            let first = all.first().ok_or_else(|| {
+                Failure::failed("no_broker", "the cluster metadata lists no brokers")
+            })?;
             if all.len() > 1 {
-                out.info(format!("showing broker {}; use --broker for another broker, or 'klog config get' for all brokers", first.name));
+                out.info(format!(
+                    "showing broker {}; use --broker for another broker, or 'klog config get' for \
+                     all brokers",
+                    first.name
+                ));
             }
             first.clone()
         }
     };
-    let mut report = Report::new(out, "configs", &["setting", "value", "source", "changes", "also", "about"]);
+    let mut report =
+        Report::new(out, "configs", &["setting", "value", "source", "changes", "also", "about"]);
     let entries = session.block_on(session.client.admin().configs_of(resource, true))?;
-    for entry in entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str())) {
-        let also = entry.synonyms.iter().filter(|synonym| (synonym.source, &synonym.value) != (entry.source, &entry.value));
-        let also: Vec<String> =
-            also.map(|synonym| format!("{}={} ({})", synonym.name, or_dash(synonym.value.as_ref()), source_name(synonym.source))).collect();
+    for entry in
+        entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
+    {
+        let also = entry
+            .synonyms
+            .iter()
+            .filter(|synonym| (synonym.source, &synonym.value) != (entry.source, &entry.value));
+        let also: Vec<String> = also
+            .map(|synonym| {
+                format!(
+                    "{}={} ({})",
+                    synonym.name,
+                    or_dash(synonym.value.as_ref()),
+                    source_name(synonym.source)
+                )
+            })
+            .collect();
         let row = vec![
             entry.name.clone(),
             display_value(entry),
@@ -171,29 +225,46 @@ fn describe(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let changes: Vec<_> = args.value.into_iter().map(|(name, value)| AlterConfig { name, op: AlterOp::Set(value) }).collect();
+    let changes: Vec<_> = args
+        .value
+        .into_iter()
+        .map(|(name, value)| AlterConfig { name, op: AlterOp::Set(value) })
+        .collect();
     alter(ctx, args.broker, &changes, args.dry_run)
 }
 
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let changes: Vec<_> = args.key.into_iter().map(|name| AlterConfig { name, op: AlterOp::Delete }).collect();
+    let changes: Vec<_> =
+        args.key.into_iter().map(|name| AlterConfig { name, op: AlterOp::Delete }).collect();
     alter(ctx, args.broker, &changes, args.dry_run)
 }
 
 /// Applies the changes atomically to one broker, or to the cluster-wide default.
-fn alter(ctx: &Context, broker: Option<BrokerId>, changes: &[AlterConfig], dry_run: bool) -> anyhow::Result<()> {
+fn alter(
+    ctx: &Context,
+    broker: Option<BrokerId>,
+    changes: &[AlterConfig],
+    dry_run: bool,
+) -> anyhow::Result<()> {
     let out = ctx.out;
     let session = Session::open(ctx)?;
     let (resource, source) = match broker {
         Some(id) => (ConfigResource::broker(id), ConfigSource::Broker),
-        None => (ConfigResource { kind: ConfigKind::Broker, name: String::new() }, ConfigSource::BrokerDefault),
+        None => (
+            ConfigResource { kind: ConfigKind::Broker, name: String::new() },
+            ConfigSource::BrokerDefault,
+        ),
     };
     let before = fetch_configs(&session, broker);
-    session
-        .block_on(session.client.admin().alter_configs(&resource, changes, dry_run))
-        .map_err(|error| error::from_config_request(error, Some(ConfigScope::Broker), assigned_values(changes)))?;
+    session.block_on(session.client.admin().alter_configs(&resource, changes, dry_run)).map_err(
+        |error| {
+            error::from_config_request(error, Some(ConfigScope::Broker), assigned_values(changes))
+        },
+    )?;
     // klog describes a config that it does not implement only once it is set.
-    let is_new = |(name, _): (&str, &str)| before.values().next().is_some_and(|entries| entries.iter().all(|entry| entry.name != name));
+    let is_new = |(name, _): (&str, &str)| {
+        before.values().next().is_some_and(|entries| entries.iter().all(|entry| entry.name != name))
+    };
     let after = assigned_values(changes).any(is_new).then(|| fetch_configs(&session, broker));
     let described = after.as_ref().unwrap_or(&before).values().max_by_key(|entries| entries.len());
     note_ineffective_configs(described.map_or(&[], Vec::as_slice), out, assigned_values(changes));
@@ -201,7 +272,9 @@ fn alter(ctx: &Context, broker: Option<BrokerId>, changes: &[AlterConfig], dry_r
     for change in changes {
         let entries = || before.values().flatten().filter(|entry| entry.name == change.name);
         // Brokers report success for deleting a config that is unset or unknown.
-        let is_noop = change.op == AlterOp::Delete && !before.is_empty() && !entries().any(|entry| is_set_by(entry, source));
+        let is_noop = change.op == AlterOp::Delete
+            && !before.is_empty()
+            && !entries().any(|entry| is_set_by(entry, source));
         if is_noop && entries().next().is_none() {
             report.fail(json!({ "name": change.name }), unknown_config(&change.name));
             continue;
@@ -223,35 +296,59 @@ fn alter(ctx: &Context, broker: Option<BrokerId>, changes: &[AlterConfig], dry_r
     report.finish()
 }
 
-/// Fetches the configs of one or all brokers, by broker id. Errors are ignored, because a user may be allowed to alter configs but not to
-/// describe them.
-fn fetch_configs(session: &Session, broker: Option<BrokerId>) -> BTreeMap<String, Vec<ConfigEntry>> {
-    let resources = broker.map_or_else(|| brokers(session).unwrap_or_default(), |id| vec![ConfigResource::broker(id)]);
+/// Fetches the configs of one or all brokers, by broker id. Errors are ignored, because a user may
+/// be allowed to alter configs but not to describe them.
+fn fetch_configs(
+    session: &Session,
+    broker: Option<BrokerId>,
+) -> BTreeMap<String, Vec<ConfigEntry>> {
+    let resources = broker.map_or_else(
+        || brokers(session).unwrap_or_default(),
+        |id| vec![ConfigResource::broker(id)],
+    );
     let admin = session.client.admin().within(DESCRIBE_TIMEOUT);
-    let results = session.block_on(concurrently(resources.iter().map(|resource| admin.try_configs_of(resource.clone(), true))));
-    resources.into_iter().zip(results).filter_map(|(resource, entries)| Some((resource.name, entries?))).collect_map()
+    let results = session.block_on(concurrently(
+        resources.iter().map(|resource| admin.try_configs_of(resource.clone(), true)),
+    ));
+    resources
+        .into_iter()
+        .zip(results)
+        .filter_map(|(resource, entries)| Some((resource.name, entries?)))
+        .collect_map()
 }
 
-/// Warns about brokers that override the changed config, and about changes that may delete records. `source` is the level being changed.
-fn warn_about_effects(before: &BTreeMap<String, Vec<ConfigEntry>>, change: &AlterConfig, source: ConfigSource, out: Output) {
+/// Warns about brokers that override the changed config, and about changes that may delete records.
+/// `source` is the level being changed.
+fn warn_about_effects(
+    before: &BTreeMap<String, Vec<ConfigEntry>>,
+    change: &AlterConfig,
+    source: ConfigSource,
+    out: Output,
+) {
     let name = &change.name;
     let mut may_delete = false;
     for (id, entries) in before {
-        match entries.iter().find(|entry| entry.name == *name && entry.source == ConfigSource::Broker && entry.source != source) {
+        match entries.iter().find(|entry| {
+            entry.name == *name && entry.source == ConfigSource::Broker && entry.source != source
+        }) {
             Some(own) => out.warn(format!(
-                "broker {id} overrides this with {name}={}; remove the override with 'klog config unset {name} --broker {id}'",
+                "broker {id} overrides this with {name}={}; remove the override with 'klog config \
+                 unset {name} --broker {id}'",
                 display_value(own)
             )),
             None => may_delete |= lowers_retention(entries, change, source),
         }
     }
     if may_delete {
-        out.info(format!("changing {name} may delete existing records in topics that do not override it"));
+        out.info(format!(
+            "changing {name} may delete existing records in topics that do not override it"
+        ));
     }
 }
 
 fn unknown_config(key: &str) -> Failure {
-    Failure::failed("unknown_setting", format!("unknown broker config '{key}'")).hint("list configs with 'klog config get -v'")
+    Failure::failed("unknown_setting", format!("unknown broker config '{key}'"))
+        .hint("list configs with 'klog config get -v'")
 }
 
 fn parse_broker(text: &str) -> Result<BrokerId, InvalidValue> {
@@ -259,6 +356,7 @@ fn parse_broker(text: &str) -> Result<BrokerId, InvalidValue> {
 }
 
 fn brokers(session: &Session) -> anyhow::Result<Vec<ConfigResource>> {
-    let cluster = session.block_on(session.client.admin().live_metadata(klog::client::Topics::None))?;
+    let cluster =
+        session.block_on(session.client.admin().live_metadata(klog::client::Topics::None))?;
     Ok(cluster.brokers.keys().map(|id| ConfigResource::broker(*id)).collect())
 }

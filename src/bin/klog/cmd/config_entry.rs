@@ -40,37 +40,60 @@ pub fn config_json(entry: &ConfigEntry) -> Value {
 
 /// Returns the names and values of the changes that set a value.
 pub fn assigned_values(changes: &[AlterConfig]) -> impl Iterator<Item = (&str, &str)> {
-    changes
-        .iter()
-        .filter_map(|change| if let AlterOp::Set(value) = &change.op { Some((change.name.as_str(), value.as_str())) } else { None })
+    changes.iter().filter_map(|change| {
+        if let AlterOp::Set(value) = &change.op {
+            Some((change.name.as_str(), value.as_str()))
+        } else {
+            None
+        }
+    })
 }
 
 /// Prints a note for each config in `set` that has no effect on a klog broker.
 ///
-/// klog accepts all of Kafka's configs, and the documentation of a config says if klog behaves differently. `described` must include that
-/// documentation.
-pub fn note_ineffective_configs<'a>(described: &[ConfigEntry], out: Output, set: impl IntoIterator<Item = (&'a str, &'a str)>) {
-    let matches_actual_behavior = |name: &str, value: &str| match name.strip_prefix("log.").unwrap_or(name) {
-        "compression.lz4.level" | "cleaner.threads" | "num.replica.fetchers" => value == "1",
-        "file.delete.delay.ms" | "segment.delete.delay.ms" => value == "0",
-        "local.retention.ms" | "local.retention.bytes" => value == "-2",
-        _ => value.eq_ignore_ascii_case("false"),
-    };
-    let ineffective: BTreeSet<&str> =
-        set.into_iter().filter(|(name, value)| !matches_actual_behavior(name, value)).map(|(name, _)| name).collect();
+/// klog accepts all of Kafka's configs, and the documentation of a config says if klog behaves
+/// differently. `described` must include that documentation.
+pub fn note_ineffective_configs<'a>(
+    described: &[ConfigEntry],
+    out: Output,
+    set: impl IntoIterator<Item = (&'a str, &'a str)>,
+) {
+    let matches_actual_behavior =
+        |name: &str, value: &str| match name.strip_prefix("log.").unwrap_or(name) {
+            "compression.lz4.level" | "cleaner.threads" | "num.replica.fetchers" => value == "1",
+            "file.delete.delay.ms" | "segment.delete.delay.ms" => value == "0",
+            "local.retention.ms" | "local.retention.bytes" => value == "-2",
+            _ => value.eq_ignore_ascii_case("false"),
+        };
+    let ineffective: BTreeSet<&str> = set
+        .into_iter()
+        .filter(|(name, value)| !matches_actual_behavior(name, value))
+        .map(|(name, _)| name)
+        .collect();
     for entry in described.iter().filter(|entry| ineffective.contains(entry.name.as_str())) {
-        if let Some((_, remark)) = entry.documentation.as_deref().and_then(|text| text.split_once(". klog ")) {
+        if let Some((_, remark)) =
+            entry.documentation.as_deref().and_then(|text| text.split_once(". klog "))
+        {
             out.info(format!("{} has no effect: klog {remark}", entry.name));
         }
     }
 }
 
 /// Like [`note_ineffective_configs`], with the documentation fetched from `topic`.
-pub fn note_ineffective_topic_configs<'a>(session: &Session, topic: &str, set: impl IntoIterator<Item = (&'a str, &'a str)>) {
+pub fn note_ineffective_topic_configs<'a>(
+    session: &Session,
+    topic: &str,
+    set: impl IntoIterator<Item = (&'a str, &'a str)>,
+) {
     let mut set = set.into_iter().peekable();
     if set.peek().is_some() {
-        let described =
-            session.block_on(session.client.admin().within(DESCRIBE_TIMEOUT).try_configs_of(ConfigResource::topic(topic), true));
+        let described = session.block_on(
+            session
+                .client
+                .admin()
+                .within(DESCRIBE_TIMEOUT)
+                .try_configs_of(ConfigResource::topic(topic), true),
+        );
         note_ineffective_configs(&described.unwrap_or_default(), session.out, set);
     }
 }

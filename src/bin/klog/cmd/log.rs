@@ -55,10 +55,16 @@ struct RepairArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::group("log", "Dump, verify and repair log segments offline")
-        .details("Reads the data directories of klog and Apache Kafka directly, without contacting a broker. Stop the broker first.")
+        .details(
+            "Reads the data directories of klog and Apache Kafka directly, without contacting a \
+             broker. Stop the broker first.",
+        )
         .examples(&[
             ("klog log verify klog-data", "Check all batches and indexes"),
-            ("klog log dump klog-data/orders-0 -f '%o %k %s\\n'", "Print the records of one partition"),
+            (
+                "klog log dump klog-data/orders-0 -f '%o %k %s\\n'",
+                "Print the records of one partition",
+            ),
         ])
         .subcommands([dump_command(), verify_command(), repair_command()])
 }
@@ -66,10 +72,14 @@ pub fn command() -> Subcommand {
 fn dump_command() -> Subcommand {
     Subcommand::new("dump", "Print the batches or records in log segments", dump)
         .details(
-            "Prints one line per batch by default. -f and -J print records, in the formats of 'klog consume'. Corrupt data is reported, \
-             and valid batches after it are still printed.",
+            "Prints one line per batch by default. -f and -J print records, in the formats of \
+             'klog consume'. Corrupt data is reported, and valid batches after it are still \
+             printed.",
         )
-        .examples(&[("klog log dump klog-data/orders-0 -f '%o %k: %s\\n'", "Print the records of one partition")])
+        .examples(&[(
+            "klog log dump klog-data/orders-0 -f '%o %k: %s\\n'",
+            "Print the records of one partition",
+        )])
 }
 
 fn verify_command() -> Subcommand {
@@ -80,14 +90,19 @@ fn verify_command() -> Subcommand {
 fn repair_command() -> Subcommand {
     Subcommand::new("repair", "Remove corrupt data from logs and keep every valid batch", repair)
         .details(
-            "If another broker has an in-sync replica, start this broker instead: it repairs the log from that replica without loss. \
-             This command accepts the loss of corrupt and missing records.\n\n\
-             Removed data is saved next to the segment as FILE.damaged-POSITION. Invalid indexes are deleted, and the broker rebuilds \
-             them at its next start. If the marker of an aborted transaction is corrupt, that transaction's records are removed too. A \
-             batch with a valid checksum is kept even if its records cannot be decoded; the command reports it and fails.\n\n\
+            "If another broker has an in-sync replica, start this broker instead: it repairs the \
+             log from that replica without loss. This command accepts the loss of corrupt and \
+             missing records.\n\nRemoved data is saved next to the segment as \
+             FILE.damaged-POSITION. Invalid indexes are deleted, and the broker rebuilds them at \
+             its next start. If the marker of an aborted transaction is corrupt, that \
+             transaction's records are removed too. A batch with a valid checksum is kept even if \
+             its records cannot be decoded; the command reports it and fails.\n\n\
              A directory that a broker is using cannot be repaired.",
         )
-        .examples(&[("klog log repair klog-data --dry-run", "Show the repairs without making them")])
+        .examples(&[(
+            "klog log repair klog-data --dry-run",
+            "Show the repairs without making them",
+        )])
 }
 
 /// What `log dump` prints.
@@ -100,7 +115,12 @@ enum DumpFormat {
 fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let dump_format = match (&args.format, args.json_lines) {
-        (Some(_), true) => return Err(Failure::usage("-f and -J cannot be used together: both set the output format").into()),
+        (Some(_), true) => {
+            return Err(Failure::usage(
+                "-f and -J cannot be used together: both set the output format",
+            )
+            .into());
+        }
         (Some(format), false) => DumpFormat::Format(Box::new(OutputFormat::parse(format, b"")?)),
         (None, true) => DumpFormat::JsonLines,
         (None, false) => DumpFormat::Batches,
@@ -126,7 +146,14 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
                         None
                     }
                     (Piece::Batch(batch), DumpFormat::Format(_) | DumpFormat::JsonLines) => {
-                        let read = write_records(&mut line, partition, batch, &dump_format, args.raw, &mut index);
+                        let read = write_records(
+                            &mut line,
+                            partition,
+                            batch,
+                            &dump_format,
+                            args.raw,
+                            &mut index,
+                        );
                         match read.map_err(anyhow::Error::downcast::<Failure>) {
                             Ok(()) => None,
                             Err(Ok(failure)) => {
@@ -136,9 +163,9 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
                             Err(Err(error)) => Some(format!("byte {}: {error}", batch.position)),
                         }
                     }
-                    (Piece::Damage { position, bytes_len, why: reason, .. }, _) => {
-                        Some(format!("byte {position}: {bytes_len} bytes are not a valid batch: {reason}"))
-                    }
+                    (Piece::Damage { position, bytes_len, why: reason, .. }, _) => Some(format!(
+                        "byte {position}: {bytes_len} bytes are not a valid batch: {reason}"
+                    )),
                     (Piece::Room { .. }, _) => None,
                 };
                 if let Some(problem) = problem {
@@ -146,7 +173,11 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
                     out.warn(format!("{}: {problem}", segment.path.display()));
                 }
                 written = stdout.write_all(&line);
-                if written.is_ok() && format_error.is_none() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                if written.is_ok() && format_error.is_none() {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
             });
             written?;
             if let Some(failure) = format_error {
@@ -166,7 +197,10 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
 fn find_partitions(path: &Path) -> anyhow::Result<Vec<Partition>> {
     let found = inspect::partitions(path).with_context(|| path.display().to_string())?;
     if found.is_empty() {
-        let failure = Failure::failed("no_logs", format!("{}: no partition directories found", path.display()));
+        let failure = Failure::failed(
+            "no_logs",
+            format!("{}: no partition directories found", path.display()),
+        );
         return Err(failure.hint("a data directory contains directories named TOPIC-N").into());
     }
     Ok(found)
@@ -178,7 +212,11 @@ fn write_batch(buffer: &mut Vec<u8>, partition: &Partition, batch: &FoundBatch<'
     let first = header.base_offset;
     let last = header.last_offset();
     let bytes_len = header.total_len();
-    let producer = (header.producer_id >= 0).then_some((header.producer_id, header.producer_epoch, header.base_sequence));
+    let producer = (header.producer_id >= 0).then_some((
+        header.producer_id,
+        header.producer_epoch,
+        header.base_sequence,
+    ));
     if as_json {
         let object = json!({
             "topic": partition.topic, "partition": partition.number, "first": first, "last": last, "position": batch.position,
@@ -197,7 +235,9 @@ fn write_batch(buffer: &mut Vec<u8>, partition: &Partition, batch: &FoundBatch<'
             format!("epoch {}", header.leader_epoch),
             format!("{} {}", metadata.timestamp_type(), format_time(header.max_timestamp)),
         ];
-        fields.extend(producer.map(|(id, epoch, sequence)| format!("producer {id} epoch {epoch} sequence {sequence}")));
+        fields.extend(producer.map(|(id, epoch, sequence)| {
+            format!("producer {id} epoch {epoch} sequence {sequence}")
+        }));
         fields.extend(metadata.transactional.then(|| "transactional".to_owned()));
         fields.extend(metadata.control.then(|| "control".to_owned()));
         buffer.extend_from_slice(fields.join(", ").as_bytes());
@@ -216,7 +256,10 @@ fn write_records(
     let metadata = batch_metadata(batch.header());
     let mut written = Ok(());
     let read = batch.records(|offset, timestamp, record| {
-        let headers: Vec<HeaderView<'_>> = record.headers.map(|header| HeaderView { name: header.key, value: header.value }).collect();
+        let headers: Vec<HeaderView<'_>> = record
+            .headers
+            .map(|header| HeaderView { name: header.key, value: header.value })
+            .collect();
         let view = RecordView {
             topic: &partition.topic,
             partition: partition.number,
@@ -234,7 +277,12 @@ fn write_records(
         written = match &decoded {
             Some(decoded) => {
                 let value = decoded.value.as_ref().map(String::as_bytes);
-                write_record(buffer, &RecordView { key: Some(decoded.key.as_bytes()), value, ..view }, dump_format, Embed::Both)
+                write_record(
+                    buffer,
+                    &RecordView { key: Some(decoded.key.as_bytes()), value, ..view },
+                    dump_format,
+                    Embed::Both,
+                )
             }
             None => write_record(buffer, &view, dump_format, Embed::Nothing),
         };
@@ -244,10 +292,17 @@ fn write_records(
     Ok(written?)
 }
 
-fn write_record(buffer: &mut Vec<u8>, view: &RecordView<'_>, dump_format: &DumpFormat, embed: Embed) -> Result<(), Failure> {
+fn write_record(
+    buffer: &mut Vec<u8>,
+    view: &RecordView<'_>,
+    dump_format: &DumpFormat,
+    embed: Embed,
+) -> Result<(), Failure> {
     match dump_format {
         DumpFormat::Batches => {}
-        DumpFormat::Format(format) => format.check_sizes(view).map(|()| format.write(buffer, view))?,
+        DumpFormat::Format(format) => {
+            format.check_sizes(view).map(|()| format.write(buffer, view))?
+        }
         DumpFormat::JsonLines => jsonl::write(buffer, view, embed),
     }
     Ok(())
@@ -255,7 +310,8 @@ fn write_record(buffer: &mut Vec<u8>, view: &RecordView<'_>, dump_format: &DumpF
 
 fn batch_metadata(header: &BatchHeader) -> BatchMetadata {
     BatchMetadata {
-        log_append_time: header.attributes.timestamp_type() == klog::client::TimestampType::LogAppendTime,
+        log_append_time: header.attributes.timestamp_type()
+            == klog::client::TimestampType::LogAppendTime,
         leader_epoch: header.leader_epoch,
         producer_id: header.producer_id,
         producer_epoch: header.producer_epoch,
@@ -268,7 +324,8 @@ fn batch_metadata(header: &BatchHeader) -> BatchMetadata {
 fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let partitions = find_partitions(&args.dir)?;
-    const HEADERS: &[&str] = &["partition", "segments", "batches", "records", "first", "last", "size", "problems"];
+    const HEADERS: &[&str] =
+        &["partition", "segments", "batches", "records", "first", "last", "size", "problems"];
     let mut report = Report::new(out, "partitions", HEADERS);
     let mut progress = out.progress("verified", Some(partitions.len() as u64), Unit::Partitions);
     let mut problems_count = 0;
@@ -277,12 +334,16 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
         problems_count += 1;
     }
     for (done, partition) in (1..).zip(&partitions) {
-        let verified = inspect::verify(partition).with_context(|| partition.folder.display().to_string());
+        let verified =
+            inspect::verify(partition).with_context(|| partition.folder.display().to_string());
         progress.set(done);
         let verified = match verified {
             Ok(verified) => verified,
             Err(error) => {
-                report.fail(json!({ "topic": partition.topic, "partition": partition.number }), error);
+                report.fail(
+                    json!({ "topic": partition.topic, "partition": partition.number }),
+                    error,
+                );
                 continue;
             }
         };
@@ -322,23 +383,36 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     let found = Failure::failed("damaged", count_of(problems_count as u64, "problem"));
     let dir = inspect::data_folder(&args.dir, &partitions);
     let hint = match DataFolder::is_in_use(&dir) {
-        true => "a broker is using this directory, and writes in progress can look like corruption; verify again, or stop the broker first",
-        false => "start the broker to repair this from other replicas; if there are none, 'klog log repair' keeps the valid batches",
+        true => {
+            "a broker is using this directory, and writes in progress can look like corruption; \
+             verify again, or stop the broker first"
+        }
+        false => {
+            "start the broker to repair this from other replicas; if there are none, 'klog log \
+             repair' keeps the valid batches"
+        }
     };
     Err(found.hint(hint).into())
 }
 
-/// Rejects a repair by root in another user's directory. That user's broker could not open the new files, and root would write through any
-/// symlinks that the user placed there.
+/// Rejects a repair by root in another user's directory. That user's broker could not open the new
+/// files, and root would write through any symlinks that the user placed there.
 fn reject_root(partitions: &[Partition]) -> Result<(), Failure> {
-    let non_root_owner =
-        |partition: &Partition| Some((partition.folder.clone(), partition.folder.metadata().ok()?.uid())).filter(|(_, owner)| *owner != 0);
-    let Some((dir, owner)) = partitions.iter().find_map(non_root_owner).filter(|_| rustix::process::geteuid().is_root()) else {
+    let non_root_owner = |partition: &Partition| {
+        Some((partition.folder.clone(), partition.folder.metadata().ok()?.uid()))
+            .filter(|(_, owner)| *owner != 0)
+    };
+    let Some((dir, owner)) =
+        partitions.iter().find_map(non_root_owner).filter(|_| rustix::process::geteuid().is_root())
+    else {
         return Ok(());
     };
     let failure = Failure::failed(
         "other_user",
-        format!("{} belongs to user {owner}, whose broker could not open files written by root", dir.display()),
+        format!(
+            "{} belongs to user {owner}, whose broker could not open files written by root",
+            dir.display()
+        ),
     );
     Err(failure.hint(format!("run it as that user: sudo -u '#{owner}' klog log repair …")))
 }
@@ -347,7 +421,10 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
     let (out, path, ConfirmArgs { yes, dry_run }) = (ctx.out, &args.dir, args.confirm);
     let partitions = find_partitions(path)?;
     let dir = inspect::data_folder(path, &partitions);
-    let in_use = || Failure::failed("in_use", format!("a broker is using {}", dir.display())).hint("stop the broker first");
+    let in_use = || {
+        Failure::failed("in_use", format!("a broker is using {}", dir.display()))
+            .hint("stop the broker first")
+    };
     // Hold the lock until the end, so that no broker can start during the repair.
     let _lock = match dry_run {
         true if DataFolder::is_in_use(&dir) => return Err(in_use().into()),
@@ -361,12 +438,17 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
     let is_intact = repaired.done.is_empty();
     if !dry_run && !is_intact {
         if !yes && !out.json {
-            repaired.done.iter().for_each(|repair| out.warn(format!("{}: {}", repair.file.display(), repair.what)));
+            repaired
+                .done
+                .iter()
+                .for_each(|repair| out.warn(format!("{}: {}", repair.file.display(), repair.what)));
         }
         out.confirm(&format!("Apply {}?", count_of(repaired.done.len() as u64, "repair")), yes)?;
         // The clean shutdown marker would make the broker trust files that are about to change.
         match std::fs::remove_file(dir.join(".kafka_cleanshutdown")) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).context("cannot remove .kafka_cleanshutdown"),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(error).context("cannot remove .kafka_cleanshutdown");
+            }
             Ok(()) | Err(_) => {}
         }
         repaired = repair_all(path, &partitions, false)?;
@@ -374,15 +456,20 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "repairs", &["file", "what"]);
     for repair in repaired.done {
         let file = repair.file.display().to_string();
-        report.add(vec![file.clone(), repair.what.clone()], json!({ "file": file, "what": repair.what, "done": !dry_run }));
+        report.add(
+            vec![file.clone(), repair.what.clone()],
+            json!({ "file": file, "what": repair.what, "done": !dry_run }),
+        );
     }
     report.finish()?;
-    // A dry run's remaining problems include those that a real run would repair, so report them only if there are no repairs.
+    // A dry run's remaining problems include those that a real run would repair, so report them
+    // only if there are no repairs.
     if !repaired.left.is_empty() && (!dry_run || is_intact) {
         repaired.left.iter().for_each(|problem| out.warn(problem.to_string()));
-        let message = format!("{} cannot be repaired", count_of(repaired.left.len() as u64, "problem"));
-        let hint = "batches with a valid checksum are kept; find their offsets with 'klog log dump', \
-             then delete all records up to them with 'klog topic trim'";
+        let message =
+            format!("{} cannot be repaired", count_of(repaired.left.len() as u64, "problem"));
+        let hint = "batches with a valid checksum are kept; find their offsets with 'klog log \
+             dump', then delete all records up to them with 'klog topic trim'";
         return Err(Failure::failed("damaged", message).hint(hint).into());
     }
     if is_intact {
@@ -391,10 +478,15 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn repair_all(path: &Path, partitions: &[inspect::Partition], dry_run: bool) -> anyhow::Result<inspect::Repaired> {
+fn repair_all(
+    path: &Path,
+    partitions: &[inspect::Partition],
+    dry_run: bool,
+) -> anyhow::Result<inspect::Repaired> {
     let mut all = inspect::repair_data_folder(path, dry_run)?;
     for partition in partitions {
-        let repaired = inspect::repair(partition, dry_run).with_context(|| partition.folder.display().to_string())?;
+        let repaired = inspect::repair(partition, dry_run)
+            .with_context(|| partition.folder.display().to_string())?;
         all.done.extend(repaired.done);
         all.left.extend(repaired.left);
     }

@@ -7,7 +7,9 @@ use klog::client::{Cluster, TopicInfo, Topics};
 use klog::toolkit::ToolError;
 use klog::toolkit::copy::checkpoint::CheckpointOwner;
 use klog::toolkit::copy::{CLIENT_PROPERTIES, check_checkpoint_group, require_acks};
-use klog::toolkit::mirror::{Mirror, MirrorOptions, MirrorSummary, PlanEvent, TopicSelector, require_distinct_clusters};
+use klog::toolkit::mirror::{
+    Mirror, MirrorOptions, MirrorSummary, PlanEvent, TopicSelector, require_distinct_clusters,
+};
 use klog::types::TopicName;
 use regex::Regex;
 use serde_json::json;
@@ -41,13 +43,14 @@ struct MirrorArgs {
     regex: bool,
     /// Also copy the committed offsets of matching groups
     ///
-    /// Offsets are translated for the target. A group that is already further ahead there is not moved back. Can be repeated.
+    /// Offsets are translated for the target. A group that is already further ahead there is not
+    /// moved back. Can be repeated.
     #[arg(long, value_name = "REGEX")]
     groups: Vec<String>,
     /// Source consumer group that stores the progress
     ///
-    /// Defaults to klog-mirror-ID, where ID is the target's cluster ID. Targets that share a cluster ID, such as containers from one
-    /// image, each need their own name.
+    /// Defaults to klog-mirror-ID, where ID is the target's cluster ID. Targets that share a
+    /// cluster ID, such as containers from one image, each need their own name.
     #[arg(long, value_name = "GROUP")]
     name: Option<String>,
     /// Replication factor of new topics
@@ -68,31 +71,36 @@ struct MirrorArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("mirror", "Copy topics, configs and group offsets to another cluster", run)
         .details(
-            "Records:\n\
-             Partitions, keys, values, headers and timestamps are preserved, but offsets may differ. A target topic with \
-             message.timestamp.type=LogAppendTime overwrites timestamps. Records that the source deletes before they are mirrored are \
-             reported.\n\n\
-             Configs:\n\
-             Topic config overrides are copied, and --follow also copies later changes and removals. The target keeps its other \
-             overrides and its defaults, with a warning if they retain less data. Configs that the target does not support are skipped \
-             with a warning. So is a retention, compaction lag or cleanup policy that could delete records that the target topic held \
-             when the run started.\n\n\
-             Resuming:\n\
-             Progress is committed to a consumer group on the source, and each run resumes where the last run to the same target \
-             stopped. Records may be duplicated after a run is killed. If the target rejects a record, the run fails and the next run \
-             retries that record.\n\n\
-             Data loss on the target:\n\
-             A topic that was deleted or recreated on the target is mirrored again from the start. So is a partition that lost records \
-             there; the records are appended after those that remain. If this happens during a run, the run stops and the next one \
+            "Records:\nPartitions, keys, values, headers and timestamps are preserved, but \
+             offsets may differ. A target topic with message.timestamp.type=LogAppendTime \
+             overwrites timestamps. Records that the source deletes before they are mirrored are \
+             reported.\n\nConfigs:\nTopic config overrides are copied, and --follow also copies \
+             later changes and removals. The target keeps its other overrides and its defaults, \
+             with a warning if they retain less data. Configs that the target does not support \
+             are skipped with a warning. So is a retention, compaction lag or cleanup policy that \
+             could delete records that the target topic held when the run started.\n\n\
+             Resuming:\nProgress is committed to a consumer group on the source, and each run \
+             resumes where the last run to the same target stopped. Records may be duplicated \
+             after a run is killed. If the target rejects a record, the run fails and the next \
+             run retries that record.\n\nData loss on the target:\n\
+             A topic that was deleted or recreated on the target is mirrored again from the \
+             start. So is a partition that lost records there; the records are appended after \
+             those that remain. If this happens during a run, the run stops and the next one \
              recovers. With --follow, only lost records stop the run.\n\n\
-             Authentication:\n\
-             Use profile names for FROM and TO to give each cluster its own credentials and client properties. -X, --profile, --proxy, \
-             --address-map and --password-command apply to both clusters.",
+             Authentication:\nUse profile names for FROM and TO to give each cluster its own \
+             credentials and client properties. -X, --profile, --proxy, --address-map and \
+             --password-command apply to both clusters.",
         )
         .examples(&[
-            ("klog mirror old:9092 new:9092 --groups '.*'", "Copy all topics and committed offsets, then exit"),
+            (
+                "klog mirror old:9092 new:9092 --groups '.*'",
+                "Copy all topics and committed offsets, then exit",
+            ),
             ("klog mirror old:9092 new:9092 -t orders --follow", "Mirror one topic continuously"),
-            ("klog mirror localhost:9092 prod", "Mirror to the profile 'prod', using its credentials"),
+            (
+                "klog mirror localhost:9092 prod",
+                "Mirror to the profile 'prod', using its credentials",
+            ),
         ])
         .acls(COPY_ACLS)
         .topic_acl_note(COPY_ACL_NOTE)
@@ -103,24 +111,38 @@ pub fn command() -> Subcommand {
 fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let follows = args.follow;
-    // Without exact names, topics that are created later are mirrored too. Named topics can only be deleted and recreated.
-    let topic_patterns = (args.topic.is_empty() || args.regex).then(|| patterns(&args.topic)).transpose()?;
+    // Without exact names, topics that are created later are mirrored too. Named topics can only be
+    // deleted and recreated.
+    let topic_patterns =
+        (args.topic.is_empty() || args.regex).then(|| patterns(&args.topic)).transpose()?;
     let groups = patterns(&args.groups)?;
-    let config = |side, name| session::config_for_side(ctx, side, name, CommandProperties { defaults: &[], required: CLIENT_PROPERTIES });
+    let config = |side, name| {
+        session::config_for_side(
+            ctx,
+            side,
+            name,
+            CommandProperties { defaults: &[], required: CLIENT_PROPERTIES },
+        )
+    };
     let from = Session::open_parallel(config(&args.from, "FROM")?).context("source cluster")?;
     let to = Session::open_parallel(config(&args.to, "TO")?).context("target cluster")?;
     require_acks(to.endpoint())?;
     [&from, &to].into_iter().for_each(Session::prefer_current);
-    let (source, target) =
-        (from.block_on(from.client.metadata(Topics::All))?, to.block_on(to.client.metadata(Topics::All)).context("target cluster")?);
+    let (source, target) = (
+        from.block_on(from.client.metadata(Topics::All))?,
+        to.block_on(to.client.metadata(Topics::All)).context("target cluster")?,
+    );
     require_distinct_clusters(&source, &target)?;
-    let topics = select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
+    let topics =
+        select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
     if let Some(patterns) = &topic_patterns {
         topic::check_patterns(&source, patterns, follows, out)?;
     }
     let reads = |name: &TopicName| topics.iter().any(|topic| topic.name == *name);
     let is_own = |note: &str| CheckpointOwner::of(note) == Some(CheckpointOwner::Mirror);
-    args.name.as_deref().map_or(Ok(()), |name| check_checkpoint_group(from.endpoint(), ("--name", name), reads, is_own))?;
+    args.name.as_deref().map_or(Ok(()), |name| {
+        check_checkpoint_group(from.endpoint(), ("--name", name), reads, is_own)
+    })?;
     let options = MirrorOptions {
         name: args.name.as_deref(),
         groups,
@@ -141,25 +163,46 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let start = mirror.start_offsets(&topics, &BTreeSet::new())?;
     let mut shutdown = Shutdown::install(out)?;
-    let mut progress = out.progress("mirrored", (!follows).then_some(u64::try_from(start.total)?), Unit::Records);
-    let summary = mirror.run(&topics, start, reselect, &mut shutdown.token, |records| progress.set(records))?;
+    let mut progress =
+        out.progress("mirrored", (!follows).then_some(u64::try_from(start.total)?), Unit::Records);
+    let summary = mirror
+        .run(&topics, start, reselect, &mut shutdown.token, |records| progress.set(records))?;
     progress.clear();
     print_summary(summary, out)
 }
 
-/// Selects topics by `patterns`, or else by `names`. An empty list of patterns selects all non-internal topics. `flag` is the flag that
-/// connects to the source, for hints.
-fn select_topics(source: &Cluster, names: &[String], patterns: Option<&[(String, Regex)]>, flag: &str) -> anyhow::Result<Vec<TopicInfo>> {
-    let found = |is_match: &dyn Fn(&TopicInfo) -> bool| source.topics.values().filter(|topic| is_match(topic)).cloned().collect::<Vec<_>>();
-    let missing = |what: String| Failure::failed("unknown_topic", what).hint(format!("to list topics, run: klog topic list{flag}"));
+/// Selects topics by `patterns`, or else by `names`. An empty list of patterns selects all
+/// non-internal topics. `flag` is the flag that connects to the source, for hints.
+fn select_topics(
+    source: &Cluster,
+    names: &[String],
+    patterns: Option<&[(String, Regex)]>,
+    flag: &str,
+) -> anyhow::Result<Vec<TopicInfo>> {
+    let found = |is_match: &dyn Fn(&TopicInfo) -> bool| {
+        source.topics.values().filter(|topic| is_match(topic)).cloned().collect::<Vec<_>>()
+    };
+    let missing = |what: String| {
+        Failure::failed("unknown_topic", what)
+            .hint(format!("to list topics, run: klog topic list{flag}"))
+    };
     if let Some(patterns) = patterns {
         let topics = found(&|topic| {
-            !topic.internal && (patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
+            !topic.internal
+                && (patterns.is_empty()
+                    || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
         });
-        return if topics.is_empty() { Err(missing("no matching topics in the source".to_owned()).into()) } else { Ok(topics) };
+        return if topics.is_empty() {
+            Err(missing("no matching topics in the source".to_owned()).into())
+        } else {
+            Ok(topics)
+        };
     }
     if let Some(name) = names.iter().find(|name| !source.topics.contains_key(name.as_str())) {
-        return Err(missing(format!("topic '{name}' does not exist in the source, or you are not authorized to describe it")).into());
+        return Err(missing(format!(
+            "topic '{name}' does not exist in the source, or you are not authorized to describe it"
+        ))
+        .into());
     }
     Ok(found(&|topic| names.iter().any(|name| name == topic.name.as_str())))
 }
@@ -173,8 +216,14 @@ fn print_skipped(error: &ToolError, follows: bool, out: Output) {
     }
 }
 
-fn print_plan(mirror: &Mirror<'_>, topics: &[TopicInfo], target: &Cluster, out: Output) -> anyhow::Result<()> {
-    let mut report = Report::new(out, "topics", &["topic", "partitions", "records", "target", "settings"]);
+fn print_plan(
+    mirror: &Mirror<'_>,
+    topics: &[TopicInfo],
+    target: &Cluster,
+    out: Output,
+) -> anyhow::Result<()> {
+    let mut report =
+        Report::new(out, "topics", &["topic", "partitions", "records", "target", "settings"]);
     mirror.plan(topics, target, &mut |event| match event {
         PlanEvent::Topic { topic, records, configs } => {
             let name = topic.name.as_str();
@@ -200,12 +249,20 @@ fn print_summary(summary: MirrorSummary, out: Output) -> anyhow::Result<()> {
     let MirrorSummary { records, bytes, groups, elapsed, is_incomplete, skipped } = summary;
     let seconds = elapsed.as_secs_f64();
     let interrupted = is_incomplete.then(|| {
-        let failure = Failure::interrupted("interrupted before the end of the source: the mirror is incomplete");
+        let failure = Failure::interrupted(
+            "interrupted before the end of the source: the mirror is incomplete",
+        );
         failure.hint("run the same command again to resume")
     });
     if out.json {
-        let mut object = json!({ "records": records, "bytes": bytes, "groups": groups, "seconds": seconds });
-        let errors: Vec<_> = skipped.iter().map(Failure::from).chain(interrupted).map(|failure| out.error_json(&failure)).collect();
+        let mut object =
+            json!({ "records": records, "bytes": bytes, "groups": groups, "seconds": seconds });
+        let errors: Vec<_> = skipped
+            .iter()
+            .map(Failure::from)
+            .chain(interrupted)
+            .map(|failure| out.error_json(&failure))
+            .collect();
         if !errors.is_empty() {
             object["errors"] = errors.into();
         }

@@ -1,4 +1,5 @@
-//! The subcommands. Each file or directory has the `Args` struct, the declaration and the implementation of one.
+//! The subcommands. Each file or directory has the `Args` struct, the declaration and the
+//! implementation of one.
 
 mod acl;
 mod bench;

@@ -15,7 +15,9 @@ use crate::error::{self, Failure};
 use crate::output::Output;
 use crate::output::report::{Report, or_dash};
 use crate::session;
-use crate::session::client_file::{self, BOOTSTRAP_SERVERS, ClientFile, TOKEN_ENDPOINT, login_module, overrides};
+use crate::session::client_file::{
+    self, BOOTSTRAP_SERVERS, ClientFile, TOKEN_ENDPOINT, login_module, overrides,
+};
 use crate::session::profiles::{Profile, Profiles};
 
 #[derive(clap::Args)]
@@ -54,43 +56,63 @@ struct DeleteArgs {
 pub fn command() -> Subcommand {
     Subcommand::group("profile", "Manage connection profiles (brokers and client properties)")
         .details(
-            "Profiles are stored in $XDG_CONFIG_HOME/klog/config.yaml (by default under ~/.config). Commands use the profile given by \
-             --profile, or else the current profile. -b overrides the brokers of either, and KLOG_BROKERS overrides the current \
-             profile.\n\n\
-             A profile's properties, including its password, are used only with its own brokers. To use them with other brokers, pass \
-             both -b and --profile.",
+            "Profiles are stored in $XDG_CONFIG_HOME/klog/config.yaml (by default under \
+             ~/.config). Commands use the profile given by --profile, or else the current \
+             profile. -b overrides the brokers of either, and KLOG_BROKERS overrides the current \
+             profile.\n\nA profile's properties, including its password, are used only with its \
+             own brokers. To use them with other brokers, pass both -b and --profile.",
         )
         .examples(&[
-            ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "Create or update the profile 'prod'"),
+            (
+                "klog profile set prod -b k1:9092,k2:9092 -X client.id=me",
+                "Create or update the profile 'prod'",
+            ),
             ("klog profile use prod", "Use 'prod' by default"),
         ])
-        .subcommands([list_command(), set_command(), properties_command(), unset_command(), use_command(), delete_command()])
+        .subcommands([
+            list_command(),
+            set_command(),
+            properties_command(),
+            unset_command(),
+            use_command(),
+            delete_command(),
+        ])
         .complete("name", Names::Profiles)
 }
 
 fn list_command() -> Subcommand {
-    Subcommand::new("list", "List profiles", list).examples(&[("klog profile list --no-headers | cut -f1", "Print only the names")])
+    Subcommand::new("list", "List profiles", list)
+        .examples(&[("klog profile list --no-headers | cut -f1", "Print only the names")])
 }
 
 fn set_command() -> Subcommand {
     Subcommand::new("set", "Create or update a profile from -b, -F and -X", set)
         .details(
-            "The properties in the -F file are copied into the profile. If the file names different brokers, the profile's previous \
-             properties are removed. Unsupported properties in the file are reported and ignored. The file's group.id, group.instance.id \
-             and enable.auto.commit are ignored too, because they belong to another application.\n\n\
-             --proxy, --address-map and --password-command are saved as proxy.url, address.map and sasl.password.command.",
+            "The properties in the -F file are copied into the profile. If the file names \
+             different brokers, the profile's previous properties are removed. Unsupported \
+             properties in the file are reported and ignored. The file's group.id, \
+             group.instance.id and enable.auto.commit are ignored too, because they belong to \
+             another application.\n\n--proxy, --address-map and --password-command are saved as \
+             proxy.url, address.map and sasl.password.command.",
         )
         .examples(&[
-            ("klog profile set prod -b k1:9092,k2:9092 -X client.id=me", "Create or update the profile 'prod'"),
-            ("klog profile set cloud -F client.properties", "Import brokers and credentials from a Kafka or kcat config file"),
+            (
+                "klog profile set prod -b k1:9092,k2:9092 -X client.id=me",
+                "Create or update the profile 'prod'",
+            ),
+            (
+                "klog profile set cloud -F client.properties",
+                "Import brokers and credentials from a Kafka or kcat config file",
+            ),
         ])
 }
 
 fn properties_command() -> Subcommand {
     Subcommand::new("properties", "List the client properties that -X accepts", properties)
         .details(
-            "The environment variable KLOG_SASL_PASSWORD sets sasl.password without exposing it in the process list. With OAUTHBEARER it \
-             holds the token, or the client secret if none is set.",
+            "The environment variable KLOG_SASL_PASSWORD sets sasl.password without exposing it \
+             in the process list. With OAUTHBEARER it holds the token, or the client secret if \
+             none is set.",
         )
         .examples(&[("klog profile properties | grep ssl", "List the TLS properties")])
 }
@@ -112,14 +134,20 @@ fn delete_command() -> Subcommand {
 
 fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let file = Profiles::read()?;
-    let mut report = Report::new(ctx.out, "profiles", &["profile", "brokers", "properties", "current"]);
+    let mut report =
+        Report::new(ctx.out, "profiles", &["profile", "brokers", "properties", "current"]);
     for (name, profile) in &file.profiles {
         let current = file.current.as_ref() == Some(name);
         let display = |(key, value): (&String, &String)| {
-            (klog::types::shown_key(key), if is_secret(key, value) { "…".to_owned() } else { value.clone() })
+            (
+                klog::types::shown_key(key),
+                if is_secret(key, value) { "…".to_owned() } else { value.clone() },
+            )
         };
-        let display: BTreeMap<String, String> = profile.properties.iter().map(display).collect_map();
-        let properties: Vec<String> = display.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let display: BTreeMap<String, String> =
+            profile.properties.iter().map(display).collect_map();
+        let properties: Vec<String> =
+            display.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let row = vec![
             name.clone(),
             profile.brokers.clone(),
@@ -135,17 +163,27 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
 fn is_secret(key: &str, value: &str) -> bool {
     match RegistryProperty::find(key) {
         Some(property) => property.is_secret || value.contains('@'),
-        None if let Some(property) = ConnectProperty::find(key) => property.is_secret() || value.contains('@'),
-        None => PROPERTIES.iter().find(|property| property.key == key).is_none_or(|property| property.is_secret()),
+        None if let Some(property) = ConnectProperty::find(key) => {
+            property.is_secret() || value.contains('@')
+        }
+        None => PROPERTIES
+            .iter()
+            .find(|property| property.key == key)
+            .is_none_or(|property| property.is_secret()),
     }
 }
 
 fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(ctx.out, "properties", &["property", "takes"]);
-    let registry_properties = RegistryProperty::all().map(|property| (property.key, property.expects));
-    let connect_properties = CONNECT_PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
-    for (key, expects) in
-        PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects)).chain(connect_properties).chain(registry_properties)
+    let registry_properties =
+        RegistryProperty::all().map(|property| (property.key, property.expects));
+    let connect_properties =
+        CONNECT_PROPERTIES.iter().map(|property| (property.key.to_owned(), property.expects));
+    for (key, expects) in PROPERTIES
+        .iter()
+        .map(|property| (property.key.to_owned(), property.expects))
+        .chain(connect_properties)
+        .chain(registry_properties)
     {
         report.add(vec![key.clone(), expects.to_owned()], json!({ "name": key, "takes": expects }));
     }
@@ -156,19 +194,28 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let name = args.name.as_str();
     let client_file = ClientFile::read(ctx)?;
-    let (brokers, source) = client_file.brokers_with_override(ctx.connection.explicit_brokers()).unzip();
-    let mut probe = session::parse_brokers(brokers.unwrap_or("localhost"), source.unwrap_or_default())?;
+    let (brokers, source) =
+        client_file.brokers_with_override(ctx.connection.explicit_brokers()).unzip();
+    let mut probe =
+        session::parse_brokers(brokers.unwrap_or("localhost"), source.unwrap_or_default())?;
     ctx.connection.property.iter().try_for_each(|property| args::key_value(property).map(drop))?;
-    let explicit =
-        ctx.connection.properties().flat_map(|(key, value)| login_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())]));
+    let explicit = ctx.connection.properties().flat_map(|(key, value)| {
+        login_module(key, value).unwrap_or_else(|| vec![(key, value.to_owned())])
+    });
     for (key, value) in ctx.connection.properties() {
         client_file::report_ignored_options("-X", key, value, out);
     }
     let mut properties = Vec::new();
-    for (key, value) in client_file.properties.iter().map(|(key, value)| (key.as_str(), value.clone())).chain(explicit) {
+    for (key, value) in client_file
+        .properties
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.clone()))
+        .chain(explicit)
+    {
         if let Some(property) = RegistryProperty::find(key) {
             match RegistryConfig::default().set(key, &value) {
-                Ok(()) if property.is_file => properties.push((property.key, std::path::absolute(value.trim())?.display().to_string())),
+                Ok(()) if property.is_file => properties
+                    .push((property.key, std::path::absolute(value.trim())?.display().to_string())),
                 Ok(()) => properties.push((property.key, value)),
                 Err(error) if ctx.connection.property(key).is_some() => return Err(error.into()),
                 // The rest of the file is still valid for the brokers.
@@ -180,14 +227,18 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         ConnectOptions::default().set(&mut probe, key, &value)?;
         // Store absolute paths, because the profile is used from any directory.
         let is_file = PROPERTIES.iter().any(|property| property.key == key && property.is_file());
-        let value = if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
+        let value =
+            if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
         properties.extend((key != BOOTSTRAP_SERVERS).then(|| (key.to_owned(), value)));
     }
     probe.security.check_files()?;
     Profiles::update(|file| {
         let is_new = !file.profiles.contains_key(name);
         if is_new && brokers.is_none() {
-            return Err(Failure::usage(format!("a new profile needs brokers; run: klog profile set {} -b HOST:PORT", shell_quote(name))));
+            return Err(Failure::usage(format!(
+                "a new profile needs brokers; run: klog profile set {} -b HOST:PORT",
+                shell_quote(name)
+            )));
         }
         let profile = file.profiles.entry(name.to_owned()).or_default();
         if let Some(brokers) = brokers {
@@ -196,7 +247,11 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
                 && !session::belong_to(brokers, profile)
                 && !std::mem::take(&mut profile.properties).is_empty()
             {
-                out.info(format!("{} specifies different brokers; removing the previous properties of profile '{name}'", client_file.path));
+                out.info(format!(
+                    "{} specifies different brokers; removing the previous properties of profile \
+                     '{name}'",
+                    client_file.path
+                ));
             }
             brokers.clone_into(&mut profile.brokers);
             profile.properties.remove(BOOTSTRAP_SERVERS);
@@ -204,34 +259,63 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
         let before = profile.properties.clone();
         profile.properties = client_file.applicable_properties(profile, out);
         let supplied: Vec<String> = properties.iter().map(|(key, _)| key.clone()).collect();
-        properties.into_iter().for_each(|(key, value)| insert_property(&mut profile.properties, key, value));
-        let new_registry = client_file.property(URL_PROPERTY).filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
-        if let Some(url) = new_registry.filter(|_| ctx.connection.property(URL_PROPERTY).is_none()) {
+        properties
+            .into_iter()
+            .for_each(|(key, value)| insert_property(&mut profile.properties, key, value));
+        let new_registry = client_file
+            .property(URL_PROPERTY)
+            .filter(|url| before.get(URL_PROPERTY).is_none_or(|saved| saved != url));
+        if let Some(url) = new_registry.filter(|_| ctx.connection.property(URL_PROPERTY).is_none())
+        {
             check_inherited_secret(profile, &supplied, &client_file.path, url)?;
-            if before.keys().any(|key| session::registry::is_credential(key) && !profile.properties.contains_key(key)) {
-                out.info(format!("{} specifies another schema registry; removing the previous credentials for it", client_file.path));
+            if before.keys().any(|key| {
+                session::registry::is_credential(key) && !profile.properties.contains_key(key)
+            }) {
+                out.info(format!(
+                    "{} specifies another schema registry; removing the previous credentials for \
+                     it",
+                    client_file.path
+                ));
             }
         }
         report_local_reads(&client_file, profile, out);
-        // Check the combination in the order in which a client applies it. One of the two may have been saved earlier.
-        for (key, value) in ["acks", session::IDEMPOTENCE].into_iter().filter_map(|key| profile.properties.get_key_value(key)) {
+        // Check the combination in the order in which a client applies it. One of the two may have
+        // been saved earlier.
+        for (key, value) in ["acks", session::IDEMPOTENCE]
+            .into_iter()
+            .filter_map(|key| profile.properties.get_key_value(key))
+        {
             probe.set(key, value).map_err(|error| error::classify(&error.into()))?;
         }
         Ok(())
     })?;
     if client_file.has_variables {
-        out.info(format!("profile '{name}' stores the current values of the variables in {}, including passwords", client_file.path));
+        out.info(format!(
+            "profile '{name}' stores the current values of the variables in {}, including \
+             passwords",
+            client_file.path
+        ));
     }
     print_result(name, "set", out)
 }
 
-/// Fails if the registry at `url`, which the file at `path` adds to the profile, would get a SASL secret that was saved earlier.
-/// `supplied` has the keys that this invocation sets.
-fn check_inherited_secret(profile: &Profile, supplied: &[String], path: &str, url: &str) -> Result<(), Failure> {
-    let inherits = profile.properties.iter().any(|(key, value)| key.ends_with(".credentials.source") && value.trim().ends_with("_INHERIT"));
+/// Fails if the registry at `url`, which the file at `path` adds to the profile, would get a SASL
+/// secret that was saved earlier. `supplied` has the keys that this invocation sets.
+fn check_inherited_secret(
+    profile: &Profile,
+    supplied: &[String],
+    path: &str,
+    url: &str,
+) -> Result<(), Failure> {
+    let inherits = profile.properties.iter().any(|(key, value)| {
+        key.ends_with(".credentials.source") && value.trim().ends_with("_INHERIT")
+    });
     let is_saved_secret = |(key, value): (&String, &String)| {
         let is_token_file = key == TOKEN_ENDPOINT && value.starts_with("file:");
-        key.starts_with("sasl.") && !value.is_empty() && !supplied.contains(key) && (is_token_file || is_secret(key, value))
+        key.starts_with("sasl.")
+            && !value.is_empty()
+            && !supplied.contains(key)
+            && (is_token_file || is_secret(key, value))
     };
     if inherits && profile.properties.iter().any(is_saved_secret) {
         return Err(Failure::usage(client_file::withheld("the profile", path, URL_PROPERTY, url)));
@@ -244,18 +328,24 @@ fn report_local_reads(file: &ClientFile, profile: &Profile, out: Output) {
     let saved = |key: &str| profile.properties.get(key).map(String::as_str);
     let brokers = client_file::with_token_endpoint(&profile.brokers, saved(TOKEN_ENDPOINT));
     file.report_local_reads(|key| !session::registry::is_property(key), &brokers, out);
-    let registry = client_file::with_token_endpoint(saved(URL_PROPERTY).unwrap_or("the schema registry"), saved(ISSUER_PROPERTY));
+    let registry = client_file::with_token_endpoint(
+        saved(URL_PROPERTY).unwrap_or("the schema registry"),
+        saved(ISSUER_PROPERTY),
+    );
     file.report_local_reads(session::registry::is_property, &registry, out);
 }
 
-/// Inserts a property and removes those that it overrides. They are stored sorted by name, so an older synonym could otherwise win.
+/// Inserts a property and removes those that it overrides. They are stored sorted by name, so an
+/// older synonym could otherwise win.
 fn insert_property(properties: &mut BTreeMap<String, String>, key: String, value: String) {
     const MODULE: &str = "sasl.jaas.config";
     properties.retain(|other, _| !overrides(&key, other));
-    // A stored login module always has a user name and password, because OAuth and IAM modules are expanded into properties.
+    // A stored login module always has a user name and password, because OAuth and IAM modules are
+    // expanded into properties.
     if key == MODULE {
         properties.retain(|other, mechanism| {
-            !overrides("sasl.mechanism", other) || !["OAUTHBEARER", "AWS_MSK_IAM"].contains(&mechanism.as_str())
+            !overrides("sasl.mechanism", other)
+                || !["OAUTHBEARER", "AWS_MSK_IAM"].contains(&mechanism.as_str())
         });
     } else if key == "sasl.username" && value.is_empty() {
         properties.remove(MODULE);
@@ -273,7 +363,10 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
         let profile = file.profiles.get_mut(name).ok_or(failure)?;
         for (key, _) in args.key.iter().map(|key| args::to_kafka_property((key, ""))) {
             if profile.properties.remove(key).is_none() {
-                return Err(Failure::failed("unknown_property", format!("profile '{name}' has no property '{key}'")));
+                return Err(Failure::failed(
+                    "unknown_property",
+                    format!("profile '{name}' has no property '{key}'"),
+                ));
             }
         }
         Ok(())
@@ -292,9 +385,14 @@ fn set_current(args: UseArgs, ctx: &Context) -> anyhow::Result<()> {
         Ok(())
     })?;
     if let (Some(name), Ok(brokers)) = (wanted, std::env::var("KLOG_BROKERS"))
-        && Profiles::read()?.profiles.get(name).is_some_and(|profile| !session::belong_to(&brokers, profile))
+        && Profiles::read()?
+            .profiles
+            .get(name)
+            .is_some_and(|profile| !session::belong_to(&brokers, profile))
     {
-        out.warn(format!("KLOG_BROKERS={brokers} overrides profile '{name}'; unset it to use the profile"));
+        out.warn(format!(
+            "KLOG_BROKERS={brokers} overrides profile '{name}'; unset it to use the profile"
+        ));
     }
     print_result(wanted.unwrap_or("-"), "current", out)
 }
@@ -328,5 +426,6 @@ fn print_result(name: &str, result: &str, out: Output) -> anyhow::Result<()> {
 }
 
 fn unknown(file: &Profiles, name: &str) -> Failure {
-    Failure::failed("unknown_profile", format!("profile '{name}' does not exist")).hint(file.list_hint())
+    Failure::failed("unknown_profile", format!("profile '{name}' does not exist"))
+        .hint(file.list_hint())
 }

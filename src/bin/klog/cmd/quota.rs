@@ -63,19 +63,25 @@ struct RemoveArgs {
 pub fn command() -> Subcommand {
     Subcommand::group("quota", "Manage client quotas")
         .details(
-            "Quota keys:\n\
-             producer_byte_rate        bytes produced per second\n\
+            "Quota keys:\nproducer_byte_rate        bytes produced per second\n\
              consumer_byte_rate        bytes fetched per second\n\
              request_percentage        percentage of one thread's time\n\
              controller_mutation_rate  partitions created or deleted per second\n\
              connection_creation_rate  connections per second (IP addresses only)\n\n\
-             Quotas apply per broker. If several match a client, the most specific wins: user and client ID together, then user, then \
-             client ID. As in Kafka, rates are measured over the last 11 s, so a client can exceed its quota if a single request uses \
-             several seconds of it.",
+             Quotas apply per broker. If several match a client, the most specific wins: user and \
+             client ID together, then user, then client ID. As in Kafka, rates are measured over \
+             the last 11 s, so a client can exceed its quota if a single request uses several \
+             seconds of it.",
         )
         .examples(&[
-            ("klog quota set --user alice producer_byte_rate=1048576", "Limit alice to producing 1 MiB/s"),
-            ("klog quota set --client-defaults request_percentage=200", "Limit each client ID to the time of two threads"),
+            (
+                "klog quota set --user alice producer_byte_rate=1048576",
+                "Limit alice to producing 1 MiB/s",
+            ),
+            (
+                "klog quota set --client-defaults request_percentage=200",
+                "Limit each client ID to the time of two threads",
+            ),
         ])
         .acls(&[(Resource::Cluster, "alter-configs")])
         .scope(Scope::Brokers)
@@ -89,8 +95,10 @@ fn list_command() -> Subcommand {
 }
 
 fn set_command() -> Subcommand {
-    Subcommand::new("set", "Set quotas", set)
-        .examples(&[("klog quota set producer_byte_rate=1048576 --client-id batch", "Limit the client ID 'batch' to producing 1 MiB/s")])
+    Subcommand::new("set", "Set quotas", set).examples(&[(
+        "klog quota set producer_byte_rate=1048576 --client-id batch",
+        "Limit the client ID 'batch' to producing 1 MiB/s",
+    )])
 }
 
 fn remove_command() -> Subcommand {
@@ -111,16 +119,27 @@ fn list(args: EntityArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn parse_limit(text: &str) -> Result<(String, f64), Failure> {
     let (key, value) = args::key_value(text)?;
-    Ok((key, value.parse().map_err(|_| Failure::usage(format!("invalid quota '{text}': '{value}' is not a number")))?))
+    Ok((
+        key,
+        value.parse().map_err(|_| {
+            Failure::usage(format!("invalid quota '{text}': '{value}' is not a number"))
+        })?,
+    ))
 }
 
 fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
-    if let Some(user) = args.entity.user.as_ref().filter(|user| user.ends_with('*') || user.starts_with("User:")) {
-        let failure = Failure::usage(format!("invalid --user '{user}': expected an exact user name, without 'User:' or wildcards"));
+    if let Some(user) =
+        args.entity.user.as_ref().filter(|user| user.ends_with('*') || user.starts_with("User:"))
+    {
+        let failure = Failure::usage(format!(
+            "invalid --user '{user}': expected an exact user name, without 'User:' or wildcards"
+        ));
         return Err(failure.hint("use --user NAME, or --user-defaults for all users").into());
     }
     if let Some(id) = args.entity.client_id.as_ref().filter(|id| id.ends_with('*')) {
-        let failure = Failure::usage(format!("invalid --client-id '{id}': expected an exact client id, without wildcards"));
+        let failure = Failure::usage(format!(
+            "invalid --client-id '{id}': expected an exact client id, without wildcards"
+        ));
         return Err(failure.hint("use --client-defaults for all clients").into());
     }
     let entity = args.entity.required()?;
@@ -133,19 +152,40 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut keys = args.limit;
     let session = Session::open_current(ctx)?;
     let current = session.block_on(session.client.admin().describe_quotas(&entity))?;
-    // Every result matches the filter. Compare only the number of components, because the broker may normalize an IP address.
-    let current = current.into_iter().find(|(owner, _)| owner.len() == entity.len()).map(|(_, limits)| limits).unwrap_or_default();
-    if let Some(missing) = keys.iter().find(|key| !current.contains_key(*key)).cloned().or(current.is_empty().then(|| "quota".to_owned())) {
-        let failure = Failure::failed("no_quota", format!("{} has no {missing}", describe_entity(&entity)));
+    // Every result matches the filter. Compare only the number of components, because the broker
+    // may normalize an IP address.
+    let current = current
+        .into_iter()
+        .find(|(owner, _)| owner.len() == entity.len())
+        .map(|(_, limits)| limits)
+        .unwrap_or_default();
+    if let Some(missing) = keys
+        .iter()
+        .find(|key| !current.contains_key(*key))
+        .cloned()
+        .or(current.is_empty().then(|| "quota".to_owned()))
+    {
+        let failure =
+            Failure::failed("no_quota", format!("{} has no {missing}", describe_entity(&entity)));
         return Err(failure.hint("list quotas with 'klog quota list'").into());
     }
     if keys.is_empty() {
         keys = current.into_keys().collect();
     }
-    alter(&session, &entity, &keys.into_iter().map(|key| (key, None)).collect::<Vec<_>>(), args.dry_run)
+    alter(
+        &session,
+        &entity,
+        &keys.into_iter().map(|key| (key, None)).collect::<Vec<_>>(),
+        args.dry_run,
+    )
 }
 
-fn alter(session: &Session, entity: &QuotaOwner, limits: &[(String, Option<f64>)], dry_run: bool) -> anyhow::Result<()> {
+fn alter(
+    session: &Session,
+    entity: &QuotaOwner,
+    limits: &[(String, Option<f64>)],
+    dry_run: bool,
+) -> anyhow::Result<()> {
     session.block_on(session.client.admin().alter_quotas(entity, limits, dry_run))?;
     let mut report = Report::new(session.out, "quotas", HEADERS);
     limits.iter().for_each(|(key, value)| add_row(&mut report, entity, key, *value));
@@ -153,10 +193,16 @@ fn alter(session: &Session, entity: &QuotaOwner, limits: &[(String, Option<f64>)
 }
 
 fn add_row(report: &mut Report, entity: &QuotaOwner, key: &str, value: Option<f64>) {
-    let part = |kind: &str| entity.get(kind).map(|name| name.clone().unwrap_or_else(|| "(default)".to_owned()));
+    let part = |kind: &str| {
+        entity.get(kind).map(|name| name.clone().unwrap_or_else(|| "(default)".to_owned()))
+    };
     let parts = ["user", "client-id", "ip"].map(|kind| or_dash(part(kind)));
-    let owner: serde_json::Map<String, Value> = entity.iter().map(|(kind, name)| (kind.clone(), json!(name))).collect();
-    report.add([&parts[..], &[key.to_owned(), or_dash(value)]].concat(), json!({ "of": owner, "limit": key, "value": value }));
+    let owner: serde_json::Map<String, Value> =
+        entity.iter().map(|(kind, name)| (kind.clone(), json!(name))).collect();
+    report.add(
+        [&parts[..], &[key.to_owned(), or_dash(value)]].concat(),
+        json!({ "of": owner, "limit": key, "value": value }),
+    );
 }
 
 impl EntityArgs {
@@ -169,7 +215,9 @@ impl EntityArgs {
             ("ip", &self.ip, "ip-defaults", self.ip_defaults),
         ] {
             if name.is_some() && is_default {
-                return Err(Failure::usage(format!("--{kind} and --{default_flag} are mutually exclusive")));
+                return Err(Failure::usage(format!(
+                    "--{kind} and --{default_flag} are mutually exclusive"
+                )));
             }
             if name.is_some() || is_default {
                 entity.insert(kind.to_owned(), name.clone());
@@ -180,12 +228,16 @@ impl EntityArgs {
 
     fn required(&self) -> Result<QuotaOwner, Failure> {
         let hint = "use --user, --client-id, --ip, or a default such as --user-defaults";
-        Some(self.filter()?).filter(|entity| !entity.is_empty()).ok_or_else(|| Failure::usage("no quota entity specified").hint(hint))
+        Some(self.filter()?)
+            .filter(|entity| !entity.is_empty())
+            .ok_or_else(|| Failure::usage("no quota entity specified").hint(hint))
     }
 }
 
 fn describe_entity(entity: &QuotaOwner) -> String {
-    let components =
-        entity.iter().map(|(kind, name)| name.as_ref().map_or_else(|| format!("the default {kind}"), |name| format!("{kind} '{name}'")));
+    let components = entity.iter().map(|(kind, name)| {
+        name.as_ref()
+            .map_or_else(|| format!("the default {kind}"), |name| format!("{kind} '{name}'"))
+    });
     components.collect::<Vec<_>>().join(" with ")
 }

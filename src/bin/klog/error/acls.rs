@@ -1,4 +1,5 @@
-//! Suggests an ACL after an authorization error, because the broker does not say which operation it denied.
+//! Suggests an ACL after an authorization error, because the broker does not say which operation it
+//! denied.
 
 use klog::client::ErrorCode;
 
@@ -26,11 +27,12 @@ impl Resource {
     }
 }
 
-/// The ACLs that a subcommand needs, according to "Operations and Resources on Protocols" in Kafka's documentation.
+/// The ACLs that a subcommand needs, according to "Operations and Resources on Protocols" in
+/// Kafka's documentation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequiredAcls {
-    /// The operations for `klog acl add`, separated by spaces. `read`, `write`, `delete` and `alter` imply `describe`, and
-    /// `alter-configs` implies `describe-configs`.
+    /// The operations for `klog acl add`, separated by spaces. `read`, `write`, `delete` and
+    /// `alter` imply `describe`, and `alter-configs` implies `describe-configs`.
     pub operations: &'static [(Resource, &'static str)],
     /// Appended to the hint about a topic.
     pub topic_note: &'static str,
@@ -38,10 +40,13 @@ pub struct RequiredAcls {
 
 impl RequiredAcls {
     pub(super) fn hint(&self, denied: Resource) -> String {
-        let find = |wanted| self.operations.iter().find(|(resource, _)| *resource == wanted).copied();
-        // InitProducerId fails with CLUSTER_AUTHORIZATION_FAILED if the user cannot write to any topic.
-        let (resource, operations) =
-            find(denied).or_else(|| find(Resource::Topic).filter(|_| denied == Resource::Cluster)).unwrap_or((denied, "OPERATION"));
+        let find =
+            |wanted| self.operations.iter().find(|(resource, _)| *resource == wanted).copied();
+        // InitProducerId fails with CLUSTER_AUTHORIZATION_FAILED if the user cannot write to any
+        // topic.
+        let (resource, operations) = find(denied)
+            .or_else(|| find(Resource::Topic).filter(|_| denied == Resource::Cluster))
+            .unwrap_or((denied, "OPERATION"));
         let (flag, note) = match resource {
             Resource::Topic => ("--topic TOPIC", self.topic_note),
             Resource::Group => ("--group GROUP", ""),

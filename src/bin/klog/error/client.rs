@@ -11,56 +11,83 @@ use super::hints::{Hint, shell_quote};
 pub fn from_client(error: &ClientError, message: String) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
-        ClientError::NoBroker { tried } => {
-            failed("unreachable").hint(Hint::NoBroker(tried.iter().map(|tried| tried.address.clone()).collect()))
-        }
+        ClientError::NoBroker { tried } => failed("unreachable")
+            .hint(Hint::NoBroker(tried.iter().map(|tried| tried.address.clone()).collect())),
         // A bootstrap broker responded, so the address that failed is an advertised one.
-        ClientError::Connect { address, .. } => failed("unreachable").hint(Hint::Unreachable(address.clone())),
-        ClientError::Login { address, .. } => failed("login").hint(Hint::AuthFailed(address.clone())),
+        ClientError::Connect { address, .. } => {
+            failed("unreachable").hint(Hint::Unreachable(address.clone()))
+        }
+        ClientError::Login { address, .. } => {
+            failed("login").hint(Hint::AuthFailed(address.clone()))
+        }
         ClientError::NoToken { from, .. } => failed("no_token").hint(Hint::NoToken(from.clone())),
         ClientError::Disconnected { .. } => failed("disconnected"),
-        ClientError::Timeout { setting, .. } => failed("timeout").hint(format!("increase the timeout with -X {setting}=MS")),
+        ClientError::Timeout { setting, .. } => {
+            failed("timeout").hint(format!("increase the timeout with -X {setting}=MS"))
+        }
         ClientError::Broker { code, .. } => {
             let failure = failed(code.name());
-            // klog reuses an unrelated code for a batch that follows a rejected one, so that code's hint would mislead.
+            // klog reuses an unrelated code for a batch that follows a rejected one, so that code's
+            // hint would mislead.
             let hint = hint_for_code(*code).filter(|_| !error.is_blocked_by_earlier_batch());
-            Failure { hint: Resource::denied_by(*code).map(Hint::MissingAcl).or(hint.map(Hint::from)), ..failure }
+            Failure {
+                hint: Resource::denied_by(*code).map(Hint::MissingAcl).or(hint.map(Hint::from)),
+                ..failure
+            }
         }
         ClientError::Unsupported { feature, .. } if feature == CONSUMER_PROTOCOL => {
             failed("unsupported").hint("use --protocol classic, which all brokers support")
         }
-        ClientError::Unsupported { feature, .. } if feature == klog::client::TOPIC_DEFAULTS => failed("unsupported")
-            .hint("set the partition count and replication factor: 'klog topic create -p N --replicas N' or 'klog mirror --replicas N'"),
+        ClientError::Unsupported { feature, .. } if feature == klog::client::TOPIC_DEFAULTS => {
+            failed("unsupported").hint(
+                "set the partition count and replication factor: 'klog topic create -p N \
+                 --replicas N' or 'klog mirror --replicas N'",
+            )
+        }
         ClientError::Unsupported { feature, .. } if feature == ApiKey::InitProducerId.name() => {
-            failed("unsupported").hint("produce with -X enable.idempotence=false and without transactions")
+            failed("unsupported")
+                .hint("produce with -X enable.idempotence=false and without transactions")
         }
         ClientError::Unsupported { .. } => failed("unsupported"),
         ClientError::Malformed { .. } => failed("malformed_answer"),
         ClientError::CorruptRecords { .. } => failed("corrupt_records"),
-        ClientError::UnknownTopic { topic } => {
-            failed("unknown_topic").hint(format!("create it with 'klog topic create {topic}', or see 'klog topic list'"))
+        ClientError::UnknownTopic { topic } => failed("unknown_topic")
+            .hint(format!("create it with 'klog topic create {topic}', or see 'klog topic list'")),
+        ClientError::Remade { .. } => {
+            failed("topic_remade").hint("run the command again to read the new topic")
         }
-        ClientError::Remade { .. } => failed("topic_remade").hint("run the command again to read the new topic"),
         ClientError::UnknownPartition { .. } => failed("unknown_partition"),
-        ClientError::NoLeader { .. } => failed("no_leader").hint("check the replicas with 'klog topic describe'"),
-        ClientError::OffsetOutOfRange { .. } | ClientError::NoOffset { .. } | ClientError::Truncated { .. } => {
+        ClientError::NoLeader { .. } => {
+            failed("no_leader").hint("check the replicas with 'klog topic describe'")
+        }
+        ClientError::OffsetOutOfRange { .. }
+        | ClientError::NoOffset { .. }
+        | ClientError::Truncated { .. } => {
             failed("offset_out_of_range").hint("see 'klog topic offsets' for the available offsets")
         }
         ClientError::Config(error) => from_property(error, message),
         ClientError::Usage(_) | ClientError::TopicName(_) => Failure::usage(message),
-        ClientError::RecordTooLarge { .. } => failed("record_too_large").hint("raise the limit with -X max.request.size=BYTES"),
-        ClientError::Fenced { .. } => failed("fenced")
-            .hint("see 'klog txn describe' for the producer that holds the transactional id, or increase -X transaction.timeout.ms=MS"),
-        ClientError::Undecided { transactional_id, .. } => {
-            failed("undecided").hint(format!("to check the outcome, run: klog txn describe {}", shell_quote(transactional_id)))
+        ClientError::RecordTooLarge { .. } => {
+            failed("record_too_large").hint("raise the limit with -X max.request.size=BYTES")
         }
-        ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
-            failed("unreachable").hint("check whether the request took effect once the brokers are reachable")
-        }
-        ClientError::Unsure(reason) if let ClientError::Timeout { setting, .. } = **reason => failed("timeout").hint(format!(
-            "the change may be waiting for a controller (see 'klog cluster quorum') or for replicas; increase the \
-             timeout with -X {setting}=MS"
+        ClientError::Fenced { .. } => failed("fenced").hint(
+            "see 'klog txn describe' for the producer that holds the transactional id, or \
+             increase -X transaction.timeout.ms=MS",
+        ),
+        ClientError::Undecided { transactional_id, .. } => failed("undecided").hint(format!(
+            "to check the outcome, run: klog txn describe {}",
+            shell_quote(transactional_id)
         )),
+        ClientError::Unsure(reason) if matches!(**reason, ClientError::NoBroker { .. }) => {
+            failed("unreachable")
+                .hint("check whether the request took effect once the brokers are reachable")
+        }
+        ClientError::Unsure(reason) if let ClientError::Timeout { setting, .. } = **reason => {
+            failed("timeout").hint(format!(
+                "the change may be waiting for a controller (see 'klog cluster quorum') or for \
+                 replicas; increase the timeout with -X {setting}=MS"
+            ))
+        }
         ClientError::Unsure(reason) => from_client(reason, message),
         ClientError::Closed(_) => failed("closed"),
     }
@@ -68,17 +95,26 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
 
 pub(super) fn from_property(error: &ConfigError, message: String) -> Failure {
     match error {
-        ConfigError::Unknown { .. } => Failure::usage(message).hint("see 'klog profile properties' for the supported properties"),
+        ConfigError::Unknown { .. } => Failure::usage(message)
+            .hint("see 'klog profile properties' for the supported properties"),
         ConfigError::BadValue { .. } => Failure::usage(message),
     }
 }
 
-/// Classifies the error of a request that set `configs`. If the broker found one invalid, the hint points out a common mistake in them.
-/// `scope` is `None` for group configs.
-pub fn from_config_request<'a>(error: ClientError, scope: Option<Scope>, configs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Failure {
+/// Classifies the error of a request that set `configs`. If the broker found one invalid, the hint
+/// points out a common mistake in them. `scope` is `None` for group configs.
+pub fn from_config_request<'a>(
+    error: ClientError,
+    scope: Option<Scope>,
+    configs: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> Failure {
     let is_invalid = error.code() == Some(ErrorCode::InvalidConfig);
     let failure = super::classify(&error.into());
-    match configs.into_iter().filter(|_| is_invalid).find_map(|(name, value)| config_mistake(scope, name, value)) {
+    match configs
+        .into_iter()
+        .filter(|_| is_invalid)
+        .find_map(|(name, value)| config_mistake(scope, name, value))
+    {
         Some(hint) => failure.hint(hint),
         None => failure,
     }
@@ -87,12 +123,21 @@ pub fn from_config_request<'a>(error: ClientError, scope: Option<Scope>, configs
 fn config_mistake(scope: Option<Scope>, name: &str, value: &str) -> Option<String> {
     let is_known_in = |scope| config::keys(scope).any(|key| key.name == name);
     if scope == Some(Scope::Broker) && is_known_in(Scope::Topic) && !is_known_in(Scope::Broker) {
-        return Some(format!("{name} is a topic config: use 'klog topic config set TOPIC {name}=VALUE'"));
+        return Some(format!(
+            "{name} is a topic config: use 'klog topic config set TOPIC {name}=VALUE'"
+        ));
     }
-    // Some valid values contain both `,` and `=`, such as the distinguished names in ssl.principal.mapping.rules.
-    let is_config_name = |key: &str| key.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '.');
-    let hint = if config::items(value).skip(1).filter_map(|item| item.split_once('=')).any(|(key, _)| is_config_name(key)) {
-        "commas do not separate configs: pass each KEY=VALUE as its own argument, repeating the flag if there is one (-c a=1 -c b=2)"
+    // Some valid values contain both `,` and `=`, such as the distinguished names in
+    // ssl.principal.mapping.rules.
+    let is_config_name =
+        |key: &str| key.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '.');
+    let hint = if config::items(value)
+        .skip(1)
+        .filter_map(|item| item.split_once('='))
+        .any(|(key, _)| is_config_name(key))
+    {
+        "commas do not separate configs: pass each KEY=VALUE as its own argument, repeating the \
+         flag if there is one (-c a=1 -c b=2)"
     } else if name.ends_with(".ms") && value.contains(char::is_alphabetic) {
         "the value is in milliseconds, without a unit: 1 hour is 3600000 and 7 days is 604800000"
     } else {
@@ -102,21 +147,30 @@ fn config_mistake(scope: Option<Scope>, name: &str, value: &str) -> Option<Strin
 }
 
 fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
-    const COORDINATOR: &str = "the coordinator's partition of __consumer_offsets or __transaction_state needs a leader, enough \
-         in-sync replicas (see 'klog topic describe --health under-min-isr') and free disk space; electing a \
-         leader needs a controller (see 'klog cluster quorum')";
+    const COORDINATOR: &str = "the coordinator's partition of __consumer_offsets or \
+         __transaction_state needs a leader, enough in-sync replicas (see 'klog topic describe \
+         --health under-min-isr') and free disk space; electing a leader needs a controller (see \
+         'klog cluster quorum')";
     // The message is enough for the codes that are not listed.
     const HINTS: &[(ErrorCode, &str)] = &[
         (
             ErrorCode::MessageTooLarge,
-            "the limit is the broker's message.max.bytes or the topic's max.message.bytes; see 'klog topic config'",
+            "the limit is the broker's message.max.bytes or the topic's max.message.bytes; see \
+             'klog topic config'",
         ),
-        (ErrorCode::InvalidTimestamp, "the client and broker clocks may differ; see 'klog topic config' for the topic's timestamp limits"),
-        (ErrorCode::RecordListTooLarge, "the limit is the topic's segment.bytes; see 'klog topic config'"),
+        (
+            ErrorCode::InvalidTimestamp,
+            "the client and broker clocks may differ; see 'klog topic config' for the topic's \
+             timestamp limits",
+        ),
+        (
+            ErrorCode::RecordListTooLarge,
+            "the limit is the topic's segment.bytes; see 'klog topic config'",
+        ),
         (
             ErrorCode::UnsupportedForMessageFormat,
-            "the topic uses a message format older than Kafka 0.11, or the service accepts only plain batches: \
-             use -X enable.idempotence=false and omit -z",
+            "the topic uses a message format older than Kafka 0.11, or the service accepts only \
+             plain batches: use -X enable.idempotence=false and omit -z",
         ),
         (ErrorCode::RequestTimedOut, "the change may still be applied: check before retrying"),
         (ErrorCode::CoordinatorNotAvailable, COORDINATOR),
@@ -124,42 +178,60 @@ fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
         (ErrorCode::NotCoordinator, COORDINATOR),
         (
             ErrorCode::ConcurrentTransactions,
-            "the previous transaction is still completing and needs all its partitions: list them with 'klog txn \
-             describe' and check them with 'klog topic describe'",
+            "the previous transaction is still completing and needs all its partitions: list them \
+             with 'klog txn describe' and check them with 'klog topic describe'",
         ),
-        (ErrorCode::TopicAlreadyExists, "use 'klog topic create --if-not-exists' to ignore existing topics"),
+        (
+            ErrorCode::TopicAlreadyExists,
+            "use 'klog topic create --if-not-exists' to ignore existing topics",
+        ),
         (ErrorCode::UnknownTopicOrPartition, "see 'klog topic list'"),
         (
             ErrorCode::NonEmptyGroup,
-            "stop the group's consumers first; if 'klog group describe' lists them, remove them with 'klog group kick'",
+            "stop the group's consumers first; if 'klog group describe' lists them, remove them \
+             with 'klog group kick'",
         ),
         (ErrorCode::UnknownMemberId, "the group has active members: stop them first"),
         (
             ErrorCode::InconsistentGroupProtocol,
-            "the group's members use a different protocol, as Kafka Streams and Connect do (see 'klog group \
-             list'); choose another group with -g",
+            "the group's members use a different protocol, as Kafka Streams and Connect do (see \
+             'klog group list'); choose another group with -g",
         ),
         (ErrorCode::TransactionalIdNotFound, "see 'klog txn list'"),
-        (ErrorCode::UnstableOffsetCommit, "an open transaction has pending offset commits for the group; see 'klog txn list'"),
-        (ErrorCode::UnreleasedInstanceId, "stop the member that uses this instance id, or remove it with 'klog group kick'"),
+        (
+            ErrorCode::UnstableOffsetCommit,
+            "an open transaction has pending offset commits for the group; see 'klog txn list'",
+        ),
+        (
+            ErrorCode::UnreleasedInstanceId,
+            "stop the member that uses this instance id, or remove it with 'klog group kick'",
+        ),
         (ErrorCode::GroupIdNotFound, "see 'klog group list'"),
         (ErrorCode::GroupSubscribedToTopic, "stop the group's consumers first"),
         (
             ErrorCode::InvalidSessionTimeout,
-            "set -X session.timeout.ms=MS between the broker's group.min.session.timeout.ms and group.max.session.timeout.ms",
+            "set -X session.timeout.ms=MS between the broker's group.min.session.timeout.ms and \
+             group.max.session.timeout.ms",
         ),
-        (ErrorCode::InvalidTransactionTimeout, "set -X transaction.timeout.ms=MS to at most the broker's transaction.max.timeout.ms"),
+        (
+            ErrorCode::InvalidTransactionTimeout,
+            "set -X transaction.timeout.ms=MS to at most the broker's transaction.max.timeout.ms",
+        ),
         (
             ErrorCode::SecurityDisabled,
-            "enable the authorizer with 'klog serve --set authorizer.class.name=StandardAuthorizer --set \
-             super.users=User:NAME'; without authentication, NAME is ANONYMOUS",
+            "enable the authorizer with 'klog serve --set \
+             authorizer.class.name=StandardAuthorizer --set super.users=User:NAME'; without \
+             authentication, NAME is ANONYMOUS",
         ),
         (
             ErrorCode::NotController,
-            "there is no active controller: a majority of the voters must be running (see 'klog cluster quorum'); \
-             the request may still be applied once a controller is elected",
+            "there is no active controller: a majority of the voters must be running (see 'klog \
+             cluster quorum'); the request may still be applied once a controller is elected",
         ),
-        (ErrorCode::NotEnoughReplicas, "the ISR is smaller than min.insync.replicas; see 'klog topic describe'"),
+        (
+            ErrorCode::NotEnoughReplicas,
+            "the ISR is smaller than min.insync.replicas; see 'klog topic describe'",
+        ),
     ];
     HINTS.iter().find(|(known, _)| *known == code).map(|(_, hint)| *hint)
 }
@@ -172,7 +244,12 @@ mod tests {
     fn config_hints_come_from_the_request() {
         for (scope, name, value, expected) in [
             (Scope::Broker, "retention.ms", "1", Some("retention.ms is a topic config")),
-            (Scope::Topic, "cleanup.policy", "compact,retention.ms=1", Some("commas do not separate configs")),
+            (
+                Scope::Topic,
+                "cleanup.policy",
+                "compact,retention.ms=1",
+                Some("commas do not separate configs"),
+            ),
             (Scope::Topic, "retention.ms", "7d", Some("the value is in milliseconds")),
             (Scope::Topic, "cleanup.policy", "compact,delete", None),
             (Scope::Broker, "min.insync.replicas", "0", None),
@@ -180,7 +257,10 @@ mod tests {
         ] {
             let hint = config_mistake(Some(scope), name, value);
             assert_eq!(hint.is_some(), expected.is_some(), "{name}={value}: {hint:?}");
-            assert!(hint.unwrap_or_default().starts_with(expected.unwrap_or_default()), "{name}={value}");
+            assert!(
+                hint.unwrap_or_default().starts_with(expected.unwrap_or_default()),
+                "{name}={value}"
+            );
         }
     }
 }

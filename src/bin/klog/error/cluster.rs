@@ -10,12 +10,16 @@ use super::{Failure, from_client};
 pub const NOT_STARTED: &str = "node_not_started";
 
 /// The consequence of losing a cluster's state file.
-pub const CONFIGS_LOST: &str =
-    "nodes that were not running need their configs again (--set or -f), or retention and access control revert to the defaults";
+pub const CONFIGS_LOST: &str = "nodes that were not running need their configs again (--set or \
+     -f), or retention and access control revert to the defaults";
 
 /// The brokers did not find a controller within `timeout`.
 pub fn no_controller(timeout: std::time::Duration) -> Failure {
-    Failure::failed("no_controller", format!("the brokers found no controller within {} s", timeout.as_secs_f64())).hint(Hint::NoController)
+    Failure::failed(
+        "no_controller",
+        format!("the brokers found no controller within {} s", timeout.as_secs_f64()),
+    )
+    .hint(Hint::NoController)
 }
 
 /// Returns how to bring back a node that is not running.
@@ -23,13 +27,18 @@ fn recovery_hint(id: BrokerId, is: State) -> Option<String> {
     match is {
         State::Running => None,
         State::Paused => Some(format!("resume it with 'klog cluster resume {id}'")),
-        State::Stopped | State::Killed | State::Died => Some(format!("start it with 'klog cluster start {id}'")),
+        State::Stopped | State::Killed | State::Died => {
+            Some(format!("start it with 'klog cluster start {id}'"))
+        }
     }
 }
 
 /// Returns how to bring back nodes that may be stopped or paused.
 fn start_or_resume_hint(ids: &[BrokerId]) -> String {
-    format!("run 'klog cluster start {0}' first ('klog cluster resume {0}' if paused)", join_ids(ids, " "))
+    format!(
+        "run 'klog cluster start {0}' first ('klog cluster resume {0}' if paused)",
+        join_ids(ids, " ")
+    )
 }
 
 impl From<ClusterError> for Failure {
@@ -43,68 +52,106 @@ pub(super) fn failure(error: &ClusterError) -> Failure {
     let failed = |code| Failure::failed(code, message.clone());
     match error {
         ClusterError::Name { .. } => Failure::usage(message),
-        ClusterError::NoHome => failed("no_home").hint("set HOME=DIR to keep clusters in DIR/.local/share/klog/clusters"),
+        ClusterError::NoHome => failed("no_home")
+            .hint("set HOME=DIR to keep clusters in DIR/.local/share/klog/clusters"),
         ClusterError::Unknown { known, name } if known.is_empty() => {
-            let flag = hints::format_flag("--name", Some(name.as_str()).filter(|name| *name != DEFAULT_NAME && !name.contains('/')));
+            let flag = hints::format_flag(
+                "--name",
+                Some(name.as_str()).filter(|name| *name != DEFAULT_NAME && !name.contains('/')),
+            );
             failed("unknown_cluster").hint(format!("to create it, run: klog cluster up{flag}"))
         }
-        ClusterError::Unknown { known, .. } => failed("unknown_cluster").hint(format!("available clusters: {}", known.join(", "))),
+        ClusterError::Unknown { known, .. } => {
+            failed("unknown_cluster").hint(format!("available clusters: {}", known.join(", ")))
+        }
         ClusterError::Several { .. } => Failure::usage(message).hint("select one with --name NAME"),
-        ClusterError::NoNode { known, .. } => failed("unknown_node").hint(format!("available nodes: {}", join_ids(known, ","))),
+        ClusterError::NoNode { known, .. } => {
+            failed("unknown_node").hint(format!("available nodes: {}", join_ids(known, ",")))
+        }
         ClusterError::WrongState { id, is } => match recovery_hint(*id, *is) {
             Some(hint) => failed("wrong_state").hint(hint),
             None => failed("wrong_state"),
         },
         ClusterError::Running { .. } => failed("running").hint("stop it with 'klog cluster down'"),
         ClusterError::Busy { .. } => failed("busy"),
-        ClusterError::Different { .. } => failed("different")
-            .hint("start it unchanged with 'klog cluster up', add a node with 'klog cluster add', or delete it with 'klog cluster rm'"),
-        ClusterError::PortKept { .. } => failed("port_kept").hint("run 'klog cluster down', then 'klog cluster up' with the new port"),
+        ClusterError::Different { .. } => failed("different").hint(
+            "start it unchanged with 'klog cluster up', add a node with 'klog cluster add', or \
+             delete it with 'klog cluster rm'",
+        ),
+        ClusterError::PortKept { .. } => failed("port_kept")
+            .hint("run 'klog cluster down', then 'klog cluster up' with the new port"),
         ClusterError::Io { .. } | ClusterError::NotNoted { .. } => failed("io"),
-        ClusterError::StateFile { path, .. } => failed("state_file")
-            .hint(format!("move {} away and run 'klog cluster up' to recover the nodes and their data; {CONFIGS_LOST}", path.display())),
+        ClusterError::StateFile { path, .. } => failed("state_file").hint(format!(
+            "move {} away and run 'klog cluster up' to recover the nodes and their data; \
+             {CONFIGS_LOST}",
+            path.display()
+        )),
         ClusterError::Description { .. } => Failure::usage(message),
-        ClusterError::PortTaken { .. } => {
-            failed("port_taken").hint("choose other ports with 'klog cluster up --port PORT', or use --port auto to pick free ones")
-        }
-        ClusterError::DataTaken { holder: None, .. } => {
-            failed("data_taken").hint("the process is not visible from here: stop it in the container or sandbox where it was started")
-        }
+        ClusterError::PortTaken { .. } => failed("port_taken").hint(
+            "choose other ports with 'klog cluster up --port PORT', or use --port auto to pick \
+             free ones",
+        ),
+        ClusterError::DataTaken { holder: None, .. } => failed("data_taken").hint(
+            "the process is not visible from here: stop it in the container or sandbox where it \
+             was started",
+        ),
         ClusterError::DataTaken { .. } => failed("data_taken"),
-        ClusterError::DataForeign { .. } => failed("data_foreign").hint("choose another directory with 'klog cluster up --data DIR'"),
-        ClusterError::OnlyVoterEmpty { .. } => {
-            failed("data_lost").hint("restore the data directory, or delete the data of all nodes with 'klog cluster rm'")
+        ClusterError::DataForeign { .. } => failed("data_foreign")
+            .hint("choose another directory with 'klog cluster up --data DIR'"),
+        ClusterError::OnlyVoterEmpty { .. } => failed("data_lost").hint(
+            "restore the data directory, or delete the data of all nodes with 'klog cluster \
+                 rm'",
+        ),
+        ClusterError::DataOfOther { name, .. } => failed("data_of_other").hint(format!(
+            "choose another directory with --data DIR, or start that cluster: klog cluster up \
+             --name {}",
+            shell_quote(name)
+        )),
+        ClusterError::Died { last_words, .. } if last_words.contains("--first-user") => failed(
+            NOT_STARTED,
+        )
+        .hint("local clusters have no --first-user: use --sasl MECHANISM, which generates a user"),
+        ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => {
+            failed(NOT_STARTED)
         }
-        ClusterError::DataOfOther { name, .. } => failed("data_of_other")
-            .hint(format!("choose another directory with --data DIR, or start that cluster: klog cluster up --name {}", shell_quote(name))),
-        ClusterError::Died { last_words, .. } if last_words.contains("--first-user") => {
-            failed(NOT_STARTED).hint("local clusters have no --first-user: use --sasl MECHANISM, which generates a user")
-        }
-        ClusterError::Died { .. } | ClusterError::Spawn { .. } | ClusterError::NotReady { .. } => failed(NOT_STARTED),
         ClusterError::LastNode { .. } => failed("last_node"),
         ClusterError::TooFewNodes { tp, left, .. } => failed("too_few_nodes").hint(format!(
-            "lower the replication factor with 'klog topic replicas {} -r {left}', or add a node with 'klog cluster add'",
+            "lower the replication factor with 'klog topic replicas {} -r {left}', or add a node \
+             with 'klog cluster add'",
             tp.topic
         )),
         ClusterError::NoTopics { .. } => failed("topics_not_made"),
         ClusterError::ReplicaDown { tp, id, is } => {
-            let without = format!("to exclude node {id}, reassign with 'klog topic replicas {} -r N --on IDS'", tp.topic);
-            failed("replica_down").hint(recovery_hint(*id, *is).into_iter().chain([without]).collect::<Vec<_>>().join("; "))
+            let without = format!(
+                "to exclude node {id}, reassign with 'klog topic replicas {} -r N --on IDS'",
+                tp.topic
+            );
+            failed("replica_down").hint(
+                recovery_hint(*id, *is).into_iter().chain([without]).collect::<Vec<_>>().join("; "),
+            )
         }
-        ClusterError::SourceDown { id, is, .. } => failed("replica_down").hint(recovery_hint(*id, *is).unwrap_or_default()),
-        ClusterError::HiddenReplicas { .. } => failed("not_moved").hint("allow that user to describe all topics; see 'klog acl list'"),
-        ClusterError::NotMoved { id, .. } => {
-            failed("not_moved").hint(format!("partitions that were not reassigned remain on node {id}; see 'klog cluster logs'"))
+        ClusterError::SourceDown { id, is, .. } => {
+            failed("replica_down").hint(recovery_hint(*id, *is).unwrap_or_default())
         }
+        ClusterError::HiddenReplicas { .. } => {
+            failed("not_moved").hint("allow that user to describe all topics; see 'klog acl list'")
+        }
+        ClusterError::NotMoved { id, .. } => failed("not_moved").hint(format!(
+            "partitions that were not reassigned remain on node {id}; see 'klog cluster logs'"
+        )),
         ClusterError::NoController { .. } => failed("no_controller").hint(Hint::NoController),
-        ClusterError::NoMajority { down, .. } => {
-            failed("no_majority").hint(format!("{}, or 'klog cluster heal'", start_or_resume_hint(down)))
+        ClusterError::NoMajority { down, .. } => failed("no_majority")
+            .hint(format!("{}, or 'klog cluster heal'", start_or_resume_hint(down))),
+        ClusterError::CutOff { .. } => {
+            failed("cut_off").hint("restore the network with 'klog cluster heal'")
         }
-        ClusterError::CutOff { .. } => failed("cut_off").hint("restore the network with 'klog cluster heal'"),
-        ClusterError::TooFewVoters { down } => failed("no_majority").hint(start_or_resume_hint(down)),
-        ClusterError::NotLetGo { id, .. } => {
-            failed("not_let_go").hint(format!("check the voters with 'klog cluster quorum', then retry 'klog cluster decommission {id}'"))
+        ClusterError::TooFewVoters { down } => {
+            failed("no_majority").hint(start_or_resume_hint(down))
         }
+        ClusterError::NotLetGo { id, .. } => failed("not_let_go").hint(format!(
+            "check the voters with 'klog cluster quorum', then retry 'klog cluster decommission \
+             {id}'"
+        )),
         ClusterError::Fault { .. } => failed("fault_not_set"),
         ClusterError::Client(error) => from_client(error, message),
     }

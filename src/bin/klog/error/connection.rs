@@ -3,33 +3,45 @@
 use klog::client::{AuthFailure, CertificateProblem, ConnectFailure};
 
 /// The hint if no bootstrap broker failed for a more specific reason.
-pub const NO_BROKER: &str =
-    "start a broker with 'klog serve' or a local cluster with 'klog cluster up', or connect to other brokers with -b HOST:PORT";
+pub const NO_BROKER: &str = "start a broker with 'klog serve' or a local cluster with 'klog \
+     cluster up', or connect to other brokers with -b HOST:PORT";
 
-pub const PROXY_DOWN: &str = "start the proxy, for example with 'ssh -N -D PORT BASTION', or correct --proxy (proxy.url in a profile)";
+pub const PROXY_DOWN: &str = "start the proxy, for example with 'ssh -N -D PORT BASTION', or \
+     correct --proxy (proxy.url in a profile)";
 
 pub fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
     Some(match cause {
         // A listener that requires SASL closes the connection without an error response.
-        ConnectFailure::Closed => "the listener may require SASL or TLS: try -X security.protocol=SASL_PLAINTEXT, SSL or SASL_SSL",
+        ConnectFailure::Closed => {
+            "the listener may require SASL or TLS: try -X security.protocol=SASL_PLAINTEXT, SSL \
+             or SASL_SSL"
+        }
         ConnectFailure::TlsHandshakeClosed => {
             "the listener may not use TLS, or offers no ECDHE cipher with GCM or ChaCha20: try -X \
              security.protocol=PLAINTEXT or SASL_PLAINTEXT"
         }
-        ConnectFailure::DnsTimeout => "the DNS lookup timed out: check /etc/resolv.conf, or pass an IP address to -b",
-        ConnectFailure::UnexpectedTls => "use -X security.protocol=SSL, or SASL_SSL if the listener requires SASL",
+        ConnectFailure::DnsTimeout => {
+            "the DNS lookup timed out: check /etc/resolv.conf, or pass an IP address to -b"
+        }
+        ConnectFailure::UnexpectedTls => {
+            "use -X security.protocol=SSL, or SASL_SSL if the listener requires SASL"
+        }
         ConnectFailure::Reset => {
-            "the listener may use another protocol: try -X security.protocol=PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
+            "the listener may use another protocol: try -X security.protocol=PLAINTEXT, SSL, \
+             SASL_PLAINTEXT or SASL_SSL"
         }
         ConnectFailure::Certificate(problem) => certificate_hint(problem),
         ConnectFailure::ClientCertificateRejected => {
-            "the broker requires a trusted client certificate: set -X ssl.keystore.location=FILE, or \
-             ssl.certificate.location and ssl.key.location"
+            "the broker requires a trusted client certificate: set -X ssl.keystore.location=FILE, \
+             or ssl.certificate.location and ssl.key.location"
         }
         ConnectFailure::Proxy => PROXY_DOWN,
-        ConnectFailure::ProxyTarget => "check that the proxy's host can resolve and reach this address; ssh prints the reason",
+        ConnectFailure::ProxyTarget => {
+            "check that the proxy's host can resolve and reach this address; ssh prints the reason"
+        }
         ConnectFailure::MappedAddress => {
-            "start the tunnel or port forward to this broker, or correct --address-map (address.map in a profile)"
+            "start the tunnel or port forward to this broker, or correct --address-map \
+             (address.map in a profile)"
         }
         _ => return None,
     })
@@ -37,23 +49,37 @@ pub fn connect_hint(cause: ConnectFailure) -> Option<&'static str> {
 
 /// Returns the hint for a broker that failed after a bootstrap broker had responded.
 pub fn advertised_hint(cause: Option<ConnectFailure>) -> &'static str {
-    let of_route =
-        cause.filter(|cause| matches!(cause, ConnectFailure::Proxy | ConnectFailure::ProxyTarget | ConnectFailure::MappedAddress));
+    let of_route = cause.filter(|cause| {
+        matches!(
+            cause,
+            ConnectFailure::Proxy | ConnectFailure::ProxyTarget | ConnectFailure::MappedAddress
+        )
+    });
     of_route.and_then(connect_hint).unwrap_or(
-        "the broker is down, or its advertised address is unreachable from here: check advertised.listeners or 'klog serve --advertise'",
+        "the broker is down, or its advertised address is unreachable from here: check \
+         advertised.listeners or 'klog serve --advertise'",
     )
 }
 
 fn certificate_hint(problem: CertificateProblem) -> &'static str {
     match problem {
         CertificateProblem::UnknownIssuer => {
-            "set the broker's CA certificate with -X ssl.ca.location=FILE; an X.509 v1 certificate needs its direct issuer"
+            "set the broker's CA certificate with -X ssl.ca.location=FILE; an X.509 v1 \
+             certificate needs its direct issuer"
         }
-        CertificateProblem::SelfSigned => "the broker's certificate is self-signed: to trust it, pass a copy with -X ssl.ca.location=FILE",
+        CertificateProblem::SelfSigned => {
+            "the broker's certificate is self-signed: to trust it, pass a copy with -X \
+             ssl.ca.location=FILE"
+        }
         CertificateProblem::WrongName => "the host name in -b must match the broker's certificate",
         CertificateProblem::Expired => "renew the broker's certificate, or check the system clock",
-        CertificateProblem::NotYetValid => "the broker's certificate is not valid yet: check the system clocks",
-        _ => "inspect the certificate with 'openssl s_client -connect HOST:PORT'; set the trusted CAs with -X ssl.ca.location=FILE",
+        CertificateProblem::NotYetValid => {
+            "the broker's certificate is not valid yet: check the system clocks"
+        }
+        _ => {
+            "inspect the certificate with 'openssl s_client -connect HOST:PORT'; set the trusted \
+             CAs with -X ssl.ca.location=FILE"
+        }
     }
 }
 
@@ -61,37 +87,43 @@ fn certificate_hint(problem: CertificateProblem) -> &'static str {
 pub fn auth_hint(cause: Option<AuthFailure>, password_hint: Option<&'static str>) -> &'static str {
     match (cause, password_hint) {
         (Some(AuthFailure::TokenEndpoint), _) => {
-            "check sasl.oauthbearer.client.id, .client.secret and .scope; some providers also require .header.urlencode=true"
+            "check sasl.oauthbearer.client.id, .client.secret and .scope; some providers also \
+             require .header.urlencode=true"
         }
         (Some(AuthFailure::Token), _) => {
-            "the token has expired, has the wrong sasl.oauthbearer.scope, or needs sasl.oauthbearer.extensions; see the broker log"
+            "the token has expired, has the wrong sasl.oauthbearer.scope, or needs \
+             sasl.oauthbearer.extensions; see the broker log"
         }
         (Some(AuthFailure::AwsIam), _) => {
-            "check the region, that the credentials have not expired ('aws sts get-caller-identity'), and that their policy allows \
-             kafka-cluster:Connect"
+            "check the region, that the credentials have not expired ('aws sts \
+             get-caller-identity'), and that their policy allows kafka-cluster:Connect"
         }
         (Some(AuthFailure::Credentials), Some(hint)) => hint,
-        _ => "set the credentials with -X sasl.mechanism=MECHANISM, -X sasl.username=NAME and KLOG_SASL_PASSWORD",
+        _ => {
+            "set the credentials with -X sasl.mechanism=MECHANISM, -X sasl.username=NAME and \
+             KLOG_SASL_PASSWORD"
+        }
     }
 }
 
 pub fn token_hint(connect: Option<ConnectFailure>, auth: Option<AuthFailure>) -> &'static str {
     match (connect, auth) {
         (_, Some(AuthFailure::Command)) => {
-            "run the command of --password-command (sasl.password.command in a profile) yourself, and log in again if it asks for that; \
-             it must print the secret on its first line"
+            "run the command of --password-command (sasl.password.command in a profile) yourself, \
+             and log in again if it asks for that; it must print the secret on its first line"
         }
         (_, Some(AuthFailure::AwsCredentials)) => {
-            "log in with 'aws sso login', select a profile with AWS_PROFILE, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; without \
-             keys in the environment or ~/.aws/credentials, klog needs the AWS CLI version 2"
+            "log in with 'aws sso login', select a profile with AWS_PROFILE, or set \
+             AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; without keys in the environment or \
+             ~/.aws/credentials, klog needs the AWS CLI version 2"
         }
         (Some(ConnectFailure::Proxy), _) => PROXY_DOWN,
         (Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore), _) => {
             "set the CA certificate of the token endpoint with -X https.ca.location=FILE"
         }
         _ => {
-            "check sasl.oauthbearer.token.endpoint.url (a token endpoint or token file); https requests use the \
-             proxy set in the environment"
+            "check sasl.oauthbearer.token.endpoint.url (a token endpoint or token file); https \
+             requests use the proxy set in the environment"
         }
     }
 }

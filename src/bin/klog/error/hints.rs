@@ -1,7 +1,7 @@
 //! Renders hints for the current invocation.
 //!
-//! A suggested command gets the `--name`, `-b`, `--profile` or `-F` flag that selects the current cluster. Without it, the command could
-//! change or delete something in another cluster.
+//! A suggested command gets the `--name`, `-b`, `--profile` or `-F` flag that selects the current
+//! cluster. Without it, the command could change or delete something in another cluster.
 
 use std::sync::OnceLock;
 
@@ -49,7 +49,8 @@ pub enum Scope {
     None,
 }
 
-/// What hints need to know about the invocation. Some of it becomes known only while the subcommand runs.
+/// What hints need to know about the invocation. Some of it becomes known only while the subcommand
+/// runs.
 #[derive(Debug, Default)]
 pub struct HintContext {
     /// Every client of the invocation records the causes of its connection failures here.
@@ -66,7 +67,8 @@ pub struct HintContext {
 #[derive(Debug)]
 struct BrokerFlags {
     for_user: String,
-    /// Has placeholders for the profile and the file, which hold the credentials of the denied user.
+    /// Has placeholders for the profile and the file, which hold the credentials of the denied
+    /// user.
     for_admin: String,
 }
 
@@ -83,11 +85,20 @@ impl HintContext {
         HintContext { scopes, acls, ..HintContext::default() }
     }
 
-    /// Records the flags that selected the brokers. `-X` properties are never repeated, because they may be secrets. `route` has the
-    /// formatted flags for a proxy and an address map.
-    pub fn set_broker_flags(&self, brokers: Option<&str>, profile: Option<&str>, file: Option<&str>, route: &str) {
-        let flags =
-            |profile, file| [format_flag("-b", brokers), format_flag("--profile", profile), format_flag("-F", file)].concat() + route;
+    /// Records the flags that selected the brokers. `-X` properties are never repeated, because
+    /// they may be secrets. `route` has the formatted flags for a proxy and an address map.
+    pub fn set_broker_flags(
+        &self,
+        brokers: Option<&str>,
+        profile: Option<&str>,
+        file: Option<&str>,
+        route: &str,
+    ) {
+        let flags = |profile, file| {
+            [format_flag("-b", brokers), format_flag("--profile", profile), format_flag("-F", file)]
+                .concat()
+                + route
+        };
         let for_user = flags(profile, file);
         if !for_user.is_empty() {
             let for_admin = flags(profile.and(Some("ADMIN")), file.and(Some("ADMIN.properties")));
@@ -95,14 +106,24 @@ impl HintContext {
         }
     }
 
-    /// Records the local cluster in use. `explicit` is the name or path on the command line, and `default_brokers` returns the brokers
-    /// of a command without flags.
-    pub fn set_local_cluster(&self, home: &Home, explicit: Option<&str>, default_brokers: fn() -> Option<String>) {
+    /// Records the local cluster in use. `explicit` is the name or path on the command line, and
+    /// `default_brokers` returns the brokers of a command without flags.
+    pub fn set_local_cluster(
+        &self,
+        home: &Home,
+        explicit: Option<&str>,
+        default_brokers: fn() -> Option<String>,
+    ) {
         let name = match named_by_environment() {
             Some(_) => explicit.map(str::to_owned),
-            None => Some(explicit.map_or_else(|| home.name(), str::to_owned)).filter(|name| name != DEFAULT_NAME),
+            None => Some(explicit.map_or_else(|| home.name(), str::to_owned))
+                .filter(|name| name != DEFAULT_NAME),
         };
-        self.local_cluster.get_or_init(|| LocalCluster { home: home.clone(), name, default_brokers });
+        self.local_cluster.get_or_init(|| LocalCluster {
+            home: home.clone(),
+            name,
+            default_brokers,
+        });
     }
 
     /// Records the hint for rejected credentials if the password is missing or was overridden.
@@ -115,18 +136,30 @@ impl HintContext {
             Hint::Text(text) => text.clone(),
             Hint::MissingAcl(resource) => self.acls.hint(*resource),
             Hint::NoBroker(addresses) => {
-                let mut causes = addresses.iter().filter_map(|address| self.diagnostics.connect_failure(address));
-                causes.find_map(connection::connect_hint).unwrap_or(connection::NO_BROKER).to_owned()
+                let mut causes = addresses
+                    .iter()
+                    .filter_map(|address| self.diagnostics.connect_failure(address));
+                causes
+                    .find_map(connection::connect_hint)
+                    .unwrap_or(connection::NO_BROKER)
+                    .to_owned()
             }
-            Hint::Unreachable(address) => connection::advertised_hint(self.diagnostics.connect_failure(address)).to_owned(),
-            Hint::AuthFailed(server) => {
-                connection::auth_hint(self.diagnostics.auth_failure(server), self.password_hint.get().copied()).to_owned()
+            Hint::Unreachable(address) => {
+                connection::advertised_hint(self.diagnostics.connect_failure(address)).to_owned()
             }
-            Hint::NoToken(source) => {
-                connection::token_hint(self.diagnostics.connect_failure(source), self.diagnostics.auth_failure(source)).to_owned()
-            }
+            Hint::AuthFailed(server) => connection::auth_hint(
+                self.diagnostics.auth_failure(server),
+                self.password_hint.get().copied(),
+            )
+            .to_owned(),
+            Hint::NoToken(source) => connection::token_hint(
+                self.diagnostics.connect_failure(source),
+                self.diagnostics.auth_failure(source),
+            )
+            .to_owned(),
             Hint::NoController => format!(
-                "a majority of the voters must be running and able to reach each other (a voter with a new disk does not count){}",
+                "a majority of the voters must be running and able to reach each other (a voter \
+                 with a new disk does not count){}",
                 // Explicit brokers may not belong to a local cluster.
                 if self.broker_flags.get().is_some() { "" } else { "; see 'klog cluster status'" }
             ),
@@ -138,20 +171,25 @@ impl HintContext {
         if !text.contains("klog ") {
             return text.to_owned();
         }
-        let name_flag = format_flag("--name", self.local_cluster.get().and_then(|local| local.name.as_deref()));
+        let name_flag =
+            format_flag("--name", self.local_cluster.get().and_then(|local| local.name.as_deref()));
         match self.broker_flags.get() {
-            Some(flags) if text.contains(ASK_ADMIN) => self.insert_flags(text, &name_flag, &flags.for_admin),
+            Some(flags) if text.contains(ASK_ADMIN) => {
+                self.insert_flags(text, &name_flag, &flags.for_admin)
+            }
             _ => self.insert_flags(text, &name_flag, &self.broker_flags()),
         }
     }
 
-    /// Returns the flags, each with a leading space, that another command needs to reach the current brokers.
+    /// Returns the flags, each with a leading space, that another command needs to reach the
+    /// current brokers.
     pub fn broker_flags(&self) -> String {
         if let Some(flags) = self.broker_flags.get() {
             return flags.for_user.clone();
         }
         let brokers = self.local_cluster.get().and_then(|local| {
-            Some(local.home.read().ok()??.brokers()).filter(|brokers| (local.default_brokers)().as_ref() != Some(brokers))
+            Some(local.home.read().ok()??.brokers())
+                .filter(|brokers| (local.default_brokers)().as_ref() != Some(brokers))
         });
         format_flag("-b", brokers.as_deref())
     }
@@ -163,9 +201,17 @@ impl HintContext {
             let (path, scope) = self.leading_subcommand(part);
             let rest = &part[path.len()..];
             let flags = match scope {
-                _ if [" --name ", " -b ", " --profile ", " -F ", " --proxy ", " --address-map ", " --help"]
-                    .iter()
-                    .any(|flag| rest.starts_with(flag)) =>
+                _ if [
+                    " --name ",
+                    " -b ",
+                    " --profile ",
+                    " -F ",
+                    " --proxy ",
+                    " --address-map ",
+                    " --help",
+                ]
+                .iter()
+                .any(|flag| rest.starts_with(flag)) =>
                 {
                     ""
                 }
@@ -180,14 +226,21 @@ impl HintContext {
 
     /// Returns the longest subcommand path that `text` starts with, and its scope.
     fn leading_subcommand(&self, text: &str) -> (&str, Scope) {
-        let is_prefix =
-            |path: &str| text.strip_prefix(path).is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '-'));
-        let longest = self.scopes.iter().filter(|(path, _)| is_prefix(path)).max_by_key(|(path, _)| path.len());
+        let is_prefix = |path: &str| {
+            text.strip_prefix(path)
+                .is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '-'))
+        };
+        let longest = self
+            .scopes
+            .iter()
+            .filter(|(path, _)| is_prefix(path))
+            .max_by_key(|(path, _)| path.len());
         longest.map_or(("", Scope::None), |(path, scope)| (path, *scope))
     }
 }
 
-/// Formats a flag with a leading space and a shell-quoted value. Returns an empty string if there is no value.
+/// Formats a flag with a leading space and a shell-quoted value. Returns an empty string if there
+/// is no value.
 pub fn format_flag(flag: &str, value: Option<&str>) -> String {
     value.map_or_else(String::new, |value| format!(" {flag} {}", shell_quote(value)))
 }
@@ -204,10 +257,16 @@ mod tests {
     fn flags_follow_the_full_subcommand_path() {
         let context = context();
         for (text, expected) in [
-            ("klog topic delete t or klog cluster start 2", "klog topic delete -b h:1 t or klog cluster start --name big 2"),
+            (
+                "klog topic delete t or klog cluster start 2",
+                "klog topic delete -b h:1 t or klog cluster start --name big 2",
+            ),
             ("klog topic config set t a=b", "klog topic config set -b h:1 t a=b"),
             ("the limit: klog topic config", "the limit: klog topic config -b h:1"),
-            ("(klog group describe); klog cluster quorum, too", "(klog group describe -b h:1); klog cluster quorum -b h:1, too"),
+            (
+                "(klog group describe); klog cluster quorum, too",
+                "(klog group describe -b h:1); klog cluster quorum -b h:1, too",
+            ),
             ("klog consume TOPIC", "klog consume -b h:1 TOPIC"),
         ] {
             assert_eq!(context.insert_flags(text, " --name big", " -b h:1"), expected);
@@ -218,9 +277,13 @@ mod tests {
 
     #[test]
     fn commands_without_a_cluster_get_no_flags() {
-        let text = "klog serve starts one, klog cluster list and klog profile properties list, klog topic --help helps, klog topics";
+        let text = "klog serve starts one, klog cluster list and klog profile properties list, \
+             klog topic --help helps, klog topics";
         assert_eq!(context().insert_flags(text, " --name big", " -b h:1"), text);
-        assert_eq!(context().insert_flags("a klog cluster has nodes", " --name big", " -b h:1"), "a klog cluster has nodes");
+        assert_eq!(
+            context().insert_flags("a klog cluster has nodes", " --name big", " -b h:1"),
+            "a klog cluster has nodes"
+        );
     }
 
     #[test]

@@ -13,23 +13,28 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
     match error {
         RegistryError::Unreachable { cause, .. } => failed("registry_unreachable").hint(match cause {
             Some(ConnectFailure::Certificate(_)) => {
-                "the host name must match the certificate; set its CA with -X schema.registry.ssl.ca.location=FILE"
+                "the host name must match the certificate; set its CA with -X \
+                 schema.registry.ssl.ca.location=FILE"
             }
             Some(ConnectFailure::ClientCertificateRejected | ConnectFailure::TlsAlert) => {
-                "the registry may require a client certificate: set -X schema.registry.ssl.keystore.location=FILE"
+                "the registry may require a client certificate: set -X \
+                 schema.registry.ssl.keystore.location=FILE"
             }
             Some(ConnectFailure::Proxy) => PROXY_DOWN,
             _ => CHECK_URL,
         }),
         RegistryError::NoCredentials { cause, .. } => failed("registry_unauthorized").hint(match cause {
             Some(ConnectFailure::Certificate(_) | ConnectFailure::TrustStore) => {
-                "set the CA certificate of the token endpoint with -X schema.registry.https.ca.location=FILE"
+                "set the CA certificate of the token endpoint with -X \
+                 schema.registry.https.ca.location=FILE"
             }
             Some(ConnectFailure::Proxy) => PROXY_DOWN,
-            _ => "check bearer.auth.issuer.endpoint.url, .client.id, .client.secret and .scope, or the inherited SASL credentials",
+            _ => "check bearer.auth.issuer.endpoint.url, .client.id, .client.secret and .scope, or \
+                 the inherited SASL credentials",
         }),
         RegistryError::Rejected { status: 401, .. } => failed("registry_unauthorized")
-            .hint("set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property basic.auth.user.info or bearer.auth.token"),
+            .hint("set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property \
+                 basic.auth.user.info or bearer.auth.token"),
         RegistryError::Rejected { code: 40301, .. } => failed("registry_forbidden").hint("an administrator can allow it with 'klog acl'"),
         RegistryError::Rejected { status: 403, .. } => failed("registry_forbidden"),
         RegistryError::Rejected { status: 409, .. } => {

@@ -15,7 +15,9 @@ impl From<&ToolError> for Failure {
         let message = error.message.clone();
         let failure = match &error.kind {
             ToolErrorKind::InvalidInput => Failure::usage(message),
-            ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause) => from_client(cause, message),
+            ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause) => {
+                from_client(cause, message)
+            }
             ToolErrorKind::FormatTooNarrow => Failure::failed("format_too_narrow", message),
             ToolErrorKind::UnknownBroker => Failure::failed("unknown_broker", message),
             ToolErrorKind::TooFewBrokers => Failure::failed("too_few_brokers", message),
@@ -55,13 +57,18 @@ mod tests {
     #[test]
     fn a_wrapped_client_error_keeps_its_message_code_hint_and_status() {
         let errors: [fn() -> ClientError; 3] = [
-            || ClientError::Connect { address: "h:1".to_owned(), source: std::io::Error::other("refused") },
+            || ClientError::Connect {
+                address: "h:1".to_owned(),
+                source: std::io::Error::other("refused"),
+            },
             || ClientError::broker("t-0", ErrorCode::MessageTooLarge, None),
             || ClientError::Usage("invalid call"),
         ];
         for error in errors {
             let direct = classify(&anyhow::Error::from(error()).context("inner").context("outer"));
-            let wrapped = classify(&anyhow::Error::from(ToolError::from(error()).context("inner")).context("outer"));
+            let wrapped = classify(
+                &anyhow::Error::from(ToolError::from(error()).context("inner")).context("outer"),
+            );
             assert_eq!(format!("{wrapped:?}"), format!("{direct:?}"));
         }
     }

@@ -5,7 +5,10 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle, WeakProgressBar};
+use indicatif::{
+    HumanBytes, HumanCount, HumanDuration, ProgressBar, ProgressDrawTarget, ProgressState,
+    ProgressStyle, WeakProgressBar,
+};
 
 use super::Output;
 
@@ -22,7 +25,14 @@ impl Output {
     }
 
     pub fn progress(&self, label: &str, length: Option<u64>, unit: Unit) -> Progress {
-        Progress { enabled: self.shows_progress(), started: Instant::now(), label: label.to_owned(), length, unit, bar: None }
+        Progress {
+            enabled: self.shows_progress(),
+            started: Instant::now(),
+            label: label.to_owned(),
+            length,
+            unit,
+            bar: None,
+        }
     }
 
     /// Awaits `work`, and shows a spinner if it takes longer than a second.
@@ -33,13 +43,17 @@ impl Output {
             () = tokio::time::sleep(DRAW_DELAY), if self.shows_progress() => (),
         }
         // Dropping the spinner erases it, also if this future is cancelled.
-        let bar = activate(ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr()).with_message(label.to_owned()));
+        let bar = activate(
+            ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr())
+                .with_message(label.to_owned()),
+        );
         bar.enable_steady_tick(Duration::from_millis(100));
         work.await
     }
 }
 
-/// Writes `lines` with one call, so that other writers cannot interleave. Suspends the progress bar, which would overwrite them.
+/// Writes `lines` with one call, so that other writers cannot interleave. Suspends the progress
+/// bar, which would overwrite them.
 pub(super) fn write_stderr(lines: &str) {
     let write = || _ = io::stderr().write_all(lines.as_bytes());
     let bar = ACTIVE_BAR.lock().ok().and_then(|active| active.as_ref()?.upgrade());
@@ -98,15 +112,22 @@ impl Progress {
         let template = match (self.unit, self.length) {
             (Unit::Bytes, Some(_)) => "{msg} {wide_bar} {bytes}/{total_bytes} {rate} {left}",
             (Unit::Bytes, None) => "{msg} {bytes} {rate}",
-            (Unit::Records | Unit::Partitions, Some(_)) => "{msg} {wide_bar} {human_pos}/{human_len} {rate} {left}",
+            (Unit::Records | Unit::Partitions, Some(_)) => {
+                "{msg} {wide_bar} {human_pos}/{human_len} {rate} {left}"
+            }
             (Unit::Records | Unit::Partitions, None) => "{msg} {human_pos} {rate}",
         };
         if let Ok(style) = ProgressStyle::with_template(template) {
             let unit = self.unit;
-            let rate =
-                move |state: &ProgressState, out: &mut dyn fmt::Write| _ = out.write_str(&format_rate(unit, state.pos(), state.elapsed()));
+            let rate = move |state: &ProgressState, out: &mut dyn fmt::Write| {
+                _ = out.write_str(&format_rate(unit, state.pos(), state.elapsed()))
+            };
             let left = |state: &ProgressState, out: &mut dyn fmt::Write| {
-                _ = out.write_str(&time_left(state.pos(), state.len().unwrap_or(0), state.elapsed()));
+                _ = out.write_str(&time_left(
+                    state.pos(),
+                    state.len().unwrap_or(0),
+                    state.elapsed(),
+                ));
             };
             bar.set_style(style.with_key("rate", rate).with_key("left", left));
         }
@@ -125,16 +146,20 @@ impl Progress {
 
 /// Formats the average rate since the start.
 fn format_rate(unit: Unit, done: u64, elapsed: Duration) -> String {
-    let rate = u64::try_from(u128::from(done) * 1000 / elapsed.as_millis().max(1)).unwrap_or(u64::MAX);
+    let rate =
+        u64::try_from(u128::from(done) * 1000 / elapsed.as_millis().max(1)).unwrap_or(u64::MAX);
     match unit {
         Unit::Bytes => format!("{}/s", HumanBytes(rate)),
         Unit::Records | Unit::Partitions => format!("{}/s", HumanCount(rate)),
     }
 }
 
-/// Estimates the remaining time from the average rate. Returns an empty string if nothing is done yet.
+/// Estimates the remaining time from the average rate. Returns an empty string if nothing is done
+/// yet.
 fn time_left(done: u64, total: u64, elapsed: Duration) -> String {
-    let left = Duration::try_from_secs_f64(elapsed.as_secs_f64() * total.saturating_sub(done) as f64 / done as f64);
+    let left = Duration::try_from_secs_f64(
+        elapsed.as_secs_f64() * total.saturating_sub(done) as f64 / done as f64,
+    );
     left.map(|left| format!("{:#}", HumanDuration(left))).unwrap_or_default()
 }
 
@@ -145,7 +170,10 @@ mod tests {
     #[test]
     fn rate_is_averaged_from_the_start() {
         let elapsed = Duration::from_secs(2);
-        assert_eq!([format_rate(Unit::Records, 300_001, elapsed), format_rate(Unit::Bytes, 4096, elapsed)], ["150,000/s", "2.00 KiB/s"]);
+        assert_eq!(
+            [format_rate(Unit::Records, 300_001, elapsed), format_rate(Unit::Bytes, 4096, elapsed)],
+            ["150,000/s", "2.00 KiB/s"]
+        );
         assert_eq!([time_left(100, 600, elapsed), time_left(0, 600, elapsed)], ["10s", ""]);
     }
 }

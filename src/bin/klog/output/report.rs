@@ -1,4 +1,5 @@
-//! Collects the results of an operation on many items. Each failure is reported, and any failure makes the command fail.
+//! Collects the results of an operation on many items. Each failure is reported, and any failure
+//! makes the command fail.
 
 pub use klog::toolkit::format::text::{count_of, list_of};
 use serde_json::{Value, json};
@@ -83,7 +84,13 @@ mod tests {
 
     #[test]
     fn sizes_use_binary_units() {
-        for (bytes, expected) in [(0, "0 B"), (1023, "1023 B"), (1024, "1.0 KiB"), (1_572_864, "1.5 MiB"), (u64::MAX, "16384.0 PiB")] {
+        for (bytes, expected) in [
+            (0, "0 B"),
+            (1023, "1023 B"),
+            (1024, "1.0 KiB"),
+            (1_572_864, "1.5 MiB"),
+            (u64::MAX, "16384.0 PiB"),
+        ] {
             assert_eq!(format_size(bytes), expected);
         }
     }

@@ -7,21 +7,27 @@ use std::thread;
 
 /// One thread takes all results, and cannot keep up with more threads than this.
 const THREADS_MAX: usize = 8;
-/// The usual size of the main thread's stack. A deep jq expression must not fail only because another thread runs it.
+/// The usual size of the main thread's stack. A deep jq expression must not fail only because
+/// another thread runs it.
 const STACK_BYTES: usize = 8 << 20;
 
 /// Returns how many threads are worth using, including the calling one.
 pub fn threads_count() -> usize {
-    static COUNT: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, |count| count.get().min(THREADS_MAX)));
+    static COUNT: LazyLock<usize> = LazyLock::new(|| {
+        thread::available_parallelism().map_or(1, |count| count.get().min(THREADS_MAX))
+    });
     *COUNT
 }
 
-/// Runs `work` on each item, and calls `take` with the results in the order of the items until it returns `Break`.
+/// Runs `work` on each item, and calls `take` with the results in the order of the items until it
+/// returns `Break`.
 ///
-/// Each of the `states` belongs to one thread. The first is for the calling thread, which works whenever the next result is not ready.
-/// If the system allows no more threads, it does all the work.
+/// Each of the `states` belongs to one thread. The first is for the calling thread, which works
+/// whenever the next result is not ready. If the system allows no more threads, it does all the
+/// work.
 ///
-/// At most `ahead_per_thread` results per thread wait to be taken. More take more memory, but bridge longer pauses of one thread.
+/// At most `ahead_per_thread` results per thread wait to be taken. More take more memory, but
+/// bridge longer pauses of one thread.
 pub fn in_order<S: Send, I: Send, T: Send, B>(
     states: &mut [S],
     items: Vec<I>,
@@ -88,11 +94,21 @@ mod tests {
                 started.fetch_add(1, Ordering::Relaxed);
                 item
             };
-            let flow = in_order(&mut vec![(); threads_count], (0..1000).collect(), 2, &work, &mut |item| {
-                assert!(started.load(Ordering::Relaxed) <= item + threads_count * 2);
-                taken.push(item);
-                if item == 900 { ControlFlow::Break("stopped") } else { ControlFlow::Continue(()) }
-            });
+            let flow = in_order(
+                &mut vec![(); threads_count],
+                (0..1000).collect(),
+                2,
+                &work,
+                &mut |item| {
+                    assert!(started.load(Ordering::Relaxed) <= item + threads_count * 2);
+                    taken.push(item);
+                    if item == 900 {
+                        ControlFlow::Break("stopped")
+                    } else {
+                        ControlFlow::Continue(())
+                    }
+                },
+            );
             assert_eq!((flow, taken), (ControlFlow::Break("stopped"), (0..=900).collect()));
         }
     }
@@ -101,10 +117,16 @@ mod tests {
     fn items_run_at_the_same_time() {
         let barrier = Barrier::new(2);
         let mut leaders_count = 0;
-        let _ = in_order(&mut [(); 3], vec![(); 2], 1, &|(), ()| barrier.wait().is_leader(), &mut |is_leader| {
-            leaders_count += usize::from(is_leader);
-            ControlFlow::<()>::Continue(())
-        });
+        let _ = in_order(
+            &mut [(); 3],
+            vec![(); 2],
+            1,
+            &|(), ()| barrier.wait().is_leader(),
+            &mut |is_leader| {
+                leaders_count += usize::from(is_leader);
+                ControlFlow::<()>::Continue(())
+            },
+        );
         assert_eq!(leaders_count, 1);
     }
 }

@@ -1,4 +1,5 @@
-//! Handles the termination signals SIGINT, SIGTERM and SIGHUP. The first requests a graceful shutdown, and the second exits at once.
+//! Handles the termination signals SIGINT, SIGTERM and SIGHUP. The first requests a graceful
+//! shutdown, and the second exits at once.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -22,12 +23,14 @@ use crate::output::Output;
 
 /// A shutdown that takes longer than this prints [`SLOW_SHUTDOWN_MESSAGE`].
 const SLOW_SHUTDOWN_AFTER: Duration = Duration::from_secs(3);
-const SLOW_SHUTDOWN_MESSAGE: &str = "finishing pending work; send a second signal to exit immediately without finishing";
+const SLOW_SHUTDOWN_MESSAGE: &str =
+    "finishing pending work; send a second signal to exit immediately without finishing";
 
 /// The pending SIGINTs with their origin, which distinguishes Ctrl-C from `kill`.
 static INTERRUPTS: Mutex<Option<SignalsInfo<WithRawSiginfo>>> = Mutex::new(None);
 
-/// Sends `signal` to the terminal's foreground process group, as Ctrl-C and Ctrl-Z do outside raw mode.
+/// Sends `signal` to the terminal's foreground process group, as Ctrl-C and Ctrl-Z do outside raw
+/// mode.
 pub fn send_to_foreground(signal: Signal) {
     let _ = match tcgetpgrp(io::stdin()) {
         Ok(group) => killpg(group, signal),
@@ -55,7 +58,8 @@ pub fn take_ctrl_c() -> bool {
 
 /// Terminates the process with SIGINT if Ctrl-C was pressed. Call it when a subcommand has failed.
 ///
-/// The shell receives the signal too. If its child exits normally, it assumes that Ctrl-C was handled and continues its script or loop.
+/// The shell receives the signal too. If its child exits normally, it assumes that Ctrl-C was
+/// handled and continues its script or loop.
 pub fn reraise_ctrl_c() {
     // PID 1 in a container cannot be killed this way, and would abort instead.
     if take_ctrl_c() && std::process::id() != 1 {
@@ -63,15 +67,19 @@ pub fn reraise_ctrl_c() {
     }
 }
 
-/// Blocks the termination signals in the calling thread, so that the main thread receives them. The main thread can then defer a signal,
-/// and it runs the handler before any other code.
+/// Blocks the termination signals in the calling thread, so that the main thread receives them. The
+/// main thread can then defer a signal, and it runs the handler before any other code.
 pub fn block_in_this_thread() {
     let _ = (Signal::SIGINT | Signal::SIGTERM | Signal::SIGHUP).thread_block();
 }
 
 /// Builds a runtime whose threads block the termination signals. See [`block_in_this_thread`].
 pub fn runtime(builder: &mut Builder) -> anyhow::Result<Runtime> {
-    builder.on_thread_start(block_in_this_thread).enable_all().build().context("cannot start the async runtime")
+    builder
+        .on_thread_start(block_in_this_thread)
+        .enable_all()
+        .build()
+        .context("cannot start the async runtime")
 }
 
 /// Reports whether a signal has requested a shutdown.
@@ -104,7 +112,8 @@ impl Shutdown {
     }
 
     fn install_with(out: Output, on_first: impl FnOnce() + Send + 'static) -> io::Result<Shutdown> {
-        // Signals get a dedicated thread, because any other thread may be blocked in a write to a full pipe, or waiting for one that is.
+        // Signals get a dedicated thread, because any other thread may be blocked in a write to a
+        // full pipe, or waiting for one that is.
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let mut signals = {
             let _guard = runtime.enter();
@@ -142,8 +151,8 @@ impl Shutdown {
     }
 }
 
-/// Waits for the signal that forces an exit, and tells the user about that option. A graceful shutdown can take minutes if a broker is
-/// unresponsive.
+/// Waits for the signal that forces an exit, and tells the user about that option. A graceful
+/// shutdown can take minutes if a broker is unresponsive.
 async fn second_signal(signals: &mut ShutdownSignals, out: Output) -> ShutdownSignal {
     let mut next = async || loop {
         match signals.next().await {
@@ -180,14 +189,20 @@ impl ShutdownFd {
     }
 
     /// Waits for input, a shutdown request or the timeout. Without `wait_ms`, there is no timeout.
-    pub fn wait_for(&self, input: Option<BorrowedFd<'_>>, wait_ms: Option<u64>) -> io::Result<Ready> {
+    pub fn wait_for(
+        &self,
+        input: Option<BorrowedFd<'_>>,
+        wait_ms: Option<u64>,
+    ) -> io::Result<Ready> {
         let files: Vec<_> = [self.wakeup.as_fd()].into_iter().chain(input).collect();
         match sys::wait_readable(&files, wait_ms.map(Duration::from_millis)) {
             Ok(Some(0)) => Ok(Ready::Shutdown),
             Ok(Some(_)) => Ok(Ready::Input),
             Ok(None) => Ok(Ready::TimedOut),
             // A signal interrupted the poll. The signal thread is about to write to the pipe.
-            Err(rustix::io::Errno::INTR) => Ok(if self.is_requested() { Ready::Shutdown } else { Ready::TimedOut }),
+            Err(rustix::io::Errno::INTR) => {
+                Ok(if self.is_requested() { Ready::Shutdown } else { Ready::TimedOut })
+            }
             Err(error) => Err(error.into()),
         }
     }

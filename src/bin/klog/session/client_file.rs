@@ -1,11 +1,15 @@
-//! Reads the file of `-F`, such as Kafka's `client.properties` or a kcat config, and selects the properties that klog uses.
+//! Reads the file of `-F`, such as Kafka's `client.properties` or a kcat config, and selects the
+//! properties that klog uses.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use anyhow::Context as _;
 
-use klog::client::{ClientConfig, ConfigError, ConnectOptions, ConnectProperty, ignored_login_options, login_module_properties};
+use klog::client::{
+    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, ignored_login_options,
+    login_module_properties,
+};
 use klog::registry::{ISSUER_PROPERTY, URL_PROPERTY};
 use klog::toolkit::properties::providers::Providers;
 use klog::toolkit::properties::{self, Property};
@@ -22,8 +26,11 @@ pub const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 
 pub const TOKEN_ENDPOINT: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The properties that supply the secret for a token endpoint.
-const CLIENT_SECRETS: [&str; 3] =
-    ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret", ConnectProperty::PASSWORD_COMMAND];
+const CLIENT_SECRETS: [&str; 3] = [
+    "sasl.oauthbearer.client.credentials.client.secret",
+    "sasl.oauthbearer.client.secret",
+    ConnectProperty::PASSWORD_COMMAND,
+];
 
 /// Groups of properties that override each other.
 const SYNONYMS: &[&[&str]] = &[
@@ -33,16 +40,23 @@ const SYNONYMS: &[&[&str]] = &[
     &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"],
     &["sasl.password", ConnectProperty::PASSWORD_COMMAND],
     &["ssl.ca.location", "ssl.ca.pem", "ssl.truststore.certificates", "ssl.truststore.location"],
-    &["ssl.certificate.location", "ssl.certificate.pem", "ssl.keystore.certificate.chain", "ssl.keystore.location"],
+    &[
+        "ssl.certificate.location",
+        "ssl.certificate.pem",
+        "ssl.keystore.certificate.chain",
+        "ssl.keystore.location",
+    ],
     &["ssl.key.location", "ssl.key.pem", "ssl.keystore.key"],
 ];
 
-/// Prefixes of the properties that affect security, visibility or durability. An invalid value for these is an error. Other properties only
-/// tune the client, so invalid values are ignored.
-const STRICT_PREFIXES: [&str; 7] = ["acks", BOOTSTRAP_SERVERS, "https.", "isolation.level", "sasl.", "security.", "ssl."];
+/// Prefixes of the properties that affect security, visibility or durability. An invalid value for
+/// these is an error. Other properties only tune the client, so invalid values are ignored.
+const STRICT_PREFIXES: [&str; 7] =
+    ["acks", BOOTSTRAP_SERVERS, "https.", "isolation.level", "sasl.", "security.", "ssl."];
 
-/// Properties that belong to the program that the file was written for. With its group id, klog would take records from that group, and
-/// with its instance id it would fence that program. Disabled commits would make klog's own group reread the same records.
+/// Properties that belong to the program that the file was written for. With its group id, klog
+/// would take records from that group, and with its instance id it would fence that program.
+/// Disabled commits would make klog's own group reread the same records.
 const IGNORED: [&str; 3] = ["group.id", "group.instance.id", "enable.auto.commit"];
 
 /// The usable contents of the file.
@@ -60,7 +74,8 @@ pub struct ClientFile {
     local_reads: Vec<LocalRead>,
 }
 
-/// A value that the file takes from this machine. Whoever wrote the file also chose where it is sent.
+/// A value that the file takes from this machine. Whoever wrote the file also chose where it is
+/// sent.
 #[derive(Debug)]
 struct LocalRead {
     key: String,
@@ -68,7 +83,8 @@ struct LocalRead {
     source: String,
 }
 
-/// Returns the brokers in the file. Returns an empty string if the file is unreadable or has ignored lines, which might name brokers.
+/// Returns the brokers in the file. Returns an empty string if the file is unreadable or has
+/// ignored lines, which might name brokers.
 pub fn brokers(ctx: &Context) -> Option<String> {
     let Ok(file) = ClientFile::read(&ctx.quiet()) else { return Some(String::new()) };
     file.brokers.or_else(|| file.has_ignored.then(String::new))
@@ -76,8 +92,11 @@ pub fn brokers(ctx: &Context) -> Option<String> {
 
 /// Returns whether setting `key` completely overrides `other`.
 pub fn overrides(key: &str, other: &str) -> bool {
-    let is_in_jaas = key == "sasl.jaas.config" && ["sasl.username", "sasl.password", ConnectProperty::PASSWORD_COMMAND].contains(&other);
-    key == other || is_in_jaas || SYNONYMS.iter().any(|names| names.contains(&key) && names.contains(&other))
+    let is_in_jaas = key == "sasl.jaas.config"
+        && ["sasl.username", "sasl.password", ConnectProperty::PASSWORD_COMMAND].contains(&other);
+    key == other
+        || is_in_jaas
+        || SYNONYMS.iter().any(|names| names.contains(&key) && names.contains(&other))
 }
 
 /// Expands a `sasl.jaas.config` with an OAuth or IAM login module into the equivalent properties.
@@ -85,7 +104,8 @@ pub fn login_module(key: &str, value: &str) -> Option<Vec<(&'static str, String)
     login_module_properties(value).filter(|_| key == "sasl.jaas.config")
 }
 
-/// Lists the options of a login module that have no effect. `source` names where the property was set.
+/// Lists the options of a login module that have no effect. `source` names where the property was
+/// set.
 pub fn report_ignored_options(source: &str, key: &str, value: &str, out: Output) {
     let ignored = if key == "sasl.jaas.config" { ignored_login_options(value) } else { Vec::new() };
     if !ignored.is_empty() {
@@ -112,22 +132,31 @@ pub fn with_token_endpoint(servers: &str, endpoint: Option<&str>) -> String {
 }
 
 impl ClientFile {
-    /// Reads the file of `-F`, and lists the lines that it ignores. Returns no properties if there is no file.
+    /// Reads the file of `-F`, and lists the lines that it ignores. Returns no properties if there
+    /// is no file.
     pub fn read(ctx: &Context) -> anyhow::Result<ClientFile> {
         let Some(path) = ctx.connection.file.as_deref() else { return Ok(ClientFile::default()) };
-        let mut entries: Vec<Property> = read_once(path).with_context(|| path.to_owned())?.iter().map(with_kafka_name).collect();
-        if let Some(Property { line, key, .. }) =
-            entries.iter().find(|entry| ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged))
-        {
-            let message =
-                format!("{path}, line {line}: a -F file cannot set {key}, because it could run a program or redirect credentials");
+        let mut entries: Vec<Property> =
+            read_once(path).with_context(|| path.to_owned())?.iter().map(with_kafka_name).collect();
+        if let Some(Property { line, key, .. }) = entries.iter().find(|entry| {
+            ConnectProperty::find(&entry.key).is_some_and(ConnectProperty::is_privileged)
+        }) {
+            let message = format!(
+                "{path}, line {line}: a -F file cannot set {key}, because it could run a program \
+                 or redirect credentials"
+            );
             return Err(Failure::usage(message)
-                .hint(format!("remove the line and pass -X {key}=VALUE, which 'klog profile set' can save"))
+                .hint(format!(
+                    "remove the line and pass -X {key}=VALUE, which 'klog profile set' can save"
+                ))
                 .into());
         }
         let overridden: Vec<&str> = ctx.connection.properties().map(|(key, _)| key).collect();
         // Skip properties that -X overrides, because their values may be invalid for klog.
-        let applies = |entry: &Property| registry::is_property(&entry.key) || !overridden.iter().any(|key| overrides(key, &entry.key));
+        let applies = |entry: &Property| {
+            registry::is_property(&entry.key)
+                || !overridden.iter().any(|key| overrides(key, &entry.key))
+        };
         let mut file = ClientFile { path: path.to_owned(), ..ClientFile::default() };
         let providers = Providers::take_from(&mut entries);
         let mut unresolved = Vec::new();
@@ -135,39 +164,67 @@ impl ClientFile {
         for entry in &mut entries {
             variables.insert(entry.line, (entry.key.clone(), providers.variables(&entry.value)));
             match providers.resolve(&entry.value) {
-                Ok(value) => file.has_variables |= std::mem::replace(&mut entry.value, value) != entry.value,
+                Ok(value) => {
+                    file.has_variables |= std::mem::replace(&mut entry.value, value) != entry.value
+                }
                 Err(reason) if applies(entry) && is_strict(&entry.key) => {
-                    return Err(Failure::usage(format!("{path}, line {}: {reason}", entry.line)).into());
+                    return Err(
+                        Failure::usage(format!("{path}, line {}: {reason}", entry.line)).into()
+                    );
                 }
                 Err(_) => unresolved.push(entry.line),
             }
         }
-        let jaas = entries.iter().rfind(|entry| entry.key == "sasl.jaas.config" && applies(entry)).cloned();
-        // As in the Java client, a separate property overrides the login module's option, regardless of their order.
-        let (modules, others): (Vec<Property>, _) = entries.into_iter().partition(|entry| login_module(&entry.key, &entry.value).is_some());
+        let jaas = entries
+            .iter()
+            .rfind(|entry| entry.key == "sasl.jaas.config" && applies(entry))
+            .cloned();
+        // As in the Java client, a separate property overrides the login module's option,
+        // regardless of their order.
+        let (modules, others): (Vec<Property>, _) =
+            entries.into_iter().partition(|entry| login_module(&entry.key, &entry.value).is_some());
         let expand_module = |Property { line, key, value }: Property| {
-            login_module(&key, &value).into_iter().flatten().map(move |(key, value)| Property { line, key: key.to_owned(), value })
+            login_module(&key, &value).into_iter().flatten().map(move |(key, value)| Property {
+                line,
+                key: key.to_owned(),
+                value,
+            })
         };
-        let entries: Vec<Property> = modules.into_iter().flat_map(expand_module).chain(others).collect();
-        let codec = entries.iter().rfind(|entry| entry.key == "compression.type").map_or("", |entry| &entry.value);
+        let entries: Vec<Property> =
+            modules.into_iter().flat_map(expand_module).chain(others).collect();
+        let codec = entries
+            .iter()
+            .rfind(|entry| entry.key == "compression.type")
+            .map_or("", |entry| &entry.value);
         let mut probe = ClientConfig::default();
         let mut ignored = Vec::new();
         for entry in entries.iter().filter(|entry| applies(entry)) {
-            let value = if unresolved.contains(&entry.line) { Ok(None) } else { usable_value(entry, codec, &mut probe) };
+            let value = if unresolved.contains(&entry.line) {
+                Ok(None)
+            } else {
+                usable_value(entry, codec, &mut probe)
+            };
             let value = value.with_context(|| format!("{path}, line {}", entry.line))?;
             if let Some(value) = &value {
                 file.record_local_reads(&entry.key, value, variables.remove(&entry.line));
             }
             match value {
-                None => ignored.push(if entry.has_printable_key() { entry.key.clone() } else { format!("line {}", entry.line) }),
+                None => ignored.push(if entry.has_printable_key() {
+                    entry.key.clone()
+                } else {
+                    format!("line {}", entry.line)
+                }),
                 Some(value) if entry.key == BOOTSTRAP_SERVERS => file.brokers = Some(value),
                 Some(value) => file.properties.push((entry.key.clone(), value)),
             }
         }
-        // The file may name brokers in an unknown format, and klog would then connect to other brokers.
+        // The file may name brokers in an unknown format, and klog would then connect to other
+        // brokers.
         if ignored.len() == entries.len() {
             let failure = Failure::usage(format!("{path} has no client properties that klog uses"));
-            return Err(failure.hint("expected KEY=VALUE lines; see 'klog profile properties' for the keys").into());
+            return Err(failure
+                .hint("expected KEY=VALUE lines; see 'klog profile properties' for the keys")
+                .into());
         }
         file.has_ignored = !ignored.is_empty();
         if file.has_ignored {
@@ -179,54 +236,95 @@ impl ClientFile {
         Ok(file)
     }
 
-    /// Records what an applied property reads from this machine. `variables` has the key and the variables of its line.
-    fn record_local_reads(&mut self, key: &str, value: &str, variables: Option<(String, Vec<String>)>) {
+    /// Records what an applied property reads from this machine. `variables` has the key and the
+    /// variables of its line.
+    fn record_local_reads(
+        &mut self,
+        key: &str,
+        value: &str,
+        variables: Option<(String, Vec<String>)>,
+    ) {
         // Keystores and their passwords never leave the process.
-        if let Some((key, sources)) = variables.filter(|(key, _)| !key.contains("ssl.") && !key.contains("https.")) {
-            self.local_reads.extend(sources.into_iter().map(|source| LocalRead { key: key.clone(), source }));
+        if let Some((key, sources)) =
+            variables.filter(|(key, _)| !key.contains("ssl.") && !key.contains("https."))
+        {
+            self.local_reads
+                .extend(sources.into_iter().map(|source| LocalRead { key: key.clone(), source }));
         }
-        if let Some(path) = value.strip_prefix("file:").filter(|_| key == TOKEN_ENDPOINT || registry::is_named(key, ISSUER_PROPERTY)) {
-            self.local_reads.push(LocalRead { key: key.to_owned(), source: format!("the token in /{}", path.trim_start_matches('/')) });
+        if let Some(path) = value
+            .strip_prefix("file:")
+            .filter(|_| key == TOKEN_ENDPOINT || registry::is_named(key, ISSUER_PROPERTY))
+        {
+            self.local_reads.push(LocalRead {
+                key: key.to_owned(),
+                source: format!("the token in /{}", path.trim_start_matches('/')),
+            });
         }
     }
 
     /// Warns that what the selected properties read from this machine goes to `destination`.
-    pub fn report_local_reads(&self, is_selected: fn(&str) -> bool, destination: &str, out: Output) {
-        for LocalRead { key, source } in self.local_reads.iter().filter(|read| is_selected(&read.key)) {
+    pub fn report_local_reads(
+        &self,
+        is_selected: fn(&str) -> bool,
+        destination: &str,
+        out: Output,
+    ) {
+        for LocalRead { key, source } in
+            self.local_reads.iter().filter(|read| is_selected(&read.key))
+        {
             out.warn_once(format!("{}: {key} sends {source} to {destination}", self.path));
         }
     }
 
     /// Returns the last value of a property, under any of its spellings.
     pub fn property(&self, name: &str) -> Option<&str> {
-        self.properties.iter().rfind(|(key, _)| key == name || registry::is_named(key, name)).map(|(_, value)| value.as_str())
+        self.properties
+            .iter()
+            .rfind(|(key, _)| key == name || registry::is_named(key, name))
+            .map(|(_, value)| value.as_str())
     }
 
-    /// Returns the profile's properties that apply together with this file. Its secrets are dropped if they would go to a token endpoint
-    /// or schema registry that only the file names.
-    pub fn applicable_properties(&self, profile: &Profile, out: Output) -> BTreeMap<String, String> {
+    /// Returns the profile's properties that apply together with this file. Its secrets are dropped
+    /// if they would go to a token endpoint or schema registry that only the file names.
+    pub fn applicable_properties(
+        &self,
+        profile: &Profile,
+        out: Output,
+    ) -> BTreeMap<String, String> {
         let mut properties = profile.properties.clone();
         let saved = |key: &str| profile.properties.get(key).map(String::as_str);
         match (self.property(TOKEN_ENDPOINT), saved(TOKEN_ENDPOINT)) {
             (Some(url), Some(saved)) if url != saved => {
                 out.info(format!(
-                    "{} uses a different token endpoint: ignoring the profile's sasl.oauthbearer.* and https.* properties",
+                    "{} uses a different token endpoint: ignoring the profile's \
+                     sasl.oauthbearer.* and https.* properties",
                     self.path
                 ));
-                properties.retain(|key, _| !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https."));
+                properties.retain(|key, _| {
+                    !key.starts_with("sasl.oauthbearer.") && !key.starts_with("https.")
+                });
                 // The command prints the client secret.
                 properties.remove(ConnectProperty::PASSWORD_COMMAND);
             }
             (Some(url), None) if url.starts_with("http") => {
-                self.withhold(&mut properties, |key| CLIENT_SECRETS.contains(&key), (TOKEN_ENDPOINT, url), out);
+                self.withhold(
+                    &mut properties,
+                    |key| CLIENT_SECRETS.contains(&key),
+                    (TOKEN_ENDPOINT, url),
+                    out,
+                );
             }
             _ => (),
         }
-        if let Some(url) = self.property(ISSUER_PROPERTY).filter(|url| Some(*url) != saved(ISSUER_PROPERTY)) {
+        if let Some(url) =
+            self.property(ISSUER_PROPERTY).filter(|url| Some(*url) != saved(ISSUER_PROPERTY))
+        {
             self.withhold(&mut properties, registry::is_oauth_client, (ISSUER_PROPERTY, url), out);
         }
         match (self.property(URL_PROPERTY), saved(URL_PROPERTY)) {
-            (Some(url), Some(saved)) if url != saved => properties.retain(|key, _| !registry::is_property(key)),
+            (Some(url), Some(saved)) if url != saved => {
+                properties.retain(|key, _| !registry::is_property(key))
+            }
             // The callers that use the registry report this.
             (Some(_), None) => properties.retain(|key, _| !registry::is_credential(key)),
             _ => (),
@@ -235,7 +333,13 @@ impl ClientFile {
     }
 
     /// Removes the secrets that would go to the URL that this file sets in `key`.
-    fn withhold(&self, properties: &mut BTreeMap<String, String>, is_secret: fn(&str) -> bool, (key, url): (&str, &str), out: Output) {
+    fn withhold(
+        &self,
+        properties: &mut BTreeMap<String, String>,
+        is_secret: fn(&str) -> bool,
+        (key, url): (&str, &str),
+        out: Output,
+    ) {
         let has_secret = properties.iter().any(|(key, value)| is_secret(key) && !value.is_empty());
         properties.retain(|key, _| !is_secret(key));
         if has_secret {
@@ -244,7 +348,10 @@ impl ClientFile {
     }
 
     /// Returns `explicit`, or else the file's brokers. The second element names the source.
-    pub fn brokers_with_override<'a>(&'a self, explicit: Option<(&'a str, &'a str)>) -> Option<(&'a str, &'a str)> {
+    pub fn brokers_with_override<'a>(
+        &'a self,
+        explicit: Option<(&'a str, &'a str)>,
+    ) -> Option<(&'a str, &'a str)> {
         explicit.or_else(|| Some((self.brokers.as_deref()?, &self.path)))
     }
 }
@@ -252,7 +359,8 @@ impl ClientFile {
 /// Explains why the credentials of `owner` are not sent to the `url` that `source` sets in `key`.
 pub fn withheld(owner: &str, source: &str, key: &str, url: &str) -> String {
     format!(
-        "the credentials of {owner} are not sent to {}, which only {source} names; to allow that, pass -X {key}=URL",
+        "the credentials of {owner} are not sent to {}, which only {source} names; to allow that, \
+         pass -X {key}=URL",
         shown_servers(url)
     )
 }
@@ -261,10 +369,13 @@ fn is_strict(key: &str) -> bool {
     STRICT_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Caches the file, because it may be a pipe and both the Kafka client and the registry client need it.
+/// Caches the file, because it may be a pipe and both the Kafka client and the registry client need
+/// it.
 fn read_once(path: &str) -> std::io::Result<&'static Vec<Property>> {
     static ENTRIES: OnceLock<Vec<Property>> = OnceLock::new();
-    ENTRIES.get().map_or_else(|| properties::read(path).map(|entries| ENTRIES.get_or_init(|| entries)), Ok)
+    ENTRIES
+        .get()
+        .map_or_else(|| properties::read(path).map(|entries| ENTRIES.get_or_init(|| entries)), Ok)
 }
 
 fn with_kafka_name(Property { line, key, value }: &Property) -> Property {
@@ -272,21 +383,37 @@ fn with_kafka_name(Property { line, key, value }: &Property) -> Property {
     Property { line: *line, key: key.to_owned(), value: value.to_owned() }
 }
 
-/// Validates an entry by applying it to `probe`. Returns the value to use, or `None` to ignore it. `codec` is the file's compression type.
-fn usable_value(Property { key, value, .. }: &Property, codec: &str, probe: &mut ClientConfig) -> anyhow::Result<Option<String>> {
+/// Validates an entry by applying it to `probe`. Returns the value to use, or `None` to ignore it.
+/// `codec` is the file's compression type.
+fn usable_value(
+    Property { key, value, .. }: &Property,
+    codec: &str,
+    probe: &mut ClientConfig,
+) -> anyhow::Result<Option<String>> {
     if key == BOOTSTRAP_SERVERS && value.contains('=') {
-        return Err(Failure::usage(format!("the value of {key} contains another property: does the line end in a backslash?")).into());
+        return Err(Failure::usage(format!(
+            "the value of {key} contains another property: does the line end in a backslash?"
+        ))
+        .into());
     }
-    let is_other_grant =
-        key.starts_with("sasl.oauthbearer.assertion.") || (key == "sasl.oauthbearer.grant.type" && value != "client_credentials");
+    let is_other_grant = key.starts_with("sasl.oauthbearer.assertion.")
+        || (key == "sasl.oauthbearer.grant.type" && value != "client_credentials");
     if is_other_grant && !value.is_empty() {
-        let failure = Failure::usage(format!("{} selects an OAuth grant that klog does not support", shown_key(key)));
-        return Err(failure.hint("use only client credentials, or get the token with --password-command").into());
+        let failure = Failure::usage(format!(
+            "{} selects an OAuth grant that klog does not support",
+            shown_key(key)
+        ));
+        return Err(failure
+            .hint("use only client credentials, or get the token with --password-command")
+            .into());
     }
     let level_codec = key.strip_prefix("compression.").and_then(|rest| rest.strip_suffix(".level"));
     // In librdkafka, "probe" selects the system's CA certificates.
     let is_default = key.ends_with(".ca.location") && value == "probe";
-    if IGNORED.contains(&key.as_str()) || level_codec.is_some_and(|name| name != codec) || is_default {
+    if IGNORED.contains(&key.as_str())
+        || level_codec.is_some_and(|name| name != codec)
+        || is_default
+    {
         return Ok(None);
     }
     // The Java client accepts most values in any case.
@@ -295,11 +422,17 @@ fn usable_value(Property { key, value, .. }: &Property, codec: &str, probe: &mut
     match set(value) {
         Ok(()) => Ok(Some(value.clone())),
         Err(ConfigError::Unknown { .. }) => Ok(registry::is_property(key).then(|| value.clone())),
-        Err(ConfigError::BadValue { .. }) if !key.ends_with(".location") && !key.starts_with("sasl.") && set(&lowercase).is_ok() => {
+        Err(ConfigError::BadValue { .. })
+            if !key.ends_with(".location")
+                && !key.starts_with("sasl.")
+                && set(&lowercase).is_ok() =>
+        {
             Ok(Some(lowercase))
         }
         // klog implements the callback handlers of Kafka and Strimzi without being told to.
-        Err(ConfigError::BadValue { key, .. }) if key.ends_with(".callback.handler.class") => Ok(None),
+        Err(ConfigError::BadValue { key, .. }) if key.ends_with(".callback.handler.class") => {
+            Ok(None)
+        }
         // After a trailing backslash, the value includes the next line, which may hold a password.
         Err(ConfigError::BadValue { key, value, expected }) if is_strict(key) => {
             Err(ConfigError::BadValue { key, value: shown_key(&value), expected }.into())

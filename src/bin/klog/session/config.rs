@@ -1,11 +1,14 @@
 //! Selects the brokers of a subcommand and builds the client config.
 //!
-//! The brokers come from the first of: `-b`, the `-F` file, `KLOG_BROKERS`, the profile, a running local cluster, `localhost:9092`.
+//! The brokers come from the first of: `-b`, the `-F` file, `KLOG_BROKERS`, the profile, a running
+//! local cluster, `localhost:9092`.
 
 use std::fmt;
 
 use anyhow::Context as _;
-use klog::client::{ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, with_port};
+use klog::client::{
+    ClientConfig, ConfigError, ConnectOptions, ConnectProperty, LoginMechanism, with_port,
+};
 use klog::cluster::{self, ClusterError};
 
 use super::client_file::{self, BOOTSTRAP_SERVERS, ClientFile};
@@ -24,7 +27,8 @@ const VERIFY_CERTIFICATES: &str = "enable.ssl.certificate.verification";
 pub struct SessionConfig {
     pub client: ClientConfig,
     pub options: ConnectOptions,
-    /// Whether a proxy or an address map applies. A loopback address then belongs to another machine.
+    /// Whether a proxy or an address map applies. A loopback address then belongs to another
+    /// machine.
     pub(super) is_tunneled: bool,
     pub(super) brokers: Brokers,
     /// Where the SASL secret was stored, unless this invocation supplied it.
@@ -51,7 +55,8 @@ impl SessionConfig {
 pub(super) struct Brokers {
     pub list: String,
     pub source: BrokerSource,
-    /// The current profile, if it has properties that are ignored because these are not its brokers.
+    /// The current profile, if it has properties that are ignored because these are not its
+    /// brokers.
     pub unused_profile: Option<String>,
 }
 
@@ -94,8 +99,8 @@ pub fn config(ctx: &Context) -> anyhow::Result<SessionConfig> {
 pub struct CommandProperties<'a> {
     /// Any other source overrides these.
     pub defaults: &'a [(&'a str, &'a str)],
-    /// The subcommand's guarantees depend on these. Only `-X` overrides them, because a profile or file was not written for this
-    /// subcommand.
+    /// The subcommand's guarantees depend on these. Only `-X` overrides them, because a profile or
+    /// file was not written for this subcommand.
     pub required: &'a [(&'a str, &'a str)],
 }
 
@@ -107,11 +112,16 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
     let explicit_brokers = ctx.connection.explicit_brokers();
     let given = file.brokers_with_override(explicit_brokers);
     // Each may have a password that must not be sent to the other's brokers.
-    if let (None, Some((brokers, path)), Some(SelectedProfile { name, profile, explicit: true })) = (explicit_brokers, given, selected)
+    if let (None, Some((brokers, path)), Some(SelectedProfile { name, profile, explicit: true })) =
+        (explicit_brokers, given, selected)
         && !belong_to(brokers, profile)
     {
-        let failure = Failure::usage(format!("--profile {name} conflicts with {path}, which sets different brokers: {brokers}"));
-        return Err(failure.hint("choose the brokers with -b; the properties of both then apply").into());
+        let failure = Failure::usage(format!(
+            "--profile {name} conflicts with {path}, which sets different brokers: {brokers}"
+        ));
+        return Err(failure
+            .hint("choose the brokers with -b; the properties of both then apply")
+            .into());
     }
     let environment = std::env::var("KLOG_BROKERS").ok();
     let (chosen, profile) = match choose(given, environment.as_deref(), selected)? {
@@ -124,7 +134,11 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
         }
         (BrokerSource::Environment, _) => {
             if let Some(local) = ignored_local_cluster(&chosen.list) {
-                ctx.out.warn_once(format!("using KLOG_BROKERS={}; ignoring {}={local}", chosen.list, cluster::VARIABLE));
+                ctx.out.warn_once(format!(
+                    "using KLOG_BROKERS={}; ignoring {}={local}",
+                    chosen.list,
+                    cluster::VARIABLE
+                ));
             }
         }
         _ => (),
@@ -133,13 +147,20 @@ pub fn config_with(ctx: &Context, command: CommandProperties<'_>) -> anyhow::Res
     configure(ctx, Sources { command, profile, password: password_from_env(), file }, chosen)
 }
 
-/// Returns the local cluster whose brokers a subcommand would use. Unlike [`config`], it prints nothing.
+/// Returns the local cluster whose brokers a subcommand would use. Unlike [`config`], it prints
+/// nothing.
 pub(super) fn selected_local_cluster(ctx: &Context) -> Option<cluster::Home> {
     let profiles = Profiles::read().ok()?;
     let selected = profiles.select(ctx.connection.profile.as_deref()).ok()?;
     let file = ClientFile::read(&ctx.quiet()).ok()?;
     let environment = std::env::var("KLOG_BROKERS").ok();
-    let brokers = match choose(file.brokers_with_override(ctx.connection.explicit_brokers()), environment.as_deref(), selected).ok()? {
+    let brokers = match choose(
+        file.brokers_with_override(ctx.connection.explicit_brokers()),
+        environment.as_deref(),
+        selected,
+    )
+    .ok()?
+    {
         Some((chosen, _)) => chosen.list,
         None => cluster::running().ok()??.brokers,
     };
@@ -149,7 +170,10 @@ pub(super) fn selected_local_cluster(ctx: &Context) -> Option<cluster::Home> {
 /// Names the profile that a subcommand uses without `--profile`.
 pub(super) fn announce_current_profile(name: &str, brokers: &str, out: Output) {
     match ignored_local_cluster(brokers) {
-        Some(local) => out.warn_once(format!("using the brokers of the current profile '{name}'; ignoring {}={local}", cluster::VARIABLE)),
+        Some(local) => out.warn_once(format!(
+            "using the brokers of the current profile '{name}'; ignoring {}={local}",
+            cluster::VARIABLE
+        )),
         None => out.info_once(format!("current profile '{name}'")),
     }
 }
@@ -164,9 +188,20 @@ fn ignored_local_cluster(brokers: &str) -> Option<String> {
 /// Returns whether one of `brokers` is a node of this local cluster.
 fn lead_to(brokers: &str, state: &cluster::ClusterState) -> bool {
     let addresses = |list: &str| -> Vec<String> {
-        ClientConfig::new(list).bootstrap_servers.iter().map(|server| with_port(server).replace("localhost:", "127.0.0.1:")).collect()
+        ClientConfig::new(list)
+            .bootstrap_servers
+            .iter()
+            .map(|server| with_port(server).replace("localhost:", "127.0.0.1:"))
+            .collect()
     };
-    let own = addresses(&[state.brokers(), state.application_brokers(), state.exposed_brokers().unwrap_or_default()].join(","));
+    let own = addresses(
+        &[
+            state.brokers(),
+            state.application_brokers(),
+            state.exposed_brokers().unwrap_or_default(),
+        ]
+        .join(","),
+    );
     addresses(brokers).iter().any(|address| own.contains(address))
 }
 
@@ -178,45 +213,79 @@ pub fn warn_if_not_default(state: &cluster::ClusterState, out: Output) {
     let name = &state.name;
     match choose(None, environment.as_deref(), selected) {
         Ok(Some((Brokers { list, source, .. }, _))) if !lead_to(&list, state) => {
-            let fix = if source == BrokerSource::Environment { "unset KLOG_BROKERS" } else { "run 'klog profile use' without a name" };
-            out.warn(format!("client commands go to {list} ({source}), not to cluster '{name}'; pass -b, or {fix}"));
+            let fix = if source == BrokerSource::Environment {
+                "unset KLOG_BROKERS"
+            } else {
+                "run 'klog profile use' without a name"
+            };
+            out.warn(format!(
+                "client commands go to {list} ({source}), not to cluster '{name}'; pass -b, or \
+                 {fix}"
+            ));
         }
         Ok(None) => {
-            if let Some(other) = cluster::running().ok().flatten().filter(|running| running.name != *name) {
-                out.info(format!("client commands go to cluster '{}'; select this one with {}={name}", other.name, cluster::VARIABLE));
+            if let Some(other) =
+                cluster::running().ok().flatten().filter(|running| running.name != *name)
+            {
+                out.info(format!(
+                    "client commands go to cluster '{}'; select this one with {}={name}",
+                    other.name,
+                    cluster::VARIABLE
+                ));
             }
         }
         Ok(Some(_)) | Err(_) => (),
     }
 }
 
-/// Builds the config for one side of a subcommand that uses two clusters. `side` is the value of the argument `name`: a profile, which
-/// then applies only to this side, or a broker list.
-pub fn config_for_side(ctx: &Context, side: &str, name: &str, command: CommandProperties<'_>) -> anyhow::Result<SessionConfig> {
+/// Builds the config for one side of a subcommand that uses two clusters. `side` is the value of
+/// the argument `name`: a profile, which then applies only to this side, or a broker list.
+pub fn config_for_side(
+    ctx: &Context,
+    side: &str,
+    name: &str,
+    command: CommandProperties<'_>,
+) -> anyhow::Result<SessionConfig> {
     if let Some(path) = ctx.connection.file.as_deref() {
-        let failure = Failure::usage(format!("cannot use -F {path}: its properties, including any password, would apply to both clusters"));
-        return Err(failure.hint("create a profile for each cluster with 'klog profile set NAME -F FILE'").into());
+        let failure = Failure::usage(format!(
+            "cannot use -F {path}: its properties, including any password, would apply to both \
+             clusters"
+        ));
+        return Err(failure
+            .hint("create a profile for each cluster with 'klog profile set NAME -F FILE'")
+            .into());
     }
     if ctx.connection.property(BOOTSTRAP_SERVERS).is_some() {
-        return Err(Failure::usage(format!("cannot use -X {BOOTSTRAP_SERVERS}: the brokers are set by {name}")).into());
+        return Err(Failure::usage(format!(
+            "cannot use -X {BOOTSTRAP_SERVERS}: the brokers are set by {name}"
+        ))
+        .into());
     }
     let profiles = Profiles::read()?;
     let (chosen, profile) = match profiles.profiles.get(side) {
-        Some(profile) => (Brokers::new(&profile.brokers, BrokerSource::Profile(side.to_owned())), Some(profile)),
+        Some(profile) => {
+            (Brokers::new(&profile.brokers, BrokerSource::Profile(side.to_owned())), Some(profile))
+        }
         None => choose_explicit(side, name, profiles.select(ctx.connection.profile.as_deref())?),
     };
     // The hint about passing --profile with -b does not apply to one side.
     let chosen = Brokers { unused_profile: None, ..chosen };
     // Both sides share KLOG_SASL_PASSWORD, so it does not override the password in a profile.
     let has_own = |profile: &Profile| {
-        ["sasl.password", ConnectProperty::PASSWORD_COMMAND, "sasl.jaas.config"].iter().any(|key| profile.properties.contains_key(*key))
+        ["sasl.password", ConnectProperty::PASSWORD_COMMAND, "sasl.jaas.config"]
+            .iter()
+            .any(|key| profile.properties.contains_key(*key))
     };
     let password = password_from_env().filter(|_| !profile.is_some_and(has_own));
     configure(ctx, Sources { command, profile, password, ..Sources::default() }, chosen)
 }
 
 /// Builds the config for brokers that klog started itself. Profiles and `-F` do not apply.
-pub fn config_for_brokers(ctx: &Context, brokers: &str, source: &str) -> anyhow::Result<SessionConfig> {
+pub fn config_for_brokers(
+    ctx: &Context,
+    brokers: &str,
+    source: &str,
+) -> anyhow::Result<SessionConfig> {
     let given = Sources { password: password_from_env(), ..Sources::default() };
     configure(ctx, given, Brokers::new(brokers, BrokerSource::Explicit(source.to_owned())))
 }
@@ -225,8 +294,8 @@ fn password_from_env() -> Option<String> {
     std::env::var("KLOG_SASL_PASSWORD").ok().filter(|password| !password.is_empty())
 }
 
-/// The sources of properties. In rising precedence: the subcommand's defaults, the profile, the file, the password variable, the
-/// subcommand's required properties and `-X`.
+/// The sources of properties. In rising precedence: the subcommand's defaults, the profile, the
+/// file, the password variable, the subcommand's required properties and `-X`.
 #[derive(Default)]
 struct Sources<'a> {
     command: CommandProperties<'a>,
@@ -241,61 +310,102 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     out.debug(format!("brokers {} ({})", chosen.list, chosen.source));
     let mut client = parse_brokers(&chosen.list, &chosen.source.to_string())?;
     let mut options = ConnectOptions::new(out.hints.diagnostics.clone());
-    let value = |key: &str| ctx.connection.property(key).or_else(|| Some(profile?.properties.get(key)?.as_str()));
-    let is_tunneled = [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP].into_iter().filter_map(value).any(|value| !value.is_empty());
+    let value = |key: &str| {
+        ctx.connection.property(key).or_else(|| Some(profile?.properties.get(key)?.as_str()))
+    };
+    let is_tunneled = [ConnectProperty::PROXY, ConnectProperty::ADDRESS_MAP]
+        .into_iter()
+        .filter_map(value)
+        .any(|value| !value.is_empty());
     // A secured local cluster supplies defaults. Its password is used only with its own user name.
-    let local = cluster::Home::serving(&client.bootstrap_servers).filter(|_| !is_tunneled).and_then(|home| home.read().ok()?);
-    if let Some(state) = local.as_ref().filter(|_| ctx.connection.property("client.id") == Some(cluster::LAUNCHER_CLIENT_ID)) {
+    let local = cluster::Home::serving(&client.bootstrap_servers)
+        .filter(|_| !is_tunneled)
+        .and_then(|home| home.read().ok()?);
+    if let Some(state) = local
+        .as_ref()
+        .filter(|_| ctx.connection.property("client.id") == Some(cluster::LAUNCHER_CLIENT_ID))
+    {
         state.pin_nodes(&mut options);
     }
     let mut generated_user = None;
     if let Some(mut security) = local.map(|state| state.security()) {
-        generated_user = security.login.then(|| (std::mem::take(&mut security.username), std::mem::take(&mut security.password)));
+        generated_user = security.login.then(|| {
+            (std::mem::take(&mut security.username), std::mem::take(&mut security.password))
+        });
         client.security = security;
     }
     for (key, value) in command.defaults {
         client.set(key, value)?;
     }
-    // Skip profile properties that are overridden. Their values may be invalid by now, such as the path of a deleted file.
-    let mut later: Vec<&str> =
-        file.properties.iter().map(|(key, _)| key.as_str()).chain(ctx.connection.properties().map(|(key, _)| key)).collect();
+    // Skip profile properties that are overridden. Their values may be invalid by now, such as the
+    // path of a deleted file.
+    let mut later: Vec<&str> = file
+        .properties
+        .iter()
+        .map(|(key, _)| key.as_str())
+        .chain(ctx.connection.properties().map(|(key, _)| key))
+        .collect();
     // Address map entries add to those of the profile.
     later.retain(|key| *key != ConnectProperty::ADDRESS_MAP);
-    let from_profile = profile.map(|profile| file.applicable_properties(profile, out)).unwrap_or_default();
-    for (key, value) in from_profile.iter().filter(|(key, _)| !later.iter().any(|later| client_file::overrides(later, key))) {
-        set_property(&mut client, &mut options, key, value)
-            .with_context(|| format!("invalid profile in {}", profiles::path().unwrap_or_default().display()))?;
+    let from_profile =
+        profile.map(|profile| file.applicable_properties(profile, out)).unwrap_or_default();
+    for (key, value) in from_profile
+        .iter()
+        .filter(|(key, _)| !later.iter().any(|later| client_file::overrides(later, key)))
+    {
+        set_property(&mut client, &mut options, key, value).with_context(|| {
+            format!("invalid profile in {}", profiles::path().unwrap_or_default().display())
+        })?;
     }
-    let saved_secrets = [client.security.password.clone(), client.security.oauth.client_secret.clone()];
-    let has_saved_command = options.supplies_credentials(&client.security) && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND);
-    let saved_token_file = client.security.oauth.endpoint.clone().filter(|url| url.starts_with("file:"));
+    let saved_secrets =
+        [client.security.password.clone(), client.security.oauth.client_secret.clone()];
+    let has_saved_command = options.supplies_credentials(&client.security)
+        && from_profile.contains_key(ConnectProperty::PASSWORD_COMMAND);
+    let saved_token_file =
+        client.security.oauth.endpoint.clone().filter(|url| url.starts_with("file:"));
     for (key, value) in &file.properties {
         set_property(&mut client, &mut options, key, value).with_context(|| file.path.clone())?;
     }
-    // A protocol prefix on the brokers, here or in their profile, takes precedence over the profile's and the file's properties.
-    let in_profile = profile.filter(|profile| belong_to(&chosen.list, profile)).map_or("", |profile| &profile.brokers);
+    // A protocol prefix on the brokers, here or in their profile, takes precedence over the
+    // profile's and the file's properties.
+    let in_profile = profile
+        .filter(|profile| belong_to(&chosen.list, profile))
+        .map_or("", |profile| &profile.brokers);
     let as_written = ClientConfig::new(&format!("{},{in_profile}", chosen.list)).security;
     client.security.tls |= as_written.tls;
     client.security.login |= as_written.login;
     let had_command = options.supplies_credentials(&client.security);
     let saved_password = client.security.password.reveal().to_owned();
-    for (key, value) in password.as_deref().map(|password| ("sasl.password", password)).iter().chain(command.required) {
+    for (key, value) in password
+        .as_deref()
+        .map(|password| ("sasl.password", password))
+        .iter()
+        .chain(command.required)
+    {
         options.set(&mut client, key, value)?;
     }
     for property in &ctx.connection.property {
         let Some((key, value)) = property.split_once('=').map(to_kafka_property) else {
-            return Err(Failure::usage(format!("invalid -X '{}': expected KEY=VALUE", klog::types::shown_key(property))).into());
+            return Err(Failure::usage(format!(
+                "invalid -X '{}': expected KEY=VALUE",
+                klog::types::shown_key(property)
+            ))
+            .into());
         };
         set_property(&mut client, &mut options, key, value)?;
         client_file::report_ignored_options("-X", key, value, out);
     }
     let is_supplied = options.supplies_credentials(&client.security);
     let secrets = [&client.security.password, &client.security.oauth.client_secret];
-    let uses_saved_secret = saved_secrets.iter().zip(secrets).any(|(saved, used)| saved == used && !used.reveal().is_empty())
+    let uses_saved_secret = saved_secrets
+        .iter()
+        .zip(secrets)
+        .any(|(saved, used)| saved == used && !used.reveal().is_empty())
         || (has_saved_command && is_supplied)
         || (saved_token_file.is_some() && saved_token_file == client.security.oauth.endpoint);
     let mut secret_store = uses_saved_secret.then_some(SecretStore::Profile);
-    let lacks_user = client.security.username.is_empty() && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
+    let lacks_user = client.security.username.is_empty()
+        && client.security.mechanism != Some(LoginMechanism::OAuthBearer);
     if let Some((user, generated)) = generated_user.filter(|_| lacks_user) {
         client.security.username = user;
         // KLOG_SASL_PASSWORD alone is probably meant for another cluster.
@@ -307,31 +417,55 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     if client.security.login && !client.security.username.is_empty() {
         let used = client.security.password.reveal();
         if is_supplied {
-            out.hints.set_password_hint("check sasl.username, and the password that --password-command (sasl.password.command) prints");
+            out.hints.set_password_hint(
+                "check sasl.username, and the password that --password-command \
+                 (sasl.password.command) prints",
+            );
         } else if used.is_empty() {
-            out.hints.set_password_hint("sasl.password is not set: pass the password in KLOG_SASL_PASSWORD");
-        } else if password.as_deref() == Some(used) && (had_command || (!saved_password.is_empty() && saved_password != used)) {
-            out.hints.set_password_hint("KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to use that one");
+            out.hints.set_password_hint(
+                "sasl.password is not set: pass the password in KLOG_SASL_PASSWORD",
+            );
+        } else if password.as_deref() == Some(used)
+            && (had_command || (!saved_password.is_empty() && saved_password != used))
+        {
+            out.hints.set_password_hint(
+                "KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to \
+                 use that one",
+            );
         }
     }
-    // Set it again, so that a later `acks` causes an error instead of silently disabling idempotence.
+    // Set it again, so that a later `acks` causes an error instead of silently disabling
+    // idempotence.
     if let Some(wanted) = ctx.connection.property(IDEMPOTENCE) {
         client.set(IDEMPOTENCE, wanted)?;
     }
-    // KLOG_SASL_PASSWORD may be meant for other brokers, so it does not replace a configured OAuth client secret.
-    if let Some(password) = password.filter(|_| !is_supplied && client.security.oauth.client_secret.reveal().is_empty()) {
+    // KLOG_SASL_PASSWORD may be meant for other brokers, so it does not replace a configured OAuth
+    // client secret.
+    if let Some(password) =
+        password.filter(|_| !is_supplied && client.security.oauth.client_secret.reveal().is_empty())
+    {
         client.set("sasl.oauthbearer.client.secret", &password)?;
     }
-    if client.security.tls && client.security.any_certificate && ctx.connection.property(VERIFY_CERTIFICATES).is_none() {
+    if client.security.tls
+        && client.security.any_certificate
+        && ctx.connection.property(VERIFY_CERTIFICATES).is_none()
+    {
         out.info(format!("broker certificates are not verified: {VERIFY_CERTIFICATES}=false"));
     }
-    let destination = client_file::with_token_endpoint(&chosen.list, client.security.oauth.endpoint.as_deref());
+    let destination =
+        client_file::with_token_endpoint(&chosen.list, client.security.oauth.endpoint.as_deref());
     file.report_local_reads(|key| !registry::is_property(key), &destination, out);
     Ok(SessionConfig { client, options, is_tunneled, brokers: chosen, secret_store, out })
 }
 
-/// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not use it.
-fn set_property(client: &mut ClientConfig, options: &mut ConnectOptions, key: &str, value: &str) -> Result<(), ConfigError> {
+/// Skips the properties of the schema registry, so that they cannot fail a subcommand that does not
+/// use it.
+fn set_property(
+    client: &mut ClientConfig,
+    options: &mut ConnectOptions,
+    key: &str,
+    value: &str,
+) -> Result<(), ConfigError> {
     if registry::is_property(key) { Ok(()) } else { options.set(client, key, value) }
 }
 
@@ -340,28 +474,36 @@ fn without_protocol(server: &str) -> &str {
     server.rsplit_once("://").map_or(server, |(_, server)| server)
 }
 
-/// Validates a broker list and returns a default config for it. `source` names the list in error messages.
+/// Validates a broker list and returns a default config for it. `source` names the list in error
+/// messages.
 pub fn parse_brokers(servers: &str, source: &str) -> Result<ClientConfig, Failure> {
     let config = ClientConfig::new(servers);
     if config.bootstrap_servers.is_empty() {
-        return Err(Failure::usage(format!("{source}: the broker list is empty")).hint("expected HOST:PORT[,HOST:PORT...]"));
+        return Err(Failure::usage(format!("{source}: the broker list is empty"))
+            .hint("expected HOST:PORT[,HOST:PORT...]"));
     }
     // An address with several colons is IPv6.
     let no_port = |server: &&String| {
         let server = without_protocol(server);
         let after_host = server.rsplit_once(']').map_or(server, |(_, rest)| rest);
-        server.is_empty() || after_host.split_once(':').is_some_and(|(_, port)| !port.contains(':') && port.parse::<u16>().is_err())
+        server.is_empty()
+            || after_host
+                .split_once(':')
+                .is_some_and(|(_, port)| !port.contains(':') && port.parse::<u16>().is_err())
     };
     match config.bootstrap_servers.iter().find(no_port) {
-        Some(server) => Err(Failure::usage(format!("{source}: invalid broker address '{server}': expected HOST:PORT"))),
+        Some(server) => Err(Failure::usage(format!(
+            "{source}: invalid broker address '{server}': expected HOST:PORT"
+        ))),
         None => Ok(config),
     }
 }
 
 /// Selects the brokers, and the profile whose properties apply to them.
 ///
-/// A profile may hold a password, so its properties apply only to its own brokers, unless both `-b` and `--profile` are given. `--profile`
-/// without `-b` means the profile's brokers, so it conflicts with different brokers in the environment.
+/// A profile may hold a password, so its properties apply only to its own brokers, unless both `-b`
+/// and `--profile` are given. `--profile` without `-b` means the profile's brokers, so it conflicts
+/// with different brokers in the environment.
 pub(super) fn choose<'a>(
     given: Option<(&str, &str)>,
     environment: Option<&str>,
@@ -370,15 +512,29 @@ pub(super) fn choose<'a>(
     let environment = environment.filter(|brokers| !brokers.is_empty());
     Ok(Some(match (given, environment, selected) {
         (Some((brokers, source)), _, _) => choose_explicit(brokers, source, selected),
-        (None, Some(brokers), Some(SelectedProfile { name, profile, explicit: true })) if !belong_to(brokers, profile) => {
-            let message = format!("--profile {name} conflicts with KLOG_BROKERS, which sets different brokers: {brokers}");
-            let hint = format!("to use the profile's brokers, unset KLOG_BROKERS or pass -b {}", profile.brokers);
+        (None, Some(brokers), Some(SelectedProfile { name, profile, explicit: true }))
+            if !belong_to(brokers, profile) =>
+        {
+            let message = format!(
+                "--profile {name} conflicts with KLOG_BROKERS, which sets different brokers: \
+                 {brokers}"
+            );
+            let hint = format!(
+                "to use the profile's brokers, unset KLOG_BROKERS or pass -b {}",
+                profile.brokers
+            );
             return Err(Failure::usage(message).hint(hint));
         }
-        (None, Some(brokers), _) => with_matching_profile(Brokers::new(brokers, BrokerSource::Environment), selected),
-        (None, None, Some(selected)) => {
-            (Brokers::new(&selected.profile.brokers, BrokerSource::Profile(selected.name.to_owned())), Some(selected.profile))
+        (None, Some(brokers), _) => {
+            with_matching_profile(Brokers::new(brokers, BrokerSource::Environment), selected)
         }
+        (None, None, Some(selected)) => (
+            Brokers::new(
+                &selected.profile.brokers,
+                BrokerSource::Profile(selected.name.to_owned()),
+            ),
+            Some(selected.profile),
+        ),
         (None, None, None) => return Ok(None),
     }))
 }
@@ -387,7 +543,11 @@ pub(super) fn choose<'a>(
 type Chosen<'a> = (Brokers, Option<&'a Profile>);
 
 /// Selects brokers that are given on the command line.
-fn choose_explicit<'a>(brokers: &str, flag: &str, selected: Option<SelectedProfile<'a>>) -> Chosen<'a> {
+fn choose_explicit<'a>(
+    brokers: &str,
+    flag: &str,
+    selected: Option<SelectedProfile<'a>>,
+) -> Chosen<'a> {
     let chosen = Brokers::new(brokers, BrokerSource::Explicit(flag.to_owned()));
     match selected {
         Some(SelectedProfile { profile, explicit: true, .. }) => (chosen, Some(profile)),
@@ -398,7 +558,9 @@ fn choose_explicit<'a>(brokers: &str, flag: &str, selected: Option<SelectedProfi
 /// Applies the profile only if the brokers are its own.
 fn with_matching_profile(chosen: Brokers, selected: Option<SelectedProfile<'_>>) -> Chosen<'_> {
     match selected {
-        Some(selected) if belong_to(&chosen.list, selected.profile) => (chosen, Some(selected.profile)),
+        Some(selected) if belong_to(&chosen.list, selected.profile) => {
+            (chosen, Some(selected.profile))
+        }
         Some(selected) if !selected.profile.properties.is_empty() => {
             (Brokers { unused_profile: Some(selected.name.to_owned()), ..chosen }, None)
         }
@@ -408,12 +570,19 @@ fn with_matching_profile(chosen: Brokers, selected: Option<SelectedProfile<'_>>)
 
 /// Returns whether all of `brokers` are in the profile. Protocol prefixes are ignored.
 pub fn belong_to(brokers: &str, profile: &Profile) -> bool {
-    let addresses = |brokers: &str| ClientConfig::new(brokers).bootstrap_servers.iter().map(|server| with_port(server)).collect::<Vec<_>>();
+    let addresses = |brokers: &str| {
+        ClientConfig::new(brokers)
+            .bootstrap_servers
+            .iter()
+            .map(|server| with_port(server))
+            .collect::<Vec<_>>()
+    };
     let profile_addresses = addresses(&profile.brokers);
     addresses(brokers).iter().all(|address| profile_addresses.contains(address))
 }
 
-/// Returns the brokers that a command without flags would use, unless they are the built-in default.
+/// Returns the brokers that a command without flags would use, unless they are the built-in
+/// default.
 pub fn default_brokers() -> Option<String> {
     let profiles = Profiles::read().ok()?;
     let environment = std::env::var("KLOG_BROKERS").ok();
@@ -431,9 +600,8 @@ pub(super) fn name_local_cluster(name: &str, out: Output) {
 /// Falls back to the running local cluster, or else to Kafka's default address.
 fn local(out: Output) -> Result<Brokers, Failure> {
     let to_failure = |error: ClusterError| match error {
-        several @ ClusterError::Several { .. } => {
-            Failure::from(several).hint("select a cluster with KLOG_CLUSTER=NAME, or brokers with -b HOST:PORT")
-        }
+        several @ ClusterError::Several { .. } => Failure::from(several)
+            .hint("select a cluster with KLOG_CLUSTER=NAME, or brokers with -b HOST:PORT"),
         error => error.into(),
     };
     match cluster::running().map_err(to_failure)? {
@@ -444,8 +612,13 @@ fn local(out: Output) -> Result<Brokers, Failure> {
         // A broker at the default address would not be the cluster that the variable names.
         None => match cluster::named_by_environment() {
             Some(name) => {
-                let failure =
-                    Failure::failed("unreachable", format!("cluster '{name}' has no running nodes (selected by {})", cluster::VARIABLE));
+                let failure = Failure::failed(
+                    "unreachable",
+                    format!(
+                        "cluster '{name}' has no running nodes (selected by {})",
+                        cluster::VARIABLE
+                    ),
+                );
                 Err(failure.hint("start it with 'klog cluster up -d'"))
             }
             None => Ok(Brokers::new("localhost:9092", BrokerSource::Default)),
@@ -496,19 +669,30 @@ mod tests {
             (Some("a:1"), None, explicit, true),
             (None, Some("p:1"), explicit, true),
         ] {
-            let (chosen, profile) = choose(given.zip(Some("-b")), environment, selected).unwrap().unwrap();
+            let (chosen, profile) =
+                choose(given.zip(Some("-b")), environment, selected).unwrap().unwrap();
             assert_eq!(profile.is_some(), applies, "{chosen:?}");
             // The error for a failed connection mentions the unused profile.
-            assert_eq!(chosen.unused_profile.as_deref(), (!applies).then_some("prod"), "{chosen:?}");
+            assert_eq!(
+                chosen.unused_profile.as_deref(),
+                (!applies).then_some("prod"),
+                "{chosen:?}"
+            );
         }
         // An explicit profile conflicts with other brokers in the environment.
         let failure = choose(None, Some("a:1"), explicit).unwrap_err();
-        assert!(failure.to_string().contains("KLOG_BROKERS, which sets different brokers: a:1"), "{failure}");
+        assert!(
+            failure.to_string().contains("KLOG_BROKERS, which sets different brokers: a:1"),
+            "{failure}"
+        );
     }
 
     #[test]
     fn brokers_match_a_profile_with_or_without_a_port() {
         let profile = Profile { brokers: "[::1]:9092,h:9092".to_owned(), ..Profile::default() };
-        assert_eq!(["[::1]", "h", "[::1]:1"].map(|brokers| belong_to(brokers, &profile)), [true, true, false]);
+        assert_eq!(
+            ["[::1]", "h", "[::1]:1"].map(|brokers| belong_to(brokers, &profile)),
+            [true, true, false]
+        );
     }
 }

@@ -68,14 +68,19 @@ impl Profiles {
         path().map_or_else(|| Ok(Profiles::default()), |path| Profiles::read_from(&path))
     }
 
-    /// Updates the file atomically. Concurrent readers see the old contents, and concurrent updates wait for a lock on the directory.
+    /// Updates the file atomically. Concurrent readers see the old contents, and concurrent updates
+    /// wait for a lock on the directory.
     pub fn update(change: impl FnOnce(&mut Profiles) -> Result<(), Failure>) -> anyhow::Result<()> {
-        let path = path().ok_or_else(|| Failure::failed("no_home", "neither XDG_CONFIG_HOME nor HOME is set"))?;
-        // Resolve a symlink, for example into a dotfiles repository, so that the rename does not replace it.
+        let path = path()
+            .ok_or_else(|| Failure::failed("no_home", "neither XDG_CONFIG_HOME nor HOME is set"))?;
+        // Resolve a symlink, for example into a dotfiles repository, so that the rename does not
+        // replace it.
         let path = path.canonicalize().unwrap_or(path);
         let dir = path.parent().unwrap_or(Path::new("."));
         let create_dir = || std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        let lock = || create_dir().and_then(|()| File::open(dir)).and_then(|file| file.lock().map(|()| file));
+        let lock = || {
+            create_dir().and_then(|()| File::open(dir)).and_then(|file| file.lock().map(|()| file))
+        };
         let _lock = lock().with_context(|| dir.display().to_string())?;
         let mut profiles = Profiles::read_from(&path)?;
         change(&mut profiles)?;
@@ -83,10 +88,16 @@ impl Profiles {
     }
 
     /// Returns the named profile, or else the current one.
-    pub fn select<'a>(&'a self, requested: Option<&'a str>) -> Result<Option<SelectedProfile<'a>>, Failure> {
+    pub fn select<'a>(
+        &'a self,
+        requested: Option<&'a str>,
+    ) -> Result<Option<SelectedProfile<'a>>, Failure> {
         let Some(name) = requested.or(self.current.as_deref()) else { return Ok(None) };
         let location = path().map_or_else(String::new, |path| format!(" in {}", path.display()));
-        let failure = || Failure::usage(format!("profile '{name}' does not exist{location}")).hint(self.list_hint());
+        let failure = || {
+            Failure::usage(format!("profile '{name}' does not exist{location}"))
+                .hint(self.list_hint())
+        };
         let profile = self.profiles.get(name).ok_or_else(failure)?;
         Ok(Some(SelectedProfile { name, profile, explicit: requested.is_some() }))
     }
@@ -94,7 +105,11 @@ impl Profiles {
     /// Returns a hint that lists the existing profiles.
     pub fn list_hint(&self) -> String {
         let names: Vec<&str> = self.profiles.keys().map(String::as_str).collect();
-        if names.is_empty() { "there are no profiles".to_owned() } else { format!("available profiles: {}", names.join(", ")) }
+        if names.is_empty() {
+            "there are no profiles".to_owned()
+        } else {
+            format!("available profiles: {}", names.join(", "))
+        }
     }
 
     fn read_from(path: &Path) -> anyhow::Result<Profiles> {
@@ -109,22 +124,31 @@ impl Profiles {
         if text.trim().is_empty() {
             return Ok(Profiles::default());
         }
-        serde_yaml::from_str(text).map_err(|error| Failure::usage(klog::config::yaml::problem(text, &error)).into())
+        serde_yaml::from_str(text)
+            .map_err(|error| Failure::usage(klog::config::yaml::problem(text, &error)).into())
     }
 
     fn write(&self, path: &Path) -> anyhow::Result<()> {
         let dir = path.parent().unwrap_or(Path::new("."));
-        // The lock allows only one writer, so an existing temporary file was left by a killed process.
+        // The lock allows only one writer, so an existing temporary file was left by a killed
+        // process.
         let temporary = dir.join(".config.yaml.new");
         let _ = std::fs::remove_file(&temporary);
-        // The file may hold passwords, so never reuse an existing one, which could belong to another user.
-        let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-        // Under `sudo`, give the file to the directory's owner. This fails harmlessly for other users than root.
+        // The file may hold passwords, so never reuse an existing one, which could belong to
+        // another user.
+        let mut file = std::fs::OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&temporary)?;
+        // Under `sudo`, give the file to the directory's owner. This fails harmlessly for other
+        // users than root.
         let _ = dir.metadata().and_then(|owner| fchown(&file, Some(owner.uid()), None));
         file.write_all(serde_yaml::to_string(self)?.as_bytes())?;
         file.sync_all()?;
         std::fs::rename(&temporary, path)?;
-        // Make the rename durable. Errors are ignored, because not every file system can sync a directory.
+        // Make the rename durable. Errors are ignored, because not every file system can sync a
+        // directory.
         let _ = std::fs::File::open(dir).and_then(|dir| dir.sync_all());
         Ok(())
     }
@@ -135,7 +159,8 @@ impl Profiles {
 pub mod tests {
     use super::*;
 
-    const FILE: &str = "current: dev\nprofiles:\n  dev: {brokers: 'd:1'}\n  prod: {brokers: [p:1, p:2], properties: {acks: '1'}}\n";
+    const FILE: &str = "current: dev\nprofiles:\n  dev: {brokers: 'd:1'}\n  prod: {brokers: [p:1, \
+         p:2], properties: {acks: '1'}}\n";
 
     pub fn example() -> Profiles {
         Profiles::parse(FILE).unwrap()
@@ -147,14 +172,26 @@ pub mod tests {
         let dev = profiles.select(None).unwrap().unwrap();
         assert_eq!((dev.name, dev.profile.brokers.as_str(), dev.explicit), ("dev", "d:1", false));
         let prod = profiles.select(Some("prod")).unwrap().unwrap();
-        assert_eq!((prod.profile.brokers.as_str(), prod.profile.properties["acks"].as_str(), prod.explicit), ("p:1,p:2", "1", true));
+        assert_eq!(
+            (
+                prod.profile.brokers.as_str(),
+                prod.profile.properties["acks"].as_str(),
+                prod.explicit
+            ),
+            ("p:1,p:2", "1", true)
+        );
         assert!(Profiles::default().select(None).unwrap().is_none());
     }
 
     #[test]
     fn unknown_profiles_and_invalid_files_are_errors() {
-        assert_eq!(example().select(Some("stage")).unwrap_err().hint, Some("available profiles: dev, prod".into()));
-        assert!(Profiles::parse("current: a\nprofile: x").unwrap_err().to_string().contains("line 2"));
+        assert_eq!(
+            example().select(Some("stage")).unwrap_err().hint,
+            Some("available profiles: dev, prod".into())
+        );
+        assert!(
+            Profiles::parse("current: a\nprofile: x").unwrap_err().to_string().contains("line 2")
+        );
         assert!(Profiles::parse("").unwrap().select(None).unwrap().is_none());
     }
 

@@ -4,7 +4,10 @@ use anyhow::Context as _;
 
 use klog::client::{ClientConfig, ConnectOptions, ConnectProperty};
 use klog::cluster::Service;
-use klog::registry::{ISSUER_PROPERTY, RegistryClient, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY};
+use klog::registry::{
+    ISSUER_PROPERTY, RegistryClient, RegistryConfig, RegistryProperty, URL_PROPERTY,
+    USER_INFO_PROPERTY,
+};
 
 use super::SessionConfig;
 use super::client_file::{self, ClientFile};
@@ -37,9 +40,16 @@ enum SourceKind {
 }
 
 impl Source {
-    fn new(kind: SourceKind, name: impl Into<String>, properties: impl IntoIterator<Item = (String, String)>) -> Source {
+    fn new(
+        kind: SourceKind,
+        name: impl Into<String>,
+        properties: impl IntoIterator<Item = (String, String)>,
+    ) -> Source {
         let mut properties = Vec::from_iter(properties);
-        let proxy = properties.iter().rfind(|(key, _)| key == ConnectProperty::PROXY).map(|(_, url)| url.clone());
+        let proxy = properties
+            .iter()
+            .rfind(|(key, _)| key == ConnectProperty::PROXY)
+            .map(|(_, url)| url.clone());
         properties.retain(|(key, value)| is_property(key) && !value.is_empty());
         Source { kind, name: name.into(), properties, proxy }
     }
@@ -49,7 +59,10 @@ impl Source {
     }
 
     fn issuer(&self) -> Option<&str> {
-        self.properties.iter().rfind(|(key, _)| is_named(key, ISSUER_PROPERTY)).map(|(_, url)| url.as_str())
+        self.properties
+            .iter()
+            .rfind(|(key, _)| is_named(key, ISSUER_PROPERTY))
+            .map(|(_, url)| url.as_str())
     }
 
     fn is_profile(&self) -> bool {
@@ -58,7 +71,9 @@ impl Source {
 
     /// Credentials that were saved with one registry are not sent to another.
     fn applies_to(&self, config: &RegistryConfig) -> bool {
-        let covers = |own: RegistryConfig| config.url().split(',').all(|url| own.url().split(',').any(|known| known == url));
+        let covers = |own: RegistryConfig| {
+            config.url().split(',').all(|url| own.url().split(',').any(|known| known == url))
+        };
         self.url().is_none_or(|url| RegistryConfig::new(url).is_ok_and(covers))
     }
 }
@@ -75,22 +90,30 @@ pub fn is_named(key: &str, name: &str) -> bool {
 
 /// Whether `key` is the registry's OAuth client id or secret.
 pub fn is_oauth_client(key: &str) -> bool {
-    RegistryProperty::find(key).is_some_and(|property| property.key.starts_with("bearer.auth.client."))
+    RegistryProperty::find(key)
+        .is_some_and(|property| property.key.starts_with("bearer.auth.client."))
 }
 
 /// Whether `key` is, or leads to, a secret that the registry receives.
 pub fn is_credential(key: &str) -> bool {
-    is_oauth_client(key) || [USER_INFO_PROPERTY, "bearer.auth.token", ISSUER_PROPERTY].iter().any(|name| is_named(key, name))
+    is_oauth_client(key)
+        || [USER_INFO_PROPERTY, "bearer.auth.token", ISSUER_PROPERTY]
+            .iter()
+            .any(|name| is_named(key, name))
 }
 
 /// Like [`find`], but it is an error if no registry is known.
 pub fn require(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<RegistryClient> {
-    let hint = format!("pass --registry URL, set {URL_VARIABLE}, or start a local cluster with '--with registry'");
-    Ok(find(ctx, flag_url)?.ok_or_else(|| Failure::failed("no_registry", "no schema registry is configured").hint(hint))?)
+    let hint = format!(
+        "pass --registry URL, set {URL_VARIABLE}, or start a local cluster with '--with registry'"
+    );
+    Ok(find(ctx, flag_url)?.ok_or_else(|| {
+        Failure::failed("no_registry", "no schema registry is configured").hint(hint)
+    })?)
 }
 
-/// Returns a client for the configured registry, or else for that of the local cluster. `flag_url` is the value of `--registry`. Does not
-/// connect.
+/// Returns a client for the configured registry, or else for that of the local cluster. `flag_url`
+/// is the value of `--registry`. Does not connect.
 pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<RegistryClient>> {
     // Notes about the brokers and the file belong to the subcommand's own session.
     let quiet = ctx.quiet();
@@ -98,12 +121,16 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
     let sources = sources(&quiet, &file, flag_url)?;
     let with_url = sources.iter().find_map(|source| Some((source.url()?, source)));
     let (mut config, origin) = match with_url {
-        Some((url, Source { name, .. })) => (RegistryConfig::new(url).with_context(|| name.clone())?, name.as_str()),
+        Some((url, Source { name, .. })) => {
+            (RegistryConfig::new(url).with_context(|| name.clone())?, name.as_str())
+        }
         None => {
             let session = super::config(&quiet)?;
             let home = session.local_cluster();
             let SessionConfig { client, options, brokers, .. } = session;
-            let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else { return Ok(None) };
+            let Some(url) = home.and_then(|home| home.service_url(Service::Registry)) else {
+                return Ok(None);
+            };
             if let BrokerSource::LocalCluster(name) = &brokers.source {
                 super::config::name_local_cluster(name, ctx.out);
             }
@@ -114,36 +141,54 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
             (config, "the local cluster")
         }
     };
-    // A stored secret goes only to a registry that is stored with it, or that the command line names.
-    let is_from_elsewhere = with_url.is_some_and(|(_, source)| matches!(source.kind, SourceKind::File | SourceKind::Environment));
+    // A stored secret goes only to a registry that is stored with it, or that the command line
+    // names.
+    let is_from_elsewhere = with_url.is_some_and(|(_, source)| {
+        matches!(source.kind, SourceKind::File | SourceKind::Environment)
+    });
     let is_foreign = is_from_elsewhere && !is_local_registry(&quiet, &config);
-    let withheld = |owner: &str, config: &RegistryConfig| client_file::withheld(owner, origin, URL_PROPERTY, config.url());
-    let applicable: Vec<&Source> = sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
-    let is_in_profile = applicable.iter().any(|source| source.is_profile() && source.url().is_some());
+    let withheld = |owner: &str, config: &RegistryConfig| {
+        client_file::withheld(owner, origin, URL_PROPERTY, config.url())
+    };
+    let applicable: Vec<&Source> =
+        sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
+    let is_in_profile =
+        applicable.iter().any(|source| source.is_profile() && source.url().is_some());
     let with_issuer = applicable.iter().rev().find(|source| source.issuer().is_some()).copied();
     let issuer = with_issuer.and_then(Source::issuer);
     for source in applicable {
         // Client credentials that were saved with one token endpoint are not sent to another.
         let has_other_issuer = match source.issuer() {
             Some(own) => Some(own) != issuer,
-            None => source.is_profile() && with_issuer.is_some_and(|other| other.kind == SourceKind::File),
+            None => {
+                source.is_profile()
+                    && with_issuer.is_some_and(|other| other.kind == SourceKind::File)
+            }
         };
         let withholds = source.is_profile() && is_foreign && !is_in_profile;
         if withholds && source.properties.iter().any(|(key, _)| is_credential(key)) {
             ctx.out.warn_once(withheld(&source.name, &config));
         }
-        let is_dropped = |key: &str| (has_other_issuer && is_oauth_client(key)) || (withholds && is_credential(key));
+        let is_dropped = |key: &str| {
+            (has_other_issuer && is_oauth_client(key)) || (withholds && is_credential(key))
+        };
         let mut properties = source.properties.iter().filter(|(key, _)| !is_dropped(key));
-        properties.try_for_each(|(key, value)| config.set(key, value)).with_context(|| source.name.clone())?;
+        properties
+            .try_for_each(|(key, value)| config.set(key, value))
+            .with_context(|| source.name.clone())?;
     }
-    if let Some((url, name)) = sources.iter().find_map(|source| Some((source.proxy.as_ref()?, &source.name))) {
+    if let Some((url, name)) =
+        sources.iter().find_map(|source| Some((source.proxy.as_ref()?, &source.name)))
+    {
         config.set_proxy(url).with_context(|| name.clone())?;
     }
     if config.inherits_sasl() {
         let SessionConfig { client, options, secret_store, .. } = super::config(&quiet)?;
         let owner = match secret_store {
             Some(SecretStore::Profile) if is_foreign && !is_in_profile => Some("the profile"),
-            Some(SecretStore::LocalCluster) if with_url.is_some_and(|(_, source)| source.kind != SourceKind::CommandLine) => {
+            Some(SecretStore::LocalCluster)
+                if with_url.is_some_and(|(_, source)| source.kind != SourceKind::CommandLine) =>
+            {
                 if is_local_registry(&quiet, &config) {
                     None
                 } else {
@@ -156,12 +201,22 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
             return Err(Failure::usage(withheld(owner, &config)).into());
         }
         config.inherit_sasl(client.security, options);
-        file.report_local_reads(|key| key.starts_with("sasl."), &client_file::shown_servers(config.url()), ctx.out);
+        file.report_local_reads(
+            |key| key.starts_with("sasl."),
+            &client_file::shown_servers(config.url()),
+            ctx.out,
+        );
     }
     if sources.iter().any(|source| source.kind == SourceKind::File && source.applies_to(&config)) {
-        file.report_local_reads(is_property, &client_file::with_token_endpoint(config.url(), issuer), ctx.out);
+        file.report_local_reads(
+            is_property,
+            &client_file::with_token_endpoint(config.url(), issuer),
+            ctx.out,
+        );
     }
-    if let Some((_, Source { kind: SourceKind::Profile { current: Some((name, brokers)) }, .. })) = with_url {
+    if let Some((_, Source { kind: SourceKind::Profile { current: Some((name, brokers)) }, .. })) =
+        with_url
+    {
         announce_current_profile(name, brokers, ctx.out);
     }
     ctx.out.debug(format!("schema registry {} ({origin})", config.url()));
@@ -171,14 +226,23 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
 /// Returns whether `config` names only the registry of the local cluster whose brokers are in use.
 fn is_local_registry(ctx: &Context, config: &RegistryConfig) -> bool {
     let home = super::config::selected_local_cluster(ctx);
-    home.and_then(|home| home.service_url(Service::Registry)).is_some_and(|url| url == config.url().replace("//localhost:", "//127.0.0.1:"))
+    home.and_then(|home| home.service_url(Service::Registry))
+        .is_some_and(|url| url == config.url().replace("//localhost:", "//127.0.0.1:"))
 }
 
 /// Returns the sources in order of precedence.
-fn sources(ctx: &Context, file: &ClientFile, flag_url: Option<&str>) -> anyhow::Result<Vec<Source>> {
+fn sources(
+    ctx: &Context,
+    file: &ClientFile,
+    flag_url: Option<&str>,
+) -> anyhow::Result<Vec<Source>> {
     let mut explicit = Vec::new();
     for property in &ctx.connection.property {
-        let (key, value) = to_kafka_property(property.split_once('=').ok_or_else(|| Failure::usage("invalid -X: expected KEY=VALUE"))?);
+        let (key, value) = to_kafka_property(
+            property
+                .split_once('=')
+                .ok_or_else(|| Failure::usage("invalid -X: expected KEY=VALUE"))?,
+        );
         if !is_property(key) {
             // Reports a misspelled key, even if the subcommand never connects to a broker.
             ConnectOptions::default().set(&mut ClientConfig::default(), key, value)?;
@@ -187,7 +251,9 @@ fn sources(ctx: &Context, file: &ClientFile, flag_url: Option<&str>) -> anyhow::
     }
     let flag = flag_url.map(|url| (URL_PROPERTY.to_owned(), url.to_owned()));
     let variables = [(URL_PROPERTY, URL_VARIABLE), (USER_INFO_PROPERTY, USER_INFO_VARIABLE)];
-    let variables = variables.into_iter().filter_map(|(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
+    let variables = variables
+        .into_iter()
+        .filter_map(|(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
     let profiles = Profiles::read()?;
     let mut sources = vec![
         Source::new(SourceKind::CommandLine, "the command line", explicit.into_iter().chain(flag)),
@@ -196,11 +262,24 @@ fn sources(ctx: &Context, file: &ClientFile, flag_url: Option<&str>) -> anyhow::
     ];
     let selected = profiles.select(ctx.connection.profile.as_deref())?;
     let brokers = std::env::var("KLOG_BROKERS").ok();
-    // Schema ids mean something else in another cluster, so a profile's registry is used only with its brokers.
-    let chosen = super::config::choose(file.brokers_with_override(ctx.connection.explicit_brokers()), brokers.as_deref(), selected)?;
+    // Schema ids mean something else in another cluster, so a profile's registry is used only with
+    // its brokers.
+    let chosen = super::config::choose(
+        file.brokers_with_override(ctx.connection.explicit_brokers()),
+        brokers.as_deref(),
+        selected,
+    )?;
     if let (Some(selected), Some((_, Some(profile)))) = (selected, chosen) {
-        let current = if selected.explicit { None } else { Some((selected.name.to_owned(), profile.brokers.clone())) };
-        let source = Source::new(SourceKind::Profile { current }, format!("the profile '{}'", selected.name), profile.properties.clone());
+        let current = if selected.explicit {
+            None
+        } else {
+            Some((selected.name.to_owned(), profile.brokers.clone()))
+        };
+        let source = Source::new(
+            SourceKind::Profile { current },
+            format!("the profile '{}'", selected.name),
+            profile.properties.clone(),
+        );
         // An explicit --profile takes precedence over the environment.
         sources.insert(sources.len() - usize::from(selected.explicit), source);
     }

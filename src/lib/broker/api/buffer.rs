@@ -10,8 +10,9 @@ use crate::wire::codec::{Wire, Writer};
 
 /// Encoded responses in request order.
 ///
-/// Records may stay in their segment files. The encoder then writes only their length, and notes their position as a
-/// [`Gap`](crate::wire::codec::Gap). The connection sends the file region at that position with `sendfile`.
+/// Records may stay in their segment files. The encoder then writes only their length, and notes
+/// their position as a [`Gap`](crate::wire::codec::Gap). The connection sends the file region at
+/// that position with `sendfile`.
 #[derive(Default)]
 pub struct ResponseBuffer {
     pub writer: Writer,
@@ -26,9 +27,16 @@ pub struct ResponseBuffer {
 }
 
 impl ResponseBuffer {
-    /// Encodes one response. Each `Records::Elsewhere` field in it leaves a gap, and its `slot` is the index of the file region in
-    /// `slices`.
-    pub fn put(&mut self, api: Api, version: i16, correlation_id: i32, response: &impl Wire, slices: &[FileSlice]) {
+    /// Encodes one response. Each `Records::Elsewhere` field in it leaves a gap, and its `slot` is
+    /// the index of the file region in `slices`.
+    pub fn put(
+        &mut self,
+        api: Api,
+        version: i16,
+        correlation_id: i32,
+        response: &impl Wire,
+        slices: &[FileSlice],
+    ) {
         let start = self.writer.bytes.len();
         let gaps = self.writer.gaps.len();
         self.writer.put(&[0; 4]);
@@ -36,7 +44,9 @@ impl ResponseBuffer {
         response.put(api.version(version), &mut self.writer);
         let mut length = self.writer.bytes.len() - start - 4;
         for gap in self.writer.gaps.iter().skip(gaps) {
-            let slice = slices.get(gap.slot as usize).expect("a handler gives a slice for each gap that it leaves");
+            let slice = slices
+                .get(gap.slot as usize)
+                .expect("a handler gives a slice for each gap that it leaves");
             assert!(slice.bytes_len == gap.bytes_len, "the length written is the length sent");
             length += gap.bytes_len;
             self.slices.push_back(slice.clone());
@@ -47,7 +57,8 @@ impl ResponseBuffer {
         }
     }
 
-    /// Adds a length-prefixed message without a response header, as SASL uses after SaslHandshake version 0.
+    /// Adds a length-prefixed message without a response header, as SASL uses after SaslHandshake
+    /// version 0.
     pub fn put_bare(&mut self, bytes: &[u8]) {
         self.writer.put(&u32::try_from(bytes.len()).expect("these are short").to_be_bytes());
         self.writer.put(bytes);

@@ -13,8 +13,8 @@ use super::sequence_gaps::SequenceGaps;
 /// A buffered append could not be written.
 pub struct WriteFailed;
 
-/// Coalesces the appends of pipelined Produce requests into one write per partition. No response may be sent until [`Self::end`] has
-/// succeeded.
+/// Coalesces the appends of pipelined Produce requests into one write per partition. No response
+/// may be sent until [`Self::end`] has succeeded.
 #[derive(Default)]
 pub struct WriteCoalescer {
     /// Whether another complete Produce request is already in the read buffer.
@@ -23,8 +23,8 @@ pub struct WriteCoalescer {
     pub expects_no_response: bool,
     /// Recently rejected batches, which later ones must not overtake.
     pub gaps: SequenceGaps,
-    /// The share sessions that end with the connection. They are here because this is the only handler state that lives as long as the
-    /// connection.
+    /// The share sessions that end with the connection. They are here because this is the only
+    /// handler state that lives as long as the connection.
     pub share_sessions: Option<ShareConnection>,
     /// Orders this connection among those of the same peer, if it is an inter-broker connection.
     pub connection_number: ConnectionNumber,
@@ -43,7 +43,8 @@ impl WriteCoalescer {
         }
     }
 
-    /// Writes all buffered appends. If this fails, the pending responses must not be sent, because they report success.
+    /// Writes all buffered appends. If this fails, the pending responses must not be sent, because
+    /// they report success.
     pub fn end(&mut self) -> Result<(), WriteFailed> {
         let mut all = Ok(());
         for partition in self.open.drain(..) {

@@ -19,15 +19,18 @@ pub const ANONYMOUS: &str = "ANONYMOUS";
 pub struct Context {
     /// The node that handles the request.
     pub node: Arc<Node>,
-    /// The listener that the client connected to. For an inter-broker connection, this is the first client listener.
+    /// The listener that the client connected to. For an inter-broker connection, this is the first
+    /// client listener.
     pub listener: Arc<Listener>,
     /// The authenticated user, or `ANONYMOUS`.
     pub user: Arc<str>,
-    /// Whether SASL authentication is still in progress. No quota is charged until it completes, whatever the client id.
+    /// Whether SASL authentication is still in progress. No quota is charged until it completes,
+    /// whatever the client id.
     pub is_at_door: bool,
     /// The client id from the request header, or an empty string.
     pub client_id: Arc<str>,
-    /// Whether the client identified itself as based on librdkafka on this connection (KIP-511). Some such clients do not.
+    /// Whether the client identified itself as based on librdkafka on this connection (KIP-511).
+    /// Some such clients do not.
     pub is_librdkafka: Arc<AtomicBool>,
     /// The client's IP address in Kafka's format: `/127.0.0.1`.
     pub client_host: Arc<str>,
@@ -35,9 +38,11 @@ pub struct Context {
     pub local_addr: SocketAddr,
     /// The server name that the client requested with TLS SNI, which the certificate is valid for.
     pub local_name: Option<Arc<str>>,
-    /// Whether the caller has proved the cluster secret, or is this node. Such a caller may do everything.
+    /// Whether the caller has proved the cluster secret, or is this node. Such a caller may do
+    /// everything.
     pub inside: bool,
-    /// The authenticated node that sent the request. It is `None` for clients, whatever replica id they claim.
+    /// The authenticated node that sent the request. It is `None` for clients, whatever replica id
+    /// they claim.
     pub peer: Option<BrokerId>,
     /// The node that forwarded the request, if the client sent it to another node.
     pub via: Option<BrokerId>,
@@ -47,7 +52,12 @@ pub struct Context {
 
 impl Context {
     /// Creates the context of a new, unauthenticated client connection.
-    pub fn of_client(node: Arc<Node>, listener: Arc<Listener>, from: IpAddr, local_addr: SocketAddr) -> Context {
+    pub fn of_client(
+        node: Arc<Node>,
+        listener: Arc<Listener>,
+        from: IpAddr,
+        local_addr: SocketAddr,
+    ) -> Context {
         Context {
             node,
             listener,
@@ -75,31 +85,37 @@ impl Context {
         self.via.unwrap_or(self.node.id())
     }
 
-    /// Returns whether the request was already sent to a controller that failed or was replaced before responding.
+    /// Returns whether the request was already sent to a controller that failed or was replaced
+    /// before responding.
     ///
-    /// If the requested state already exists, the handler then reports success. The first attempt may have produced it, and there is no way
-    /// to tell.
+    /// If the requested state already exists, the handler then reports success. The first attempt
+    /// may have produced it, and there is no way to tell.
     pub fn is_sent_again(&self) -> bool {
         self.sent.is_some_and(|(_, earlier_count)| earlier_count > 0)
     }
 
-    /// Returns the identity of one item of the request, which lets the controller apply it only once across retries.
+    /// Returns the identity of one item of the request, which lets the controller apply it only
+    /// once across retries.
     pub fn sending(&self, item: u16) -> Option<RequestAttempt> {
         self.sent.map(|(request, earlier_count)| RequestAttempt { request, earlier_count, item })
     }
 
-    /// Returns the host and port to advertise to this client for node `id`, or `None` if that node lacks the client's listener.
+    /// Returns the host and port to advertise to this client for node `id`, or `None` if that node
+    /// lacks the client's listener.
     ///
-    /// In a cluster, all nodes advertise the address that the node registered for this listener. A client that is given a different one
-    /// closes its connection and resends its in-flight requests.
+    /// In a cluster, all nodes advertise the address that the node registered for this listener. A
+    /// client that is given a different one closes its connection and resends its in-flight
+    /// requests.
     pub fn address_of(&self, id: BrokerId, image: &ClusterImage) -> Option<(String, u16)> {
-        let registered = image.broker(id).filter(|broker| broker.advertised.is_some() && (id != self.node.id() || !self.is_alone(image)));
+        let registered = image.broker(id).filter(|broker| {
+            broker.advertised.is_some() && (id != self.node.id() || !self.is_alone(image))
+        });
         let Some(broker) = registered else { return Some(self.local_endpoint()) };
         if let Some(address) = broker.listeners.get(&self.listener.name) {
             return Some(address.clone());
         }
-        // If both nodes have a single listener, the names need not match. An older node registers no names, and its listener corresponds to
-        // the first one here.
+        // If both nodes have a single listener, the names need not match. An older node registers
+        // no names, and its listener corresponds to the first one here.
         let has_no_choice = match broker.listeners.len() {
             0 => self.node.listeners.first().is_some_and(|first| first.name == self.listener.name),
             count => count == 1 && self.node.listeners.len() == 1,
@@ -108,14 +124,21 @@ impl Context {
             return broker.advertised.clone();
         }
         if !broker.fenced {
-            self.node.partitions.notices().log_once(&Notice::NoListener { id, name: self.listener.name.clone() });
+            self.node
+                .partitions
+                .notices()
+                .log_once(&Notice::NoListener { id, name: self.listener.name.clone() });
         }
         None
     }
 
     /// Returns whether no other node exists or is expected that would also advertise this one.
     fn is_alone(&self, image: &ClusterImage) -> bool {
-        self.node.config.cluster.as_ref().is_none_or(|cluster| image.brokers().len() <= 1 && cluster.voters.len() <= 1)
+        self.node
+            .config
+            .cluster
+            .as_ref()
+            .is_none_or(|cluster| image.brokers().len() <= 1 && cluster.voters.len() <= 1)
     }
 
     /// Returns the configured advertised address, or else the address that the client connected to.
@@ -123,7 +146,10 @@ impl Context {
         if let Some(fixed) = &self.listener.advertise {
             return (fixed.host.clone(), fixed.port);
         }
-        let host = self.local_name.as_deref().map_or_else(|| self.local_addr.ip().to_canonical().to_string(), str::to_owned);
+        let host = self
+            .local_name
+            .as_deref()
+            .map_or_else(|| self.local_addr.ip().to_canonical().to_string(), str::to_owned);
         (host, self.local_addr.port())
     }
 }

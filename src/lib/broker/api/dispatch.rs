@@ -25,10 +25,11 @@ use super::reply::{Close, Reply, Responder, close_connection};
 
 pub use intercept::Interception;
 
-/// Each row is `Api module MIN..=MAX;`. The advertised versions and the routing come from the same row, so they cannot disagree.
+/// Each row is `Api module MIN..=MAX;`. The advertised versions and the routing come from the same
+/// row, so they cannot disagree.
 ///
-/// An `inline` handler has `fn begin`, which returns a [`Reply`]. Any other has `async fn handle`, which returns the response; a value
-/// after the versions is passed to it as an extra argument.
+/// An `inline` handler has `fn begin`, which returns a [`Reply`]. Any other has `async fn handle`,
+/// which returns the response; a value after the versions is passed to it as an extra argument.
 macro_rules! served {
     ($(
         inline { $($inline_name:ident $inline_module:ident $inline_min:literal..=$inline_max:literal;)* }
@@ -139,7 +140,12 @@ served! {
 }
 
 /// Starts one request. A response that is ready at once is appended to `out`.
-pub fn begin(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer) -> Result<Reply, Close> {
+pub fn begin(
+    cx: &mut Arc<Context>,
+    frame: Bytes,
+    out: &mut ResponseBuffer,
+    coalescer: &mut WriteCoalescer,
+) -> Result<Reply, Close> {
     if !cx.has_quotas() {
         return route(cx, frame, out, coalescer);
     }
@@ -154,7 +160,12 @@ pub fn begin(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coal
     })
 }
 
-fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer) -> Result<Reply, Close> {
+fn route(
+    cx: &mut Arc<Context>,
+    frame: Bytes,
+    out: &mut ResponseBuffer,
+    coalescer: &mut WriteCoalescer,
+) -> Result<Reply, Close> {
     let request_bytes = frame.len();
     let mut body = if cx.inside { Reader::new(frame) } else { Reader::of_client(frame) };
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
@@ -163,7 +174,8 @@ fn route(cx: &mut Arc<Context>, frame: Bytes, out: &mut ResponseBuffer, coalesce
     if *cx.client_id != *client_id {
         *cx = Arc::new(Context { client_id: client_id.into(), ..Context::clone(cx) });
     }
-    let api = Api::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
+    let api =
+        Api::try_from(header.key).map_err(|_| close_connection(cx, CloseReason::UnsupportedApi))?;
     let responder = Responder::new(cx, api, &header, request_bytes);
     if cx.inside {
         let reply = if internal::serves(api) {
@@ -189,13 +201,18 @@ fn serve(
     coalescer: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     let Responder { api, version, correlation_id, .. } = responder;
-    let served = versions_of(api).ok_or_else(|| responder.reject(cx, ErrorCode::UnsupportedVersion, CloseReason::UnsupportedApi))?;
+    let served = versions_of(api).ok_or_else(|| {
+        responder.reject(cx, ErrorCode::UnsupportedVersion, CloseReason::UnsupportedApi)
+    })?;
     match (is_supported(api, version), api) {
-        // The metadata of an isolated node may be stale. Closing the connection makes the client try another broker.
+        // The metadata of an isolated node may be stale. Closing the connection makes the client
+        // try another broker.
         (true, Api::Metadata) if cx.node.quorum.is_cut_off() => Err(Close),
-        (true, _) if forward::is_forwarded(api) => {
-            Ok(Reply::Pending(Box::pin(forward::serve(cx.clone(), responder, body.frame().clone()))))
-        }
+        (true, _) if forward::is_forwarded(api) => Ok(Reply::Pending(Box::pin(forward::serve(
+            cx.clone(),
+            responder,
+            body.frame().clone(),
+        )))),
         (true, _) => call_handler(cx, responder, body, out, coalescer),
         (false, Api::ApiVersions) => {
             let response = k18_api_versions::unknown_version(served);
@@ -218,7 +235,8 @@ fn serve(
 }
 
 fn is_supported(api: Api, version: i16) -> bool {
-    api.checked_version(version).is_ok() && versions_of(api).is_some_and(|it| (it.min_version..=it.max_version).contains(&version))
+    api.checked_version(version).is_ok()
+        && versions_of(api).is_some_and(|it| (it.min_version..=it.max_version).contains(&version))
 }
 
 fn versions_of(api: Api) -> Option<&'static ResponseApiKey> {
@@ -226,17 +244,26 @@ fn versions_of(api: Api) -> Option<&'static ResponseApiKey> {
 }
 
 /// Starts a controller request on this node, without forwarding it.
-fn begin_locally(cx: &Arc<Context>, frame: Bytes, out: &mut ResponseBuffer) -> Result<Reply, Close> {
+fn begin_locally(
+    cx: &Arc<Context>,
+    frame: Bytes,
+    out: &mut ResponseBuffer,
+) -> Result<Reply, Close> {
     let request_bytes = frame.len();
     let mut body = Reader::of_client(frame);
     let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
     let api = Api::try_from(header.key).map_err(|_| Close)?;
     let served = versions_of(api).ok_or(Close)?;
-    if !forward::is_forwarded(api) || !(served.min_version..=served.max_version).contains(&header.version) {
+    if !forward::is_forwarded(api)
+        || !(served.min_version..=served.max_version).contains(&header.version)
+    {
         return Err(Close);
     }
     let responder = Responder::unrecorded(api, &header, request_bytes);
-    let cx = Arc::new(Context { client_id: header.client_id.unwrap_or_default().into(), ..Context::clone(cx) });
+    let cx = Arc::new(Context {
+        client_id: header.client_id.unwrap_or_default().into(),
+        ..Context::clone(cx)
+    });
     call_handler(&cx, responder, body, out, &mut WriteCoalescer::default())
 }
 

@@ -1,4 +1,5 @@
-//! The Kafka API: turns a request frame into a response by calling the layers below. Never touches a socket.
+//! The Kafka API: turns a request frame into a response by calling the layers below. Never touches
+//! a socket.
 
 pub mod authorization;
 pub mod buffer;

@@ -29,7 +29,8 @@ use crate::controller::ClusterImage;
 use crate::log::DataFolder;
 use crate::types::{BrokerId, Clock, SystemClock, TopicPartition};
 
-/// The parts of a running node. Request handlers reach it through [`Context::node`](crate::broker::Context::node).
+/// The parts of a running node. Request handlers reach it through
+/// [`Context::node`](crate::broker::Context::node).
 pub struct Node {
     /// The configuration that the node was started with.
     pub config: ServerConfig,
@@ -78,7 +79,8 @@ pub struct Node {
     pub(crate) interceptor: Arc<Interceptor>,
 }
 
-/// Thread pools for slow request work. Each kind has its own queue, so that it cannot delay the others.
+/// Thread pools for slow request work. Each kind has its own queue, so that it cannot delay the
+/// others.
 pub struct RequestPools {
     /// Decompresses large batches and matches regular expressions.
     pub cpu: BlockingPool,
@@ -92,7 +94,10 @@ pub struct RequestPools {
 
 impl Node {
     pub(crate) fn elections(&self) -> Elections {
-        Elections { controller: self.controller_client.clone(), partitions: self.partitions.clone() }
+        Elections {
+            controller: self.controller_client.clone(),
+            partitions: self.partitions.clone(),
+        }
     }
 
     /// This node's id.

@@ -1,4 +1,5 @@
-//! Charges requests to client quotas and computes throttle times (KIP-219). Inter-broker requests are exempt.
+//! Charges requests to client quotas and computes throttle times (KIP-219). Inter-broker requests
+//! are exempt.
 
 use std::sync::Arc;
 use std::task::Poll;
@@ -45,8 +46,13 @@ impl Charge {
     /// Refunds all but the `partitions_count` partitions that were actually created or deleted.
     pub fn keep(&mut self, cx: &Context, partitions_count: usize) {
         if partitions_count < self.partitions_count {
-            let refunded_count = std::mem::replace(&mut self.partitions_count, partitions_count) - partitions_count;
-            self.throttle_ms = cx.node.quotas.state().ledger.refund(cx.node.clock.tick(), quota_client(cx), refunded_count);
+            let refunded_count =
+                std::mem::replace(&mut self.partitions_count, partitions_count) - partitions_count;
+            self.throttle_ms = cx.node.quotas.state().ledger.refund(
+                cx.node.clock.tick(),
+                quota_client(cx),
+                refunded_count,
+            );
         }
     }
 
@@ -68,13 +74,22 @@ impl Quotas {
         }
         let (now, mut state) = (clock.tick(), self.state());
         let spent = match usage.api {
-            Api::Produce => state.ledger.spend(now, QuotaKey::ProducerByteRate, quota_client(cx), usage.request_bytes as f64),
-            Api::Fetch | Api::ShareFetch => {
-                state.ledger.spend(now, QuotaKey::ConsumerByteRate, quota_client(cx), usage.records_bytes as f64)
-            }
+            Api::Produce => state.ledger.spend(
+                now,
+                QuotaKey::ProducerByteRate,
+                quota_client(cx),
+                usage.request_bytes as f64,
+            ),
+            Api::Fetch | Api::ShareFetch => state.ledger.spend(
+                now,
+                QuotaKey::ConsumerByteRate,
+                quota_client(cx),
+                usage.records_bytes as f64,
+            ),
             _ => 0,
         };
-        let throttle_ms = spent.max(state.ledger.spend(now, QuotaKey::RequestPercentage, quota_client(cx), 0.0));
+        let throttle_ms =
+            spent.max(state.ledger.spend(now, QuotaKey::RequestPercentage, quota_client(cx), 0.0));
         u32::try_from(throttle_ms).unwrap_or(u32::MAX).min(i32::MAX.unsigned_abs())
     }
 
@@ -82,29 +97,42 @@ impl Quotas {
     pub fn fetch_bytes_max(&self, cx: &Context) -> Option<usize> {
         let limited = self.in_force() && !cx.inside;
         // The cast saturates.
-        limited.then(|| self.state().ledger.read_bytes_max(quota_client(cx)))?.map(|bytes| bytes as usize)
+        limited
+            .then(|| self.state().ledger.read_bytes_max(quota_client(cx)))?
+            .map(|bytes| bytes as usize)
     }
 
     /// Returns whether a client is over its fetch quota, counting all its connections.
     pub fn has_read_too_much(&self, cx: &Context, now: Tick) -> bool {
-        self.in_force() && !cx.inside && self.state().ledger.spend(now, QuotaKey::ConsumerByteRate, quota_client(cx), 0.0) > 0
+        self.in_force()
+            && !cx.inside
+            && self.state().ledger.spend(now, QuotaKey::ConsumerByteRate, quota_client(cx), 0.0) > 0
     }
 
-    /// Charges a client for the partitions that each item creates or deletes (KIP-599). Unless `strict` is set, no item is rejected,
-    /// because older clients do not know the error.
-    pub fn mutate<T>(&self, cx: &Context, items: Vec<T>, strict: bool, partitions: impl Fn(&T) -> usize) -> Mutations<T> {
-        let mut mutations = Mutations { allowed: Vec::new(), refused: Vec::new(), charge: Charge::default() };
+    /// Charges a client for the partitions that each item creates or deletes (KIP-599). Unless
+    /// `strict` is set, no item is rejected, because older clients do not know the error.
+    pub fn mutate<T>(
+        &self,
+        cx: &Context,
+        items: Vec<T>,
+        strict: bool,
+        partitions: impl Fn(&T) -> usize,
+    ) -> Mutations<T> {
+        let mut mutations =
+            Mutations { allowed: Vec::new(), refused: Vec::new(), charge: Charge::default() };
         if !self.in_force() || cx.inside {
             return Mutations { allowed: items, ..mutations };
         }
         let (now, mut state) = (cx.node.clock.tick(), self.state());
         for item in items {
-            // A request never creates more than this, and the charge is not refunded if the controller does not respond.
+            // A request never creates more than this, and the charge is not refunded if the
+            // controller does not respond.
             let count = partitions(&item).min(PARTITIONS_PER_REQUEST_MAX);
-            let (throttle_ms, paid_count, list) = match state.ledger.mutate(now, quota_client(cx), count, strict) {
-                Ok(throttle_ms) => (throttle_ms, count, &mut mutations.allowed),
-                Err(throttle_ms) => (throttle_ms, 0, &mut mutations.refused),
-            };
+            let (throttle_ms, paid_count, list) =
+                match state.ledger.mutate(now, quota_client(cx), count, strict) {
+                    Ok(throttle_ms) => (throttle_ms, count, &mut mutations.allowed),
+                    Err(throttle_ms) => (throttle_ms, 0, &mut mutations.refused),
+                };
             list.push(item);
             mutations.charge.partitions_count += paid_count;
             mutations.charge.throttle_ms = mutations.charge.throttle_ms.max(throttle_ms);
@@ -112,16 +140,25 @@ impl Quotas {
         mutations
     }
 
-    /// Charges the thread time that a request used. It affects the throttle time of the next response.
+    /// Charges the thread time that a request used. It affects the throttle time of the next
+    /// response.
     pub fn note_time(&self, cx: &Context, elapsed: Duration) {
         if !cx.inside {
             let now = cx.node.clock.tick();
-            self.state().ledger.spend(now, QuotaKey::RequestPercentage, quota_client(cx), elapsed.as_secs_f64() * 100.0);
+            self.state().ledger.spend(
+                now,
+                QuotaKey::RequestPercentage,
+                quota_client(cx),
+                elapsed.as_secs_f64() * 100.0,
+            );
         }
     }
 
     /// Wraps a future so that the time of each poll is charged to the client.
-    pub fn timed<T: 'static>(cx: Arc<Context>, mut work: BoxFuture<'static, T>) -> BoxFuture<'static, T> {
+    pub fn timed<T: 'static>(
+        cx: Arc<Context>,
+        mut work: BoxFuture<'static, T>,
+    ) -> BoxFuture<'static, T> {
         Box::pin(std::future::poll_fn(move |task| {
             let began = Instant::now();
             let polled: Poll<_> = work.as_mut().poll(task);

@@ -41,17 +41,20 @@ pub enum Reply {
     Done,
     /// The handler is still running. The connection starts no other request until it completes.
     Pending(PendingResponse),
-    /// The records are appended, and only the acknowledgement is outstanding. Later Produce requests may start.
+    /// The records are appended, and only the acknowledgement is outstanding. Later Produce
+    /// requests may start.
     Pipelined(PendingResponse),
-    /// A Produce request needs another thread or a coordinator before it can append. The connection starts no other request, and resumes
-    /// this one even if the client has disconnected. Request faults use this too.
+    /// A Produce request needs another thread or a coordinator before it can append. The connection
+    /// starts no other request, and resumes this one even if the client has disconnected. Request
+    /// faults use this too.
     Suspended(BoxFuture<'static, Resume>),
 }
 
 /// A response that is not ready yet.
 pub type PendingResponse = BoxFuture<'static, Result<ResponseBuffer, Close>>;
 /// The rest of a suspended Produce request, to be run on the connection's task.
-pub type Resume = Box<dyn FnOnce(&mut ResponseBuffer, &mut WriteCoalescer) -> Result<Reply, Close> + Send>;
+pub type Resume =
+    Box<dyn FnOnce(&mut ResponseBuffer, &mut WriteCoalescer) -> Result<Reply, Close> + Send>;
 
 /// A response and the records that it carries, if any.
 #[derive(Debug)]
@@ -72,7 +75,8 @@ impl<R> From<R> for WithRecords<R> {
 /// The `tracing` target of the request log.
 const REQUEST_LOG: &str = "klog::request";
 
-/// Completes one request: charges quotas, encodes the response, and records the request in the metrics and the request log.
+/// Completes one request: charges quotas, encodes the response, and records the request in the
+/// metrics and the request log.
 #[derive(Clone, Copy)]
 pub struct Responder {
     pub api: Api,
@@ -98,19 +102,35 @@ impl Responder {
     /// Creates the responder for a forwarded request, which the node that received it records.
     pub fn unrecorded(api: Api, header: &RequestHeader, request_bytes: usize) -> Responder {
         let RequestHeader { version, correlation_id, .. } = *header;
-        Responder { api, version, correlation_id, throttle_ms: 0, is_traced: false, request_bytes, received_at: None }
+        Responder {
+            api,
+            version,
+            correlation_id,
+            throttle_ms: 0,
+            is_traced: false,
+            request_bytes,
+            received_at: None,
+        }
     }
 
     /// Decodes the request body. Trailing bytes are ignored, as in Kafka.
     pub fn decode<R: Wire>(self, cx: &Context, mut body: Reader) -> Result<R, Close> {
-        R::get(self.api.version(self.version), &mut body)
-            .map_err(|_| self.reject(cx, ErrorCode::InvalidRequest, CloseReason::Malformed(self.api)))
+        R::get(self.api.version(self.version), &mut body).map_err(|_| {
+            self.reject(cx, ErrorCode::InvalidRequest, CloseReason::Malformed(self.api))
+        })
     }
 
-    /// Appends the response to `out`. A client over its quota gets a throttle time and is muted for that long (KIP-219).
-    pub fn send<R: Wire>(self, cx: &Context, reply: WithRecords<R>, out: &mut ResponseBuffer) -> Reply {
+    /// Appends the response to `out`. A client over its quota gets a throttle time and is muted for
+    /// that long (KIP-219).
+    pub fn send<R: Wire>(
+        self,
+        cx: &Context,
+        reply: WithRecords<R>,
+        out: &mut ResponseBuffer,
+    ) -> Reply {
         let WithRecords { mut response, slices, copied_len } = reply;
-        let quota_ms = self.charge(cx, || copied_len + slices.iter().map(|slice| slice.bytes_len).sum::<usize>());
+        let quota_ms = self
+            .charge(cx, || copied_len + slices.iter().map(|slice| slice.bytes_len).sum::<usize>());
         if let Some(field) = response.throttle_time_ms() {
             // The handler may have set a throttle time already.
             let ms = quota_ms.max(self.throttle_ms).max(u32::try_from(*field).unwrap_or(0));
@@ -124,7 +144,13 @@ impl Responder {
     }
 
     /// Appends a response that does not count towards any quota.
-    pub fn send_unthrottled(self, cx: &Context, response: &impl Wire, slices: &[FileSlice], out: &mut ResponseBuffer) -> Reply {
+    pub fn send_unthrottled(
+        self,
+        cx: &Context,
+        response: &impl Wire,
+        slices: &[FileSlice],
+        out: &mut ResponseBuffer,
+    ) -> Reply {
         out.put(self.api, self.version, self.correlation_id, response, slices);
         if self.is_traced {
             out.error_code = response.first_error_code();
@@ -174,7 +200,8 @@ impl Responder {
         if let Some(peer) = cx.peer {
             tracing::trace!(target: REQUEST_LOG, node, peer = peer.get(), %api, version, %error, latency_us, "inter-broker request");
         } else {
-            // Text from the client is recorded as string fields, which subscribers quote and escape.
+            // Text from the client is recorded as string fields, which subscribers quote and
+            // escape.
             let client_id = format!("{:.255}", cx.client_id);
             let user = format!("{:.255}", cx.user);
             let host = cx.client_host.trim_start_matches('/');
@@ -187,7 +214,11 @@ impl Responder {
         if !cx.has_quotas() {
             return 0;
         }
-        let usage = RequestUsage { api: self.api, request_bytes: self.request_bytes, records_bytes: records_bytes() };
+        let usage = RequestUsage {
+            api: self.api,
+            request_bytes: self.request_bytes,
+            records_bytes: records_bytes(),
+        };
         cx.node.quotas.settle(cx, &cx.node.clock, &usage)
     }
 }

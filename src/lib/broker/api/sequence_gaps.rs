@@ -1,9 +1,11 @@
-//! Keeps an idempotent producer's pipelined batches from overtaking one that was rejected with a retriable error.
+//! Keeps an idempotent producer's pipelined batches from overtaking one that was rejected with a
+//! retriable error.
 //!
-//! The cause of the error can disappear between two batches: this node becomes the leader, learns of the topic, finds a coordinator, or has
-//! enough in-sync replicas again. If the producer is new to the log, the later batch would then be stored first. Otherwise it would be out
-//! of sequence, and librdkafka would bump its epoch and resend batches that other partitions may already have stored. The later batch is
-//! therefore rejected with a retriable error too.
+//! The cause of the error can disappear between two batches: this node becomes the leader, learns
+//! of the topic, finds a coordinator, or has enough in-sync replicas again. If the producer is new
+//! to the log, the later batch would then be stored first. Otherwise it would be out of sequence,
+//! and librdkafka would bump its epoch and resend batches that other partitions may already have
+//! stored. The later batch is therefore rejected with a retriable error too.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -12,7 +14,8 @@ use crate::types::Sequence;
 use crate::types::limits::{GAPS_MAX, PRODUCER_BATCHES_KEPT};
 use crate::wire::records::{BatchHeader, BatchView};
 
-/// The rejected batches of one connection. The key is a hash of the producer id and the partition, whose name may be long.
+/// The rejected batches of one connection. The key is a hash of the producer id and the partition,
+/// whose name may be long.
 #[derive(Default)]
 pub struct SequenceGaps(BTreeMap<u64, Gap>);
 
@@ -20,14 +23,15 @@ pub struct SequenceGaps(BTreeMap<u64, Gap>);
 struct Gap {
     epoch: i16,
     sequence: Sequence,
-    /// How many more batches may be in flight behind it. Those after that reach the log, so a producer that never retries gets a real
-    /// error.
+    /// How many more batches may be in flight behind it. Those after that reach the log, so a
+    /// producer that never retries gets a real error.
     behind_count: usize,
 }
 
 impl Gap {
     fn is_before(&self, batch: &BatchHeader) -> bool {
-        self.epoch == batch.producer_epoch && self.sequence.is_before(Sequence::wrapped(batch.base_sequence))
+        self.epoch == batch.producer_epoch
+            && self.sequence.is_before(Sequence::wrapped(batch.base_sequence))
     }
 }
 
@@ -50,18 +54,31 @@ impl SequenceGaps {
         }
         self.0.insert(
             key,
-            Gap { epoch: batch.producer_epoch, sequence: Sequence::wrapped(batch.base_sequence), behind_count: PRODUCER_BATCHES_KEPT - 1 },
+            Gap {
+                epoch: batch.producer_epoch,
+                sequence: Sequence::wrapped(batch.base_sequence),
+                behind_count: PRODUCER_BATCHES_KEPT - 1,
+            },
         );
     }
 
-    /// Returns whether a batch must be rejected because an earlier one is outstanding. `is_missed` asks the log, which may have received
-    /// the earlier batch from another leader.
-    pub fn holds_back(&mut self, partition: impl Hash, batch: &BatchHeader, is_missed: impl FnOnce() -> bool) -> bool {
+    /// Returns whether a batch must be rejected because an earlier one is outstanding. `is_missed`
+    /// asks the log, which may have received the earlier batch from another leader.
+    pub fn holds_back(
+        &mut self,
+        partition: impl Hash,
+        batch: &BatchHeader,
+        is_missed: impl FnOnce() -> bool,
+    ) -> bool {
         if self.0.is_empty() {
             return false;
         }
         let key = key_of(partition, batch);
-        let Some(gap) = self.0.remove(&key).filter(|gap| gap.behind_count > 0 && gap.is_before(batch) && is_missed()) else {
+        let Some(gap) = self
+            .0
+            .remove(&key)
+            .filter(|gap| gap.behind_count > 0 && gap.is_before(batch) && is_missed())
+        else {
             return false;
         };
         self.0.insert(key, Gap { behind_count: gap.behind_count - 1, ..gap });

@@ -4,7 +4,8 @@ use crate::config::{Settings, items_of};
 
 /// The key that selects the [`TlsMode`].
 pub const TLS_MODE: &str = "inter.broker.tls.mode";
-/// The keys that name listeners whose `ssl.*` overrides apply between nodes. The last takes precedence.
+/// The keys that name listeners whose `ssl.*` overrides apply between nodes. The last takes
+/// precedence.
 pub const LISTENER_KEYS: [&str; 2] = ["inter.broker.listener.name", "controller.listener.names"];
 
 /// Adjacent modes interoperate, so a running cluster can move by one step per rolling restart.

@@ -17,12 +17,13 @@ use listeners::ListenerConfig;
 
 /// The startup configuration of a [`Server`](crate::broker::Server).
 ///
-/// The default is a single node that listens on `127.0.0.1:9092`, without TLS or authentication, and keeps its data in `./klog-data`.
-/// Override the fields that you need, and pass the result to [`Server::start`](crate::broker::Server::start), which validates it.
+/// The default is a single node that listens on `127.0.0.1:9092`, without TLS or authentication,
+/// and keeps its data in `./klog-data`. Override the fields that you need, and pass the result to
+/// [`Server::start`](crate::broker::Server::start), which validates it.
 ///
-/// The fields describe the node's identity and addresses. Everything else, such as retention, TLS and SASL, is a Kafka broker config in
-/// [`settings`](Self::settings). To run several nodes as a cluster, give each a distinct [`node_id`](Self::node_id) and a
-/// [`ClusterConfig`].
+/// The fields describe the node's identity and addresses. Everything else, such as retention, TLS
+/// and SASL, is a Kafka broker config in [`settings`](Self::settings). To run several nodes as a
+/// cluster, give each a distinct [`node_id`](Self::node_id) and a [`ClusterConfig`].
 ///
 /// # Examples
 ///
@@ -43,24 +44,29 @@ use listeners::ListenerConfig;
 /// ```
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
-    /// The node id, unique within the cluster. The default is 1. It is stored in the data directory and cannot change afterwards.
+    /// The node id, unique within the cluster. The default is 1. It is stored in the data directory
+    /// and cannot change afterwards.
     pub node_id: BrokerId,
-    /// The `host:port` of the first client listener. Port 0 picks a free port. `fd:N` takes ownership of the listening socket inherited
-    /// as file descriptor N. Every listener on 127.0.0.1 or 0.0.0.0 also serves `[::1]`, unless another listener names that address.
+    /// The `host:port` of the first client listener. Port 0 picks a free port. `fd:N` takes
+    /// ownership of the listening socket inherited as file descriptor N. Every listener on
+    /// 127.0.0.1 or 0.0.0.0 also serves `[::1]`, unless another listener names that address.
     pub listen: String,
-    /// The address advertised to clients. By default, a single node advertises the address that each client connected to, and a node in
-    /// a cluster advertises its listen address.
+    /// The address advertised to clients. By default, a single node advertises the address that
+    /// each client connected to, and a node in a cluster advertises its listen address.
     pub advertise: Option<Advertised>,
-    /// The name of the first listener; see [`ListenerConfig::name`]. By default the listener is named after its protocol: it uses TLS if
-    /// `ssl.keystore.location` is set, and SASL if `sasl.enabled.mechanisms` is set.
+    /// The name of the first listener; see [`ListenerConfig::name`]. By default the listener is
+    /// named after its protocol: it uses TLS if `ssl.keystore.location` is set, and SASL if
+    /// `sasl.enabled.mechanisms` is set.
     pub listener_name: Option<String>,
     /// Additional client listeners.
     pub more_listeners: Vec<ListenerConfig>,
     /// The data directory. It is created if it does not exist, and is locked while the node runs.
     pub data: PathBuf,
-    /// The `host:port` or `fd:N` that serves `/metrics`, `/healthz` and `/readyz`. If `None`, no request metrics are collected.
+    /// The `host:port` or `fd:N` that serves `/metrics`, `/healthz` and `/readyz`. If `None`, no
+    /// request metrics are collected.
     pub http: Option<String>,
-    /// Static broker configs by their Kafka names, as in `server.properties`. An unknown key or an invalid value fails the start.
+    /// Static broker configs by their Kafka names, as in `server.properties`. An unknown key or an
+    /// invalid value fails the start.
     pub settings: Settings,
     /// How to reach the other nodes. `None` runs a single node.
     pub cluster: Option<ClusterConfig>,
@@ -86,26 +92,33 @@ impl Default for ServerConfig {
 }
 
 impl ServerConfig {
-    /// Adds configs that keep the node within the memory limit of the process; see [`BrokerConfig::fit_to_memory`].
+    /// Adds configs that keep the node within the memory limit of the process; see
+    /// [`BrokerConfig::fit_to_memory`].
     pub fn fit_to_memory(&mut self) {
         if let Some(memory_bytes) = memory_limit() {
             BrokerConfig::fit_to_memory(&mut self.settings, memory_bytes);
         }
     }
 
-    /// Returns the first of Kafka's configs that selects `SSL` or `SASL_SSL` between nodes. `klog serve` then defaults
-    /// `inter.broker.tls.mode` to `require`. An embedded server follows only that key.
+    /// Returns the first of Kafka's configs that selects `SSL` or `SASL_SSL` between nodes.
+    /// `klog serve` then defaults `inter.broker.tls.mode` to `require`. An embedded server follows
+    /// only that key.
     pub fn key_requesting_inter_broker_tls(&self) -> Option<&'static str> {
-        let has_tls = |name| listeners::protocol_of(&self.settings, name).to_ascii_uppercase().ends_with("SSL");
+        let has_tls = |name| {
+            listeners::protocol_of(&self.settings, name).to_ascii_uppercase().ends_with("SSL")
+        };
         ["security.inter.broker.protocol"]
             .into_iter()
             .chain(inter_broker::LISTENER_KEYS)
             .find(|key| items_of(&self.settings, key).any(has_tls))
     }
 
-    /// Returns whether the configuration names other voters, from which this node could fetch the metadata.
+    /// Returns whether the configuration names other voters, from which this node could fetch the
+    /// metadata.
     pub(crate) fn has_other_voters(&self) -> bool {
-        self.cluster.as_ref().is_some_and(|cluster| cluster.voters.keys().any(|id| *id != self.node_id))
+        self.cluster
+            .as_ref()
+            .is_some_and(|cluster| cluster.voters.keys().any(|id| *id != self.node_id))
     }
 }
 
@@ -123,7 +136,8 @@ pub struct Advertised {
 pub struct ClusterConfig {
     /// The `host:port` or `fd:N` of the inter-broker listener.
     pub internal_listen: String,
-    /// The initial voters of the metadata quorum, by node id, with the `host:port` of their inter-broker listeners.
+    /// The initial voters of the metadata quorum, by node id, with the `host:port` of their
+    /// inter-broker listeners.
     pub voters: BTreeMap<BrokerId, String>,
     /// The shared secret that nodes use to authenticate each other.
     pub secret: Secret,

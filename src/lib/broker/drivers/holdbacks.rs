@@ -1,4 +1,5 @@
-//! Decides when to warn about replicas that hold back the removal of tombstones and transaction markers.
+//! Decides when to warn about replicas that hold back the removal of tombstones and transaction
+//! markers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,8 @@ use crate::broker::telemetry::notices::Notice;
 use crate::partition::Holdback;
 use crate::types::{BrokerId, Offset, Tick, TopicPartition};
 
-/// How long an in-sync replica may go without compacting any further. It normally catches up in its next round of compaction.
+/// How long an in-sync replica may go without compacting any further. It normally catches up in its
+/// next round of compaction.
 const STALL_MS_MAX: u64 = 10 * 60_000;
 
 /// The holdbacks in the partitions that this node leads, as of the last round of compaction.
@@ -19,12 +21,17 @@ pub(super) struct HoldbackWarnings {
 
 impl HoldbackWarnings {
     /// Returns one warning for each node that has started to hold back removal for good.
-    pub(super) fn update(&mut self, now: Tick, holdbacks: Vec<(TopicPartition, Holdback)>) -> Vec<Notice> {
+    pub(super) fn update(
+        &mut self,
+        now: Tick,
+        holdbacks: Vec<(TopicPartition, Holdback)>,
+    ) -> Vec<Notice> {
         let before = std::mem::take(&mut self.progress);
         let mut stuck: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         for (tp, holdback) in holdbacks {
             let key = (holdback.replica, tp.clone());
-            let unchanged = before.get(&key).filter(|(cleaned_to, _)| *cleaned_to == holdback.cleaned_to);
+            let unchanged =
+                before.get(&key).filter(|(cleaned_to, _)| *cleaned_to == holdback.cleaned_to);
             let since = unchanged.map_or(now, |(_, since)| *since);
             self.progress.insert(key, (holdback.cleaned_to, since));
             if !holdback.is_in_sync || now.ms_since(since) >= STALL_MS_MAX {
@@ -35,7 +42,11 @@ impl HoldbackWarnings {
         let mut warnings = Vec::new();
         for (replica, partitions) in stuck {
             if self.warned.insert(replica) {
-                warnings.push(Notice::RemovalBlocked { replica, count: partitions.len(), example: partitions[0].clone() });
+                warnings.push(Notice::RemovalBlocked {
+                    replica,
+                    count: partitions.len(),
+                    example: partitions[0].clone(),
+                });
             }
         }
         warnings
@@ -48,11 +59,23 @@ mod tests {
     use crate::types::{PartitionIndex, TopicName};
 
     /// Returns the number of warnings if node 3 holds back two partitions.
-    fn warnings_at(warnings: &mut HoldbackWarnings, now_ms: u64, cleaned_to: i64, is_in_sync: bool) -> usize {
+    fn warnings_at(
+        warnings: &mut HoldbackWarnings,
+        now_ms: u64,
+        cleaned_to: i64,
+        is_in_sync: bool,
+    ) -> usize {
         let replica = BrokerId::new(3).expect("positive");
-        let holdback = Holdback { replica, cleaned_to: Offset::new(cleaned_to).expect("positive"), is_in_sync };
+        let holdback = Holdback {
+            replica,
+            cleaned_to: Offset::new(cleaned_to).expect("positive"),
+            is_in_sync,
+        };
         let topic = TopicName::new("t").expect("a name");
-        let tp = |index| TopicPartition { topic: topic.clone(), partition: PartitionIndex::new(index).expect("an index") };
+        let tp = |index| TopicPartition {
+            topic: topic.clone(),
+            partition: PartitionIndex::new(index).expect("an index"),
+        };
         warnings.update(Tick::from_ms(now_ms), vec![(tp(0), holdback), (tp(1), holdback)]).len()
     }
 

@@ -1,5 +1,5 @@
-//! Background log maintenance: rolling, retention, flushes, compaction and checkpoints. This module decides when a job runs; each log
-//! decides what is due.
+//! Background log maintenance: rolling, retention, flushes, compaction and checkpoints. This module
+//! decides when a job runs; each log decides what is due.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,12 @@ use crate::types::{Clock as _, SystemClock};
 use super::holdbacks::HoldbackWarnings;
 use super::quorum::ControllerClient;
 
-/// How often active logs are checked. This is the resolution of time-based configs such as `flush.ms`.
+/// How often active logs are checked. This is the resolution of time-based configs such as
+/// `flush.ms`.
 const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The minimum interval between flushes of closed segments. Each round visits every active partition, and small segments roll constantly.
+/// The minimum interval between flushes of closed segments. Each round visits every active
+/// partition, and small segments roll constantly.
 const FLUSH_CLOSED_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The backoff after a failed deletion.
@@ -28,7 +30,8 @@ const DELETE_BACKOFF: Duration = Duration::from_secs(3);
 /// How often free heap memory is returned to the operating system.
 const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Schedules log maintenance. Each method is a separate task that runs until dropped, so a slow job does not delay the others.
+/// Schedules log maintenance. Each method is a separate task that runs until dropped, so a slow job
+/// does not delay the others.
 pub struct Maintenance {
     pub clock: SystemClock,
     pub metadata: Metadata,
@@ -41,15 +44,21 @@ pub struct Maintenance {
 impl Maintenance {
     /// Rolls segments, applies retention and starts the flushes that `flush.ms` requires.
     pub async fn housekeeping(self: Arc<Self>) {
-        let mut retention_at =
-            self.clock.tick().plus_ms(self.metadata.config().retention_check_ms.min(self.metadata.config().first_retention_ms));
-        // A separate queue, so that a request's flush does not wait behind thousands of periodic ones.
+        let mut retention_at = self.clock.tick().plus_ms(
+            self.metadata
+                .config()
+                .retention_check_ms
+                .min(self.metadata.config().first_retention_ms),
+        );
+        // A separate queue, so that a request's flush does not wait behind thousands of periodic
+        // ones.
         let flushes = Flushes::new(self.supervisor.clone());
         loop {
             tokio::time::sleep(HOUSEKEEPING_INTERVAL).await;
-            for (budget, what, limit) in
-                [(&DESCRIPTORS, "file descriptors", "ulimit -Hn"), (&MAPPINGS, "memory mappings", "vm.max_map_count")]
-            {
+            for (budget, what, limit) in [
+                (&DESCRIPTORS, "file descriptors", "ulimit -Hn"),
+                (&MAPPINGS, "memory mappings", "vm.max_map_count"),
+            ] {
                 if budget.were_short() {
                     self.partitions.notices().log_once(&Notice::ResourceLimit { what, limit });
                 }
@@ -62,10 +71,15 @@ impl Maintenance {
             let this = self.clone();
             let due = self
                 .supervisor
-                .spawn_blocking("log retention", move || this.partitions.housekeeping(&this.clock, retention))
+                .spawn_blocking("log retention", move || {
+                    this.partitions.housekeeping(&this.clock, retention)
+                })
                 .await
                 .unwrap_or_default();
-            let started: Vec<_> = due.iter().map(|(partition, end)| flushes.begin(partition, *end, self.clock.wall())).collect();
+            let started: Vec<_> = due
+                .iter()
+                .map(|(partition, end)| flushes.begin(partition, *end, self.clock.wall()))
+                .collect();
             for flush in started {
                 // The result can be ignored: after a failed flush, the log itself rejects appends.
                 flush.succeeds().await;
@@ -80,7 +94,11 @@ impl Maintenance {
             let this = self.clone();
             let interval = tokio::time::sleep(FLUSH_CLOSED_INTERVAL);
             // The result can be ignored: after a failed flush, the log itself rejects appends.
-            self.supervisor.spawn_blocking("a segment flush", move || this.partitions.flush_closed(&this.clock)).await;
+            self.supervisor
+                .spawn_blocking("a segment flush", move || {
+                    this.partitions.flush_closed(&this.clock)
+                })
+                .await;
             interval.await;
         }
     }
@@ -93,7 +111,11 @@ impl Maintenance {
         while self.metadata.config().cleaner {
             let (began, backs_off) = (self.clock.tick(), !std::mem::take(&mut has_more));
             // Sleep in steps, because `log.cleaner.backoff.ms` may be lowered during the wait.
-            while backs_off && let left_ms @ 1.. = began.plus_ms(self.metadata.config().cleaner_rest_ms).ms_since(self.clock.tick()) {
+            while backs_off
+                && let left_ms @ 1.. = began
+                    .plus_ms(self.metadata.config().cleaner_rest_ms)
+                    .ms_since(self.clock.tick())
+            {
                 tokio::time::sleep(Duration::from_millis(left_ms).min(HOUSEKEEPING_INTERVAL)).await;
             }
             if !self.controller.is_up_to_date() {
@@ -103,16 +125,21 @@ impl Maintenance {
             let round = self
                 .supervisor
                 .spawn_blocking("log compaction", move || {
-                    this.partitions.compact(&this.clock, this.metadata.config().cleaner_keys_bytes_max)
+                    this.partitions
+                        .compact(&this.clock, this.metadata.config().cleaner_keys_bytes_max)
                 })
                 .await;
             has_more = matches!(round, Some((true, _)));
             let failure = round.and_then(|(_, done)| done.err()).map(|error| error.to_string());
-            // Report only the second failure in a row. A single one may be caused by a concurrent topic deletion.
+            // Report only the second failure in a row. A single one may be caused by a concurrent
+            // topic deletion.
             let had_failed = std::mem::replace(&mut has_failed, failure.is_some());
             self.disk.set_compaction_status(failure.filter(|_| had_failed));
-            let holdbacks = self.partitions.spawn_blocking("log compaction", Partitions::holdbacks).await;
-            for warning in holdback_warnings.update(self.clock.tick(), holdbacks.unwrap_or_default()) {
+            let holdbacks =
+                self.partitions.spawn_blocking("log compaction", Partitions::holdbacks).await;
+            for warning in
+                holdback_warnings.update(self.clock.tick(), holdbacks.unwrap_or_default())
+            {
                 self.partitions.notices().log(&warning);
             }
         }
@@ -122,14 +149,26 @@ impl Maintenance {
     pub async fn removal(self: Arc<Self>) {
         loop {
             let removals = self.partitions.removals().await;
-            // Drop the checkpoint entries first. If the partition is assigned here again, a start that finds a high watermark but no
-            // directory would report data loss.
+            // Drop the checkpoint entries first. If the partition is assigned here again, a start
+            // that finds a high watermark but no directory would report data loss.
             self.partitions.checkpoint_offsets().await;
             // The job holds no reference to the node, so shutdown does not wait for it.
-            let failures = move || removals.into_iter().filter_map(|removal| Some((removal.run().err()?, removal))).collect::<Vec<_>>();
-            let (errors, left): (Vec<_>, Vec<_>) =
-                self.supervisor.spawn_blocking("log deletion", failures).await.unwrap_or_default().into_iter().unzip();
-            errors.iter().for_each(|error| self.partitions.faults().file_failed(FileOperation::Delete, error));
+            let failures = move || {
+                removals
+                    .into_iter()
+                    .filter_map(|removal| Some((removal.run().err()?, removal)))
+                    .collect::<Vec<_>>()
+            };
+            let (errors, left): (Vec<_>, Vec<_>) = self
+                .supervisor
+                .spawn_blocking("log deletion", failures)
+                .await
+                .unwrap_or_default()
+                .into_iter()
+                .unzip();
+            errors.iter().for_each(|error| {
+                self.partitions.faults().file_failed(FileOperation::Delete, error)
+            });
             if !left.is_empty() {
                 // Retry, because these files may be what fills the disk.
                 tokio::time::sleep(DELETE_BACKOFF).await;
@@ -141,7 +180,8 @@ impl Maintenance {
     /// Writes all checkpoint files, which shortens the next recovery.
     pub async fn checkpoints(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(Duration::from_millis(self.metadata.config().flush_checkpoint_ms)).await;
+            tokio::time::sleep(Duration::from_millis(self.metadata.config().flush_checkpoint_ms))
+                .await;
             self.partitions.spawn_blocking("a checkpoint", Partitions::checkpoint).await;
         }
     }
@@ -149,7 +189,8 @@ impl Maintenance {
     /// Checkpoints high watermarks and log start offsets, which change more often.
     pub async fn offset_checkpoints(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(Duration::from_millis(self.metadata.config().mark_checkpoint_ms)).await;
+            tokio::time::sleep(Duration::from_millis(self.metadata.config().mark_checkpoint_ms))
+                .await;
             self.partitions.checkpoint_offsets().await;
         }
     }

@@ -1,4 +1,5 @@
-//! The tasks and threads that run the state machines on real disks, sockets and clocks. Each driver is a struct of the handles it uses.
+//! The tasks and threads that run the state machines on real disks, sockets and clocks. Each driver
+//! is a struct of the handles it uses.
 
 pub mod coordinators;
 pub mod groups;

@@ -1,4 +1,5 @@
-//! The accept loop of the client listeners, the table of open connections, and the connection limits.
+//! The accept loop of the client listeners, the table of open connections, and the connection
+//! limits.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::poll_fn;
@@ -24,7 +25,8 @@ use crate::types::host_identity;
 
 /// The pause after `accept` fails, and the longest wait before a limit is checked again.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
-/// The fraction of the process's file descriptors that clients may use. The rest is reserved, so that a log can always open a new segment.
+/// The fraction of the process's file descriptors that clients may use. The rest is reserved, so
+/// that a log can always open a new segment.
 const DESCRIPTORS_FOR_CLIENTS: (u64, u64) = (3, 4);
 /// TCP keepalive: the idle time in seconds, the number of probes, and the seconds between them.
 const KEEPALIVE: (u32, u32, u32) = (60, 6, 10);
@@ -61,7 +63,8 @@ impl Connections {
         self.open().sockets.len()
     }
 
-    /// Shuts down the read side of every socket. Each connection responds to the requests that it has read, and then ends.
+    /// Shuts down the read side of every socket. Each connection responds to the requests that it
+    /// has read, and then ends.
     pub fn stop_reading(&self) {
         for (_, stream) in self.open().sockets.values() {
             // This fails only if the peer has already disconnected.
@@ -69,8 +72,14 @@ impl Connections {
         }
     }
 
-    /// Registers a connection. Returns `None` if its IP address has reached `max.connections.per.ip`.
-    fn register(self: &Arc<Self>, stream: &Arc<TcpStream>, from: IpAddr, config: &BrokerConfig) -> Option<Entry> {
+    /// Registers a connection. Returns `None` if its IP address has reached
+    /// `max.connections.per.ip`.
+    fn register(
+        self: &Arc<Self>,
+        stream: &Arc<TcpStream>,
+        from: IpAddr,
+        config: &BrokerConfig,
+    ) -> Option<Entry> {
         let mut open = self.open();
         let host = host_identity(from);
         let count = open.by_address.get(&host).copied().unwrap_or(0);
@@ -98,22 +107,29 @@ impl Drop for Entry {
     }
 }
 
-/// Accepts client connections until dropped. `acceptors` has one entry per listener of the node, in the same order.
+/// Accepts client connections until dropped. `acceptors` has one entry per listener of the node, in
+/// the same order.
 ///
-/// The limits apply to all listeners together. At the connection limit, new clients wait in the kernel's backlog, as in Kafka. While the
-/// node is isolated, connections are refused, which makes clients try other brokers.
+/// The limits apply to all listeners together. At the connection limit, new clients wait in the
+/// kernel's backlog, as in Kafka. While the node is isolated, connections are refused, which makes
+/// clients try other brokers.
 pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<Connections>) {
     let mut listeners = Listeners::new();
     for (acceptor, listener) in acceptors.into_iter().zip(node.listeners.iter()) {
         for (at, socket) in acceptor.into_sockets().into_iter().enumerate() {
-            listeners.push_back((socket, SocketRole { listener: Arc::clone(listener), is_optional: at > 0 }));
+            listeners.push_back((
+                socket,
+                SocketRole { listener: Arc::clone(listener), is_optional: at > 0 },
+            ));
         }
     }
     let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
     let descriptor_limit = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
     let descriptor_limit = usize::try_from(descriptor_limit).unwrap_or(usize::MAX);
     loop {
-        while let Some(limit) = Some(node.settings().connections_max.min(descriptor_limit)).filter(|limit| connections.count() >= *limit) {
+        while let Some(limit) = Some(node.settings().connections_max.min(descriptor_limit))
+            .filter(|limit| connections.count() >= *limit)
+        {
             node.partitions.notices().log_once(&Notice::ConnectionLimit(limit));
             // Use a timeout, because the limit may be raised during the wait.
             let _ = tokio::time::timeout(ACCEPT_BACKOFF, connections.ended.notified()).await;
@@ -134,12 +150,14 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
                 node.quorum.cut_off_comes_to(false).await;
                 closed
             }
-            // The socket is no longer listening. Fault injection does that to redirect clients while it pauses the process.
+            // The socket is no longer listening. Fault injection does that to redirect clients
+            // while it pauses the process.
             Some((Err(error), _)) if error.raw_os_error() == Some(Errno::EINVAL as i32) => {
                 let Ok(closed) = deregister_last(1, &mut listeners) else { return };
                 closed
             }
-            // The process is out of descriptors, or the peer has already disconnected. The listener is intact.
+            // The process is out of descriptors, or the peer has already disconnected. The listener
+            // is intact.
             Some((Err(_), _)) => {
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
@@ -169,12 +187,17 @@ struct SocketRole {
     is_optional: bool,
 }
 
-/// Accepts the next connection on any listener. Listeners are polled round-robin, so a busy one cannot starve the others.
-async fn accept_next(listeners: &mut Listeners) -> (io::Result<(TcpStream, SocketAddr)>, Arc<Listener>) {
+/// Accepts the next connection on any listener. Listeners are polled round-robin, so a busy one
+/// cannot starve the others.
+async fn accept_next(
+    listeners: &mut Listeners,
+) -> (io::Result<(TcpStream, SocketAddr)>, Arc<Listener>) {
     poll_fn(|waker| {
-        let ready = listeners.iter().enumerate().find_map(|(at, (socket, role))| match socket.poll_accept(waker) {
-            Poll::Ready(accepted) => Some((at, (accepted, Arc::clone(&role.listener)))),
-            Poll::Pending => None,
+        let ready = listeners.iter().enumerate().find_map(|(at, (socket, role))| {
+            match socket.poll_accept(waker) {
+                Poll::Ready(accepted) => Some((at, (accepted, Arc::clone(&role.listener)))),
+                Poll::Pending => None,
+            }
         });
         let Some((at, next)) = ready else { return Poll::Pending };
         listeners.rotate_left(at + 1);
@@ -183,7 +206,8 @@ async fn accept_next(listeners: &mut Listeners) -> (io::Result<(TcpStream, Socke
     .await
 }
 
-/// Waits after an accept until `max.connection.creation.rate` allows the next. New clients queue in the kernel's backlog.
+/// Waits after an accept until `max.connection.creation.rate` allows the next. New clients queue in
+/// the kernel's backlog.
 async fn pace(node: &Node) {
     let mut accepted_count = 1;
     // Sleep in steps, because the rate may be raised during the wait.
@@ -197,22 +221,37 @@ async fn pace(node: &Node) {
     }
 }
 
-/// Removes the last `count` listeners, and takes their sockets from Tokio, which considers a stopped one permanently closed.
-fn deregister_last(count: usize, listeners: &mut Listeners) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, SocketRole)>> {
+/// Removes the last `count` listeners, and takes their sockets from Tokio, which considers a
+/// stopped one permanently closed.
+fn deregister_last(
+    count: usize,
+    listeners: &mut Listeners,
+) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, SocketRole)>> {
     let last = listeners.split_off(listeners.len() - count).into_iter();
-    last.map(|(socket, role)| socket.local_addr().and_then(|address| Ok((socket.into_std()?, address, role)))).collect()
+    last.map(|(socket, role)| {
+        socket.local_addr().and_then(|address| Ok((socket.into_std()?, address, role)))
+    })
+    .collect()
 }
 
 /// Makes a socket listen again at its address.
 async fn listen_again(node: &Node, socket: &std::net::TcpListener, address: SocketAddr) {
     while let Err(error) = os::listen_again(socket, address) {
-        node.partitions.notices().log_once(&Notice::ListenFailed { address, why: error.to_string() });
+        node.partitions
+            .notices()
+            .log_once(&Notice::ListenFailed { address, why: error.to_string() });
         tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
 }
 
 /// Applies the per-address limits to a new connection and starts its task.
-fn start_connection(node: &Arc<Node>, listener: Arc<Listener>, connections: &Arc<Connections>, stream: TcpStream, peer: SocketAddr) {
+fn start_connection(
+    node: &Arc<Node>,
+    listener: Arc<Listener>,
+    connections: &Arc<Connections>,
+    stream: TcpStream,
+    peer: SocketAddr,
+) {
     let Ok(local) = stream.local_addr() else { return };
     // Nagle's algorithm would delay responses until the client's ACK. A failure only costs speed.
     let _ = stream.set_nodelay(true);

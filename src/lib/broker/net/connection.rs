@@ -1,10 +1,13 @@
-//! The task of one client or inter-broker connection. It reads request frames and sends the responses in request order.
+//! The task of one client or inter-broker connection. It reads request frames and sends the
+//! responses in request order.
 //!
-//! As in Kafka, requests are handled one at a time. All requests in the read buffer are handled before any response is sent, so many small
-//! requests share one read and one write. A request that has to wait first flushes the earlier responses.
+//! As in Kafka, requests are handled one at a time. All requests in the read buffer are handled
+//! before any response is sent, so many small requests share one read and one write. A request that
+//! has to wait first flushes the earlier responses.
 //!
-//! Consecutive Produce requests are the exception. Their appends are written together, and the next one starts while earlier ones still
-//! wait for replication or a flush. A pipelining client's batches are therefore replicated together.
+//! Consecutive Produce requests are the exception. Their appends are written together, and the next
+//! one starts while earlier ones still wait for replication or a flush. A pipelining client's
+//! batches are therefore replicated together.
 
 mod idle_timer;
 mod inbox;
@@ -57,7 +60,13 @@ const RELEASE_AFTER: Duration = Duration::from_secs(1);
 const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves one client until either side closes the connection.
-pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStream>, peer: SocketAddr, local_addr: SocketAddr) {
+pub async fn serve(
+    node: Arc<Node>,
+    listener: Arc<Listener>,
+    stream: Arc<TcpStream>,
+    peer: SocketAddr,
+    local_addr: SocketAddr,
+) {
     let settings = node.settings();
     let limits = Limits {
         frame_bytes_max: settings.socket_request_bytes_max,
@@ -68,9 +77,13 @@ pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStre
     let mut transport = match &cx.listener.tls {
         None => Transport::new(stream, None),
         Some(tls) => {
-            let Some(transport) = handshake(tls, stream, cx.node.partitions.notices()).await else { return };
+            let Some(transport) = handshake(tls, stream, cx.node.partitions.notices()).await else {
+                return;
+            };
             if let Some(certificate) = transport.certificate() {
-                let Some(user) = tls.user_of(certificate) else { return cx.node.partitions.notices().log_closed(CloseReason::NoPrincipal) };
+                let Some(user) = tls.user_of(certificate) else {
+                    return cx.node.partitions.notices().log_closed(CloseReason::NoPrincipal);
+                };
                 cx.user = user.into();
             }
             cx.local_name = transport.asked_for().map(Into::into);
@@ -87,7 +100,13 @@ pub async fn serve(node: Arc<Node>, listener: Arc<Listener>, stream: Arc<TcpStre
 
 /// Performs the TLS handshake with a client. Returns `None` if it fails or times out.
 pub async fn handshake(tls: &Tls, socket: Arc<TcpStream>, notices: &Notices) -> Option<Transport> {
-    tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, Transport::secure(socket, tls.config(notices), notices)).await.ok()?.ok()
+    tokio::time::timeout(
+        TLS_HANDSHAKE_TIMEOUT,
+        Transport::secure(socket, tls.config(notices), notices),
+    )
+    .await
+    .ok()?
+    .ok()
 }
 
 /// An authenticated caller on the inter-broker listener.
@@ -112,7 +131,11 @@ pub async fn serve_internal(
         Caller::Operator => (None, FaultGate::open()),
     };
     let Some(first) = node.listeners.first().cloned() else { return };
-    let cx = Context { inside: true, peer: peer_id, ..Context::of_client(node, first, peer.ip(), local_addr) };
+    let cx = Context {
+        inside: true,
+        peer: peer_id,
+        ..Context::of_client(node, first, peer.ip(), local_addr)
+    };
     run(
         cx,
         Transport::new(stream, tls),
@@ -123,10 +146,18 @@ pub async fn serve_internal(
     .await;
 }
 
-async fn run(cx: Context, transport: Transport, kind: ConnectionKind, limits: Limits, session_expiry: Option<Instant>) {
+async fn run(
+    cx: Context,
+    transport: Transport,
+    kind: ConnectionKind,
+    limits: Limits,
+    session_expiry: Option<Instant>,
+) {
     let mut connection = Connection {
         session_expiry,
-        inbox: Inbox::new(matches!(kind, ConnectionKind::Client).then_some(&cx.node.request_memory)),
+        inbox: Inbox::new(
+            matches!(kind, ConnectionKind::Client).then_some(&cx.node.request_memory),
+        ),
         cx: Arc::new(cx),
         transport,
         kind,
@@ -155,7 +186,8 @@ struct Limits {
     idle_max: Option<Duration>,
 }
 
-/// The kind of connection. It decides which injected faults apply, and whether memory and traffic are accounted.
+/// The kind of connection. It decides which injected faults apply, and whether memory and traffic
+/// are accounted.
 enum ConnectionKind {
     Client,
     /// An inter-broker connection, with the fault gate of its peer.
@@ -170,7 +202,8 @@ struct Connection {
     cx: Arc<Context>,
     transport: Transport,
     kind: ConnectionKind,
-    /// When the SASL session expires. The client must re-authenticate before its next request after that.
+    /// When the SASL session expires. The client must re-authenticate before its next request after
+    /// that.
     session_expiry: Option<Instant>,
     inbox: Inbox,
     /// Whether the rest of the current frame needs a reservation.
@@ -178,8 +211,8 @@ struct Connection {
     outbox: Outbox,
     /// The responses that follow those in the outbox, in request order. The first is not ready yet.
     pending: VecDeque<Slot>,
-    /// The length of the tail of `pending` that starts with the first response not polled yet. Polling must wait until the coalesced
-    /// appends are written.
+    /// The length of the tail of `pending` that starts with the first response not polled yet.
+    /// Polling must wait until the coalesced appends are written.
     unpolled_count: usize,
     /// Combines the appends of pipelined Produce requests.
     coalescer: WriteCoalescer,
@@ -211,7 +244,11 @@ enum Disconnect {
 
 impl From<io::Error> for Disconnect {
     fn from(error: io::Error) -> Self {
-        if error.kind() == io::ErrorKind::OutOfMemory { Disconnect::OutOfMemory } else { Disconnect::Broken }
+        if error.kind() == io::ErrorKind::OutOfMemory {
+            Disconnect::OutOfMemory
+        } else {
+            Disconnect::Broken
+        }
     }
 }
 
@@ -277,33 +314,40 @@ impl Connection {
 
     /// Waits for memory and receives the rest of the current frame.
     async fn read_reserved(&mut self) -> Result<(), Disconnect> {
-        // Finish everything that can block first, so that it does not block while others wait for the reservation.
+        // Finish everything that can block first, so that it does not block while others wait for
+        // the reservation.
         self.drain_pending(0).await?;
         self.flush().await?;
         self.apply_throttle().await?;
         let node = Arc::clone(&self.cx.node);
         let length = self.frame_length()?.unwrap_or(0);
-        // The frame may be a Produce with acks=0, which must be read even if the client has closed the connection.
-        self.coalescer.expects_no_response |= self.inbox.bytes.get(4..).is_none_or(|frame| frame.starts_with(&PRODUCE));
+        // The frame may be a Produce with acks=0, which must be read even if the client has closed
+        // the connection.
+        self.coalescer.expects_no_response |=
+            self.inbox.bytes.get(4..).is_none_or(|frame| frame.starts_with(&PRODUCE));
         let reservation = self.wait_muted(node.request_memory.reserve(4 + length)).await?;
-        inbox::receive_reserved(&node, &mut self.transport, &mut self.inbox.bytes, reservation).await?;
+        inbox::receive_reserved(&node, &mut self.transport, &mut self.inbox.bytes, reservation)
+            .await?;
         self.inbox.exceeds_lease = true;
         self.wait_for_faults().await;
         self.last_active = Instant::now();
         Ok(())
     }
 
-    /// Waits for `until` without reading from the socket. After a Produce with `acks=0`, a closed socket does not end the wait, because the
-    /// client's last requests may still be unread.
+    /// Waits for `until` without reading from the socket. After a Produce with `acks=0`, a closed
+    /// socket does not end the wait, because the client's last requests may still be unread.
     async fn wait_muted<T>(&mut self, until: impl Future<Output = T>) -> Result<T, ClientGone> {
         match self.coalescer.expects_no_response {
-            true => tokio::time::timeout(self.idle_timer.idle_max, until).await.map_err(|_| ClientGone),
+            true => {
+                tokio::time::timeout(self.idle_timer.idle_max, until).await.map_err(|_| ClientGone)
+            }
             false => self.idle_timer.wait_for(self.transport.socket(), until).await,
         }
     }
 
-    /// Yields the worker thread if this task has run for too long without waiting. The socket of a fast client is never empty, so no other
-    /// `await` here would ever yield. Returns the current time, so that each request reads the clock only once.
+    /// Yields the worker thread if this task has run for too long without waiting. The socket of a
+    /// fast client is never empty, so no other `await` here would ever yield. Returns the current
+    /// time, so that each request reads the clock only once.
     async fn yield_if_busy(&mut self) -> Result<Instant, Disconnect> {
         let now = Instant::now();
         if now < self.idle_timer.last_wait + SHARE_THREAD_AFTER {
@@ -315,7 +359,8 @@ impl Connection {
         Ok(self.idle_timer.last_wait)
     }
 
-    /// Mutes a throttled connection for its throttle time (KIP-219). Earlier requests get their responses first.
+    /// Mutes a throttled connection for its throttle time (KIP-219). Earlier requests get their
+    /// responses first.
     async fn apply_throttle(&mut self) -> Result<(), Disconnect> {
         let ms = self.outbox.take_throttle_ms();
         if ms == 0 {
@@ -349,7 +394,11 @@ impl Connection {
         loop {
             match self.transport.send(&mut self.outbox) {
                 Ok(SendStatus::All) => break,
-                Ok(SendStatus::Full) => self.idle_timer.wait_for(self.transport.socket(), self.transport.socket().writable()).await??,
+                Ok(SendStatus::Full) => {
+                    self.idle_timer
+                        .wait_for(self.transport.socket(), self.transport.socket().writable())
+                        .await??
+                }
                 Ok(SendStatus::OnDisk(region)) => outbox::load(region).await,
                 Err(error) => {
                     if let Some(records) = self.outbox.region() {
@@ -363,9 +412,13 @@ impl Connection {
         Ok(())
     }
 
-    /// Flushes while also polling `work`, and returns its result if it finishes first. It may hold a shared resource, such as a peer
-    /// connection or a pool thread, and a client that does not read must not delay its release.
-    async fn flush_while_polling(&mut self, work: &mut PendingResponse) -> Result<Option<Result<ResponseBuffer, Close>>, Disconnect> {
+    /// Flushes while also polling `work`, and returns its result if it finishes first. It may hold
+    /// a shared resource, such as a peer connection or a pool thread, and a client that does not
+    /// read must not delay its release.
+    async fn flush_while_polling(
+        &mut self,
+        work: &mut PendingResponse,
+    ) -> Result<Option<Result<ResponseBuffer, Close>>, Disconnect> {
         let mut flush = pin!(self.flush());
         tokio::select! {
             biased;
@@ -387,13 +440,18 @@ impl Connection {
         Ok(self.frame_length()?.and_then(|length| self.inbox.take_frame(length)))
     }
 
-    /// Returns the length of the first frame in the buffer, once its prefix has arrived. Fails if it exceeds the limit.
+    /// Returns the length of the first frame in the buffer, once its prefix has arrived. Fails if
+    /// it exceeds the limit.
     fn frame_length(&self) -> Result<Option<usize>, Disconnect> {
         let Some(prefix) = self.inbox.bytes.first_chunk::<4>() else { return Ok(None) };
         match usize::try_from(i32::from_be_bytes(*prefix)) {
             Ok(length) if length <= self.frame_bytes_max => Ok(Some(length)),
             Ok(_) | Err(_) => {
-                self.cx.node.partitions.notices().log_closed(transport::oversized_frame_reason(*prefix));
+                self.cx
+                    .node
+                    .partitions
+                    .notices()
+                    .log_closed(transport::oversized_frame_reason(*prefix));
                 Err(Disconnect::Rejected)
             }
         }
@@ -401,7 +459,10 @@ impl Connection {
 
     /// Handles one request. If the request has to wait, earlier responses are sent first.
     async fn handle_request(&mut self, frame: Bytes, now: Instant) -> Result<(), Disconnect> {
-        if self.session_expiry.is_some_and(|ends| frame.starts_with(&SASL_HANDSHAKE) || Instant::now() >= ends) {
+        if self
+            .session_expiry
+            .is_some_and(|ends| frame.starts_with(&SASL_HANDSHAKE) || Instant::now() >= ends)
+        {
             // Boxed because it is rare, and would otherwise enlarge the future of every connection.
             return Box::pin(self.reauthenticate(frame)).await;
         }
@@ -410,17 +471,21 @@ impl Connection {
         let has_to_wait = self.pending.len() > pending_max;
         self.drain_pending(pending_max).await?;
         let now = if has_to_wait { Instant::now() } else { now };
-        if matches!(self.kind, ConnectionKind::Client) && self.cx.node.quorum.pause_detector.may_be_stale(now) {
+        if matches!(self.kind, ConnectionKind::Client)
+            && self.cx.node.quorum.pause_detector.may_be_stale(now)
+        {
             self.flush_before_wait().await?;
             self.cx.node.quorum.pause_detector.caught_up(now).await;
-            // The requests that arrived during the pause must see the faults that were added during it.
+            // The requests that arrived during the pause must see the faults that were added during
+            // it.
             self.cx.node.interceptor.load();
         }
         self.coalescer.has_next = is_produce && self.produce_follows();
         if !self.pending.is_empty() {
             return self.handle_pipelined(frame).await;
         }
-        let mut reply = dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.coalescer)?;
+        let mut reply =
+            dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.coalescer)?;
         loop {
             match reply {
                 Reply::Done => return self.write_coalesced().await,
@@ -445,7 +510,8 @@ impl Connection {
         }
     }
 
-    /// Completes all earlier requests, and then re-authenticates the client. Closes the connection if `frame` is not a SaslHandshake.
+    /// Completes all earlier requests, and then re-authenticates the client. Closes the connection
+    /// if `frame` is not a SaslHandshake.
     async fn reauthenticate(&mut self, frame: Bytes) -> Result<(), Disconnect> {
         self.flush_before_wait().await?;
         self.drain_pending(0).await?;
@@ -453,7 +519,9 @@ impl Connection {
             return Err(close_connection(&self.cx, CloseReason::SessionExpired).into());
         }
         self.flush().await?;
-        self.session_expiry = sasl::reauthenticate(&self.cx, &mut self.transport, &mut self.inbox.bytes, frame).await?;
+        self.session_expiry =
+            sasl::reauthenticate(&self.cx, &mut self.transport, &mut self.inbox.bytes, frame)
+                .await?;
         Ok(())
     }
 
@@ -482,7 +550,8 @@ impl Connection {
                 Ok(Reply::Suspended(work)) => {
                     self.flush_before_wait().await?;
                     let is_done = Notify::new();
-                    // Keep polling the work even if the client reads slowly, because other connections may be queued behind it.
+                    // Keep polling the work even if the client reads slowly, because other
+                    // connections may be queued behind it.
                     let work = async {
                         let resume = work.await;
                         is_done.notify_one();
@@ -501,7 +570,8 @@ impl Connection {
         }
     }
 
-    /// Writes the buffered appends and sends the responses that are ready. Call it before a long wait.
+    /// Writes the buffered appends and sends the responses that are ready. Call it before a long
+    /// wait.
     async fn flush_before_wait(&mut self) -> Result<(), Disconnect> {
         self.coalescer.has_next = false;
         self.write_coalesced().await?;
@@ -510,7 +580,8 @@ impl Connection {
 
     /// Returns whether the next frame in the buffer is a complete Produce request.
     fn produce_follows(&self) -> bool {
-        let is_complete = matches!(self.frame_length(), Ok(Some(length)) if 4 + length <= self.inbox.bytes.len());
+        let is_complete =
+            matches!(self.frame_length(), Ok(Some(length)) if 4 + length <= self.inbox.bytes.len());
         is_complete && self.inbox.bytes.get(4..).is_some_and(|frame| frame.starts_with(&PRODUCE))
     }
 
@@ -521,7 +592,8 @@ impl Connection {
         self.write_coalesced().await
     }
 
-    /// Unless another Produce request follows, writes the buffered appends and starts their pending responses.
+    /// Unless another Produce request follows, writes the buffered appends and starts their pending
+    /// responses.
     async fn write_coalesced(&mut self) -> Result<(), Disconnect> {
         if self.coalescer.has_next {
             return Ok(());
@@ -529,7 +601,8 @@ impl Connection {
         self.coalescer.end().map_err(|WriteFailed| Disconnect::Broken)?;
         let first = self.pending.len().saturating_sub(std::mem::take(&mut self.unpolled_count));
         for slot in self.pending.iter_mut().skip(first) {
-            // The first poll starts the flush and the wait for replication, which then proceed without further polls.
+            // The first poll starts the flush and the wait for replication, which then proceed
+            // without further polls.
             if let Slot::Pending(work) = slot
                 && let Some(responses) = poll_once(work).await
             {
@@ -554,7 +627,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends pending responses as they complete, until none is left or `stop` is notified. The first one must not be ready yet.
+    /// Sends pending responses as they complete, until none is left or `stop` is notified. The
+    /// first one must not be ready yet.
     async fn send_pending_until(&mut self, stop: &Notify) -> Result<(), Disconnect> {
         while let Some(Slot::Pending(work)) = self.pending.front_mut() {
             let responses = tokio::select! {
@@ -585,7 +659,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Waits for the first pending response or for more data from the client, whichever comes first.
+    /// Waits for the first pending response or for more data from the client, whichever comes
+    /// first.
     async fn read_or_complete(&mut self) -> Result<(), Disconnect> {
         enum Woken {
             Completed(Result<ResponseBuffer, Close>),
@@ -601,14 +676,20 @@ impl Connection {
             };
             match result {
                 Poll::Ready(responses) => Poll::Ready(Woken::Completed(responses)),
-                Poll::Pending if reads && transport.has_more() => Poll::Ready(Woken::Readable(Ok(()))),
-                Poll::Pending if reads => transport.socket().poll_read_ready(task).map(Woken::Readable),
+                Poll::Pending if reads && transport.has_more() => {
+                    Poll::Ready(Woken::Readable(Ok(())))
+                }
+                Poll::Pending if reads => {
+                    transport.socket().poll_read_ready(task).map(Woken::Readable)
+                }
                 Poll::Pending => Poll::Pending,
             }
         });
         match self.idle_timer.wait_for(self.transport.socket(), woken).await? {
             Woken::Completed(responses) => {
-                if let Some(Slot::Pending(_)) = self.pending.pop_front_if(|slot| matches!(slot, Slot::Pending(_))) {
+                if let Some(Slot::Pending(_)) =
+                    self.pending.pop_front_if(|slot| matches!(slot, Slot::Pending(_)))
+                {
                     self.outbox.append(responses?);
                 }
                 // One follower fetch often completes many responses.
@@ -618,7 +699,8 @@ impl Connection {
                 ready?;
                 self.wait_for_faults().await;
                 match self.read_now() {
-                    // The client may have closed only its write side, so finish its earlier requests and send the responses.
+                    // The client may have closed only its write side, so finish its earlier
+                    // requests and send the responses.
                     Err(Disconnect::ClientGone) => {
                         self.drain_pending(0).await?;
                         self.flush().await?;
@@ -630,7 +712,8 @@ impl Connection {
         }
     }
 
-    /// Reads from the socket, and waits if it has no data. The buffers are freed during a long wait.
+    /// Reads from the socket, and waits if it has no data. The buffers are freed during a long
+    /// wait.
     async fn read(&mut self) -> Result<(), Disconnect> {
         loop {
             self.wait_for_faults().await;
@@ -652,7 +735,8 @@ impl Connection {
             Ok(Some(0)) => Err(Disconnect::ClientGone),
             Ok(Some(_)) => {
                 self.last_active = Instant::now();
-                // After an idle period, the timer is set to the idle timeout. Move it forward again.
+                // After an idle period, the timer is set to the idle timeout. Move it forward
+                // again.
                 if self.idle_timer.timer().deadline() > self.last_active + RELEASE_AFTER {
                     self.idle_timer.timer().reset(self.last_active + RELEASE_AFTER);
                 }
@@ -688,8 +772,8 @@ impl Connection {
         }
     }
 
-    /// Handles the idle timer: closes the connection, frees its buffers, or sets the timer again. The timer is set at most once a second,
-    /// so it costs a busy connection almost nothing.
+    /// Handles the idle timer: closes the connection, frees its buffers, or sets the timer again.
+    /// The timer is set at most once a second, so it costs a busy connection almost nothing.
     fn handle_idle_timer(&mut self) -> Result<(), Disconnect> {
         let idle = self.last_active.elapsed();
         if idle >= self.idle_timer.idle_max {

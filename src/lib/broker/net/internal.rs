@@ -1,4 +1,5 @@
-//! The inter-broker listener. A caller must prove that it knows the cluster secret before it can send a request.
+//! The inter-broker listener. A caller must prove that it knows the cluster secret before it can
+//! send a request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,8 +38,18 @@ pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
         serving.spawn(
             supervisor
                 .connection(Box::pin(async move {
-                    let Some((tls, caller, incoming)) = slot.during(Box::pin(handshake(&node, &mut stream))).await else { return };
-                    let serving = connection::serve_internal(Arc::clone(&node), Arc::new(stream), tls, caller, number);
+                    let Some((tls, caller, incoming)) =
+                        slot.during(Box::pin(handshake(&node, &mut stream))).await
+                    else {
+                        return;
+                    };
+                    let serving = connection::serve_internal(
+                        Arc::clone(&node),
+                        Arc::new(stream),
+                        tls,
+                        caller,
+                        number,
+                    );
                     match incoming {
                         Some(peer) => node.peers.track_incoming(peer, serving).await,
                         None => serving.await,
@@ -49,21 +60,32 @@ pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
     }
 }
 
-/// Authenticates a caller, or returns `None`. For a peer's persistent connection, also returns the address at which to call it back.
-async fn handshake(node: &Node, stream: &mut TcpStream) -> Option<(Option<Box<ServerConnection>>, Caller, Option<IncomingPeer>)> {
+/// Authenticates a caller, or returns `None`. For a peer's persistent connection, also returns the
+/// address at which to call it back.
+async fn handshake(
+    node: &Node,
+    stream: &mut TcpStream,
+) -> Option<(Option<Box<ServerConnection>>, Caller, Option<IncomingPeer>)> {
     let config = node.peers.handshake_config()?;
     let _ = stream.set_nodelay(true);
-    let (admitted, tls) =
-        tokio::time::timeout(HANDSHAKE_TIMEOUT, node.peers.security.accept(stream, node.id(), &config)).await.ok()?.ok()?;
+    let (admitted, tls) = tokio::time::timeout(
+        HANDSHAKE_TIMEOUT,
+        node.peers.security.accept(stream, node.id(), &config),
+    )
+    .await
+    .ok()?
+    .ok()?;
     let tls = tls.map(Box::new);
     let Some(peer) = admitted.peer else { return Some((tls, Caller::Operator, None)) };
-    // Otherwise a connection that the peer has abandoned would stay open forever, and TCP's retransmission backoff would delay a follower's
-    // response.
+    // Otherwise a connection that the peer has abandoned would stay open forever, and TCP's
+    // retransmission backoff would delay a follower's response.
     let _ = enable_dead_peer_detection(stream);
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
     node.peers.heard(peer);
-    let incoming =
-        admitted.address.filter(|_| admitted.lane == PeerConnectionClass::Raft).map(|address| IncomingPeer { id: peer, address });
+    let incoming = admitted
+        .address
+        .filter(|_| admitted.lane == PeerConnectionClass::Raft)
+        .map(|address| IncomingPeer { id: peer, address });
     Some((tls, Caller::Node(peer, gate), incoming))
 }

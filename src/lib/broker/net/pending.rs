@@ -16,13 +16,14 @@ pub struct PendingConnections(VecDeque<(IpAddr, oneshot::Sender<()>)>);
 pub struct PendingConnection(oneshot::Receiver<()>);
 
 impl PendingConnections {
-    /// Registers a connection. At the limit, evicts the oldest one from the IP address that has the most, so that idle sockets cannot
-    /// lock out other clients.
+    /// Registers a connection. At the limit, evicts the oldest one from the IP address that has the
+    /// most, so that idle sockets cannot lock out other clients.
     pub fn enter(&mut self, from: IpAddr) -> PendingConnection {
         self.0.retain(|(_, sender)| !sender.is_closed());
         if self.0.len() >= PENDING_CONNECTIONS_MAX {
             let count_of = |address| self.0.iter().filter(|(other, _)| *other == address).count();
-            let oldest = self.0.iter().enumerate().rev().max_by_key(|(_, (address, _))| count_of(*address));
+            let oldest =
+                self.0.iter().enumerate().rev().max_by_key(|(_, (address, _))| count_of(*address));
             self.0.remove(oldest.map_or(0, |(i, _)| i));
         }
         let (sender, evicted) = oneshot::channel();
@@ -54,8 +55,14 @@ mod tests {
         // A connection that is no longer pending does not count.
         drop(enter(2));
         all.extend((0..=PENDING_CONNECTIONS_MAX).map(|_| enter(2)));
-        let is_evicted = |connection: &mut PendingConnection| connection.0.try_recv() == Err(oneshot::error::TryRecvError::Closed);
-        let gone: Vec<usize> = all.iter_mut().enumerate().filter_map(|(i, connection)| is_evicted(connection).then_some(i)).collect();
+        let is_evicted = |connection: &mut PendingConnection| {
+            connection.0.try_recv() == Err(oneshot::error::TryRecvError::Closed)
+        };
+        let gone: Vec<usize> = all
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(i, connection)| is_evicted(connection).then_some(i))
+            .collect();
         assert_eq!(gone, [1, 2]);
     }
 }

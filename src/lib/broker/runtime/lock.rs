@@ -1,5 +1,5 @@
-//! Lock poisoning. State that a panic may have left half-updated is not used again: the next task to lock it unwinds with [`Poisoned`],
-//! and the supervisor stops the node.
+//! Lock poisoning. State that a panic may have left half-updated is not used again: the next task
+//! to lock it unwinds with [`Poisoned`], and the supervisor stops the node.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -19,8 +19,13 @@ impl<T> MutexExt<T> for Mutex<T> {
     }
 }
 
-/// Unwinds with [`Poisoned`]. A destructor that runs during a panic gets the guard instead, because a second panic would abort the process.
+/// Unwinds with [`Poisoned`]. A destructor that runs during a panic gets the guard instead, because
+/// a second panic would abort the process.
 #[cold]
 pub fn poisoned<G>(error: PoisonError<G>) -> G {
-    if std::thread::panicking() { error.into_inner() } else { std::panic::resume_unwind(Box::new(Poisoned)) }
+    if std::thread::panicking() {
+        error.into_inner()
+    } else {
+        std::panic::resume_unwind(Box::new(Poisoned))
+    }
 }

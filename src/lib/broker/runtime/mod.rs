@@ -1,4 +1,5 @@
-//! Tasks, threads, clocks and locks, and what happens when one of them panics. Knows nothing about Kafka.
+//! Tasks, threads, clocks and locks, and what happens when one of them panics. Knows nothing about
+//! Kafka.
 
 pub mod lock;
 pub mod peer_clocks;
@@ -9,6 +10,6 @@ pub mod waker;
 
 use std::time::Duration;
 
-/// A task that has run this long without waiting yields its worker thread. Yielding more often makes Tokio hand sockets between
-/// threads, which costs about an eighth more CPU.
+/// A task that has run this long without waiting yields its worker thread. Yielding more often
+/// makes Tokio hand sockets between threads, which costs about an eighth more CPU.
 pub const SHARE_THREAD_AFTER: Duration = Duration::from_millis(20);

@@ -1,8 +1,9 @@
-//! The time that a majority of the nodes agrees on. A node stamps and expires everything by it, whatever its own clock shows.
+//! The time that a majority of the nodes agrees on. A node stamps and expires everything by it,
+//! whatever its own clock shows.
 //!
-//! A clock is represented by its *origin*: the time that it shows minus this machine's uptime, in microseconds. An origin changes only
-//! if the clock is set or drifts. A peer's reading therefore stays valid, and a jump of this node's own clock has no effect until
-//! the next vote.
+//! A clock is represented by its *origin*: the time that it shows minus this machine's uptime, in
+//! microseconds. An origin changes only if the clock is set or drifts. A peer's reading therefore
+//! stays valid, and a jump of this node's own clock has no effect until the next vote.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -16,12 +17,15 @@ use super::lock::MutexExt as _;
 
 /// Two clocks agree if they differ by no more than this.
 const SKEW_US_MAX: u64 = 60_000_000;
-/// The readings of one clock vary with the network delay. Following smaller changes would make timestamps go back and forth.
+/// The readings of one clock vary with the network delay. Following smaller changes would make
+/// timestamps go back and forth.
 const JITTER_US_MAX: u64 = 1_000_000;
-/// How long nothing expires after the cluster time has jumped. A job reads the time before it checks [`PeerClocks::is_trusted`].
+/// How long nothing expires after the cluster time has jumped. A job reads the time before it
+/// checks [`PeerClocks::is_trusted`].
 const PAUSE_AFTER_JUMP: Duration = Duration::from_secs(3);
 
-/// The clocks of the nodes, and the cluster time that results from them. Reading that time takes no lock.
+/// The clocks of the nodes, and the cluster time that results from them. Reading that time takes no
+/// lock.
 #[derive(Debug)]
 pub struct PeerClocks {
     origin_us: AtomicI64,
@@ -42,7 +46,8 @@ pub enum Agreement {
     NoMajority,
 }
 
-/// The origins of the peers' clocks. A peer that has not sent its time since this node started has no vote.
+/// The origins of the peers' clocks. A peer that has not sent its time since this node started has
+/// no vote.
 #[derive(Debug, Default)]
 struct Readings {
     peers: BTreeMap<BrokerId, i64>,
@@ -79,18 +84,22 @@ impl PeerClocks {
         own_origin_us().saturating_sub(self.origin_us.load(Ordering::Relaxed)) / 1000
     }
 
-    /// Returns the most that this node's own clock has been behind the cluster time. Its files look older than they are by up to this.
+    /// Returns the most that this node's own clock has been behind the cluster time. Its files look
+    /// older than they are by up to this.
     pub fn file_lag_ms(&self) -> i64 {
         self.file_lag_ms.load(Ordering::Relaxed)
     }
 
     /// Records the time that a peer has just sent, or that it cannot send one, as after its exit.
     ///
-    /// In that case its last vote stays unless it is known to be wrong, so that an exit does not give a wrong clock the majority.
+    /// In that case its last vote stays unless it is known to be wrong, so that an exit does not
+    /// give a wrong clock the majority.
     pub fn set(&self, peer: BrokerId, time: Option<WallMs>) {
         let mut readings = self.readings.locked();
         if let Some(time) = time {
-            readings.peers.insert(peer, time.0.saturating_mul(1000).saturating_sub(micros(uptime())));
+            readings
+                .peers
+                .insert(peer, time.0.saturating_mul(1000).saturating_sub(micros(uptime())));
         } else if let Some(agreed_us) = readings.agreed_us {
             readings.peers.retain(|id, origin_us| *id != peer || agree(*origin_us, agreed_us));
         }
@@ -128,8 +137,10 @@ impl Readings {
     fn vote(&mut self, own_us: i64) -> (i64, Agreement) {
         let mut all: Vec<i64> = self.peers.values().copied().chain([own_us]).collect();
         all.sort_unstable();
-        let votes_for = |origin_us: i64| all.iter().filter(|other| agree(**other, origin_us)).count();
-        // The other replicas would adopt what a lone node expires, so another clock must have confirmed its own.
+        let votes_for =
+            |origin_us: i64| all.iter().filter(|other| agree(**other, origin_us)).count();
+        // The other replicas would adopt what a lone node expires, so another clock must have
+        // confirmed its own.
         let is_confirmed = self.agreed_us.is_some_and(|agreed_us| agree(agreed_us, own_us));
         let is_unconfirmed = self.has_members && self.peers.is_empty() && !is_confirmed;
         let has_majority = |origin_us: i64| !is_unconfirmed && 2 * votes_for(origin_us) > all.len();
@@ -142,12 +153,16 @@ impl Readings {
         // Any majority of clocks that agree with each other includes the median.
         let median_us = all[all.len() / 2];
         if has_majority(median_us) {
-            let steady_us = self.agreed_us.filter(|agreed_us| agreed_us.abs_diff(median_us) <= JITTER_US_MAX).unwrap_or(median_us);
+            let steady_us = self
+                .agreed_us
+                .filter(|agreed_us| agreed_us.abs_diff(median_us) <= JITTER_US_MAX)
+                .unwrap_or(median_us);
             self.agreed_us = Some(steady_us);
             return (steady_us, Agreement::Outvoted);
         }
-        // If nothing says which clock is right, take the later one. Records that are stamped too late are only kept longer, but those
-        // that are stamped too early are deleted as soon as there is a majority again.
+        // If nothing says which clock is right, take the later one. Records that are stamped too
+        // late are only kept longer, but those that are stamped too early are deleted as soon as
+        // there is a majority again.
         self.agreed_us = self.agreed_us.filter(|agreed_us| votes_for(*agreed_us) > 0);
         (self.agreed_us.unwrap_or(median_us), Agreement::NoMajority)
     }
@@ -157,7 +172,8 @@ fn agree(one_us: i64, other_us: i64) -> bool {
     one_us.abs_diff(other_us) <= SKEW_US_MAX
 }
 
-/// Returns the origin of this machine's clock. A delay between the two system calls lowers the result, so the highest of several is used.
+/// Returns the origin of this machine's clock. A delay between the two system calls lowers the
+/// result, so the highest of several is used.
 fn own_origin_us() -> i64 {
     let read = || {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -182,12 +198,18 @@ mod tests {
         BrokerId::new(number).expect("positive")
     }
 
-    /// Holds one vote after another. Each has the own clock, the peers' clocks and the expected result, in seconds.
+    /// Holds one vote after another. Each has the own clock, the peers' clocks and the expected
+    /// result, in seconds.
     fn check(votes: &[(i64, &[i64], i64, Agreement)]) {
         let mut readings = Readings::default();
         for (own_s, peers_s, expected_s, agreement) in votes {
-            readings.peers = (1..).map(id).zip(peers_s.iter().map(|seconds| seconds * SECOND_US)).collect();
-            assert_eq!(readings.vote(own_s * SECOND_US), (expected_s * SECOND_US, *agreement), "{votes:?}");
+            readings.peers =
+                (1..).map(id).zip(peers_s.iter().map(|seconds| seconds * SECOND_US)).collect();
+            assert_eq!(
+                readings.vote(own_s * SECOND_US),
+                (expected_s * SECOND_US, *agreement),
+                "{votes:?}"
+            );
         }
     }
 
@@ -200,12 +222,20 @@ mod tests {
         check(&[(600, &[0, 0], 0, Outvoted)]);
         check(&[(-600, &[0, 0], 0, Outvoted)]);
         check(&[(600, &[600, 0, 0, 0], 0, Outvoted)]);
-        check(&[(0, &[0, 0], 0, Agrees), (600, &[0, 0], 0, Outvoted), (600, &[600, 0], 600, Agrees)]);
+        check(&[
+            (0, &[0, 0], 0, Agrees),
+            (600, &[0, 0], 0, Outvoted),
+            (600, &[600, 0], 600, Agrees),
+        ]);
     }
 
     #[test]
     fn network_delays_do_not_move_the_time() {
-        check(&[(-600, &[0, 0], 0, Outvoted), (-600, &[-1, -1], 0, Outvoted), (-600, &[5, 5], 5, Outvoted)]);
+        check(&[
+            (-600, &[0, 0], 0, Outvoted),
+            (-600, &[-1, -1], 0, Outvoted),
+            (-600, &[5, 5], 5, Outvoted),
+        ]);
     }
 
     #[test]
@@ -241,7 +271,11 @@ mod tests {
         record(&clock, 1, DAY_MS);
         record(&clock, 2, DAY_MS);
         assert!(clock.trusted_from_us.load(Ordering::Relaxed) >= micros(before + PAUSE_AFTER_JUMP));
-        for day_ms in [-clock.skew_ms(), clock.file_lag_ms(), clock.now().0 - WallMs::from(SystemTime::now()).0] {
+        for day_ms in [
+            -clock.skew_ms(),
+            clock.file_lag_ms(),
+            clock.now().0 - WallMs::from(SystemTime::now()).0,
+        ] {
             assert!(day_ms.abs_diff(DAY_MS) < 60_000, "{day_ms}");
         }
     }

@@ -13,17 +13,20 @@ use super::supervisor::spawn_blocking_isolated;
 const CORES_MAX: usize = 16;
 /// With a single worker, one write that blocks on the disk would stall all connections.
 const WORKERS_MIN: usize = 2;
-/// The memory budget of one decompression job: enough to decompress a batch to 100 MiB and compress it again.
+/// The memory budget of one decompression job: enough to decompress a batch to 100 MiB and compress
+/// it again.
 const JOB_MEMORY_BYTES: u64 = 256 << 20;
 
 /// Configures the process for a broker, and returns the number of Tokio worker threads to use.
 ///
-/// The number is `TOKIO_WORKER_THREADS` if that is set, and otherwise one per core, from 2 to 16. To reduce memory use, this function
-/// disables transparent huge pages for the process and its children. It also limits the number of glibc's malloc arenas, unless the
-/// environment sets a limit. Call it before the process starts any thread. Calling it is optional.
+/// The number is `TOKIO_WORKER_THREADS` if that is set, and otherwise one per core, from 2 to 16.
+/// To reduce memory use, this function disables transparent huge pages for the process and its
+/// children. It also limits the number of glibc's malloc arenas, unless the environment sets a
+/// limit. Call it before the process starts any thread. Calling it is optional.
 pub fn prepare_workers() -> usize {
     keep_heaps_small();
-    let configured = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
+    let configured =
+        std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
     configured.map_or_else(|| cores_count().max(WORKERS_MIN), NonZeroUsize::get)
 }
 
@@ -47,15 +50,20 @@ impl BlockingPool {
         BlockingPool::new(cores_count())
     }
 
-    /// Creates a pool for decompression jobs: one per core, or fewer if the process is limited to `memory_bytes`.
+    /// Creates a pool for decompression jobs: one per core, or fewer if the process is limited to
+    /// `memory_bytes`.
     pub fn for_memory_limit(memory_bytes: Option<u64>) -> BlockingPool {
-        let fit_count = memory_bytes.and_then(|bytes| usize::try_from(bytes / JOB_MEMORY_BYTES).ok());
+        let fit_count =
+            memory_bytes.and_then(|bytes| usize::try_from(bytes / JOB_MEMORY_BYTES).ok());
         BlockingPool::new(fit_count.unwrap_or(usize::MAX).clamp(1, cores_count()))
     }
 
-    /// Runs `work` once a thread is free. A panic is logged and yields `None`. A job that has started finishes even if the caller is
-    /// cancelled.
-    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    /// Runs `work` once a thread is free. A panic is logged and yields `None`. A job that has
+    /// started finishes even if the caller is cancelled.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
         let thread = Arc::clone(&self.0).acquire_owned().await.ok()?;
         let work = move || {
             let _thread = thread;

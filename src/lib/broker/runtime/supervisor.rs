@@ -1,7 +1,10 @@
-//! Panic handling. Every panic is caught and logged, and none unwinds into a program that embeds the broker.
+//! Panic handling. Every panic is caught and logged, and none unwinds into a program that embeds
+//! the broker.
 //!
-//! * *Critical* work is what the node needs to function: drivers, flushes, retention. A panic there stops the node.
-//! * *Isolated* work serves one client. A panic there ends only that connection or request, unless it poisons a lock.
+//! * *Critical* work is what the node needs to function: drivers, flushes, retention. A panic there
+//!   stops the node.
+//! * *Isolated* work serves one client. A panic there ends only that connection or request, unless
+//!   it poisons a lock.
 
 use std::any::Any;
 use std::future::poll_fn;
@@ -57,7 +60,9 @@ impl Supervisor {
 
     /// Runs critical work on this thread. Returns `None` if it panicked.
     pub fn run<T>(&self, name: &str, work: impl FnOnce() -> T) -> Option<T> {
-        catch_unwind(AssertUnwindSafe(work)).map_err(|panic| self.fail(log_panic(name, &panic))).ok()
+        catch_unwind(AssertUnwindSafe(work))
+            .map_err(|panic| self.fail(log_panic(name, &panic)))
+            .ok()
     }
 
     /// Runs a critical future. Returns `None` if it panicked.
@@ -76,19 +81,27 @@ impl Supervisor {
     }
 
     /// Starts a critical task that ends by itself.
-    pub fn spawn<T: Send + 'static>(&self, name: &'static str, task: impl Future<Output = T> + Send + 'static) -> Job<T> {
+    pub fn spawn<T: Send + 'static>(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Job<T> {
         Job(tokio::spawn(self.clone().critical(name, Box::pin(task))))
     }
 
     /// Starts critical work on a blocking thread.
-    pub fn spawn_blocking<T: Send + 'static>(&self, name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> Job<T> {
+    pub fn spawn_blocking<T: Send + 'static>(
+        &self,
+        name: &'static str,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Job<T> {
         let supervisor = self.clone();
         Job::blocking(Box::new(move || supervisor.run(name, work)))
     }
 }
 
-/// Work that runs whether or not it is awaited. Resolves to `None` if it panicked, which has been reported by then, or if the runtime
-/// is shutting down.
+/// Work that runs whether or not it is awaited. Resolves to `None` if it panicked, which has been
+/// reported by then, or if the runtime is shutting down.
 pub struct Job<T>(JoinHandle<Option<T>>);
 
 impl<T: Send + 'static> Job<T> {
@@ -108,15 +121,23 @@ impl<T> Future for Job<T> {
 
 /// Starts an isolated task that ends by itself.
 pub fn spawn_isolated(name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(async move { catch(Box::pin(task)).await.map_err(|panic| log_panic(name, &panic)) });
+    tokio::spawn(
+        async move { catch(Box::pin(task)).await.map_err(|panic| log_panic(name, &panic)) },
+    );
 }
 
 /// Starts isolated work on a blocking thread.
-pub fn spawn_blocking_isolated<T: Send + 'static>(name: &'static str, work: impl FnOnce() -> T + Send + 'static) -> Job<T> {
-    Job::blocking(Box::new(move || catch_unwind(AssertUnwindSafe(work)).map_err(|panic| log_panic(name, &panic)).ok()))
+pub fn spawn_blocking_isolated<T: Send + 'static>(
+    name: &'static str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Job<T> {
+    Job::blocking(Box::new(move || {
+        catch_unwind(AssertUnwindSafe(work)).map_err(|panic| log_panic(name, &panic)).ok()
+    }))
 }
 
-/// Returns the output of a child task, or `None` if it was cancelled. If the child panicked, the panic continues in the caller.
+/// Returns the output of a child task, or `None` if it was cancelled. If the child panicked, the
+/// panic continues in the caller.
 pub fn joined<T>(result: Result<T, JoinError>) -> Option<T> {
     match result.map_err(JoinError::try_into_panic) {
         Ok(output) => Some(output),
@@ -131,10 +152,15 @@ async fn catch<T>(mut task: BoxFuture<'static, T>) -> Result<T, Payload> {
 
 /// Logs a panic and returns the message.
 fn log_panic(name: &str, panic: &Payload) -> String {
-    let text = panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
+    let text = panic
+        .downcast_ref::<&str>()
+        .copied()
+        .or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     let message = match text {
         Some(text) => format!("{name} panicked: {}", visible(text)),
-        None if panic.is::<Poisoned>() => format!("{name} found a lock poisoned by an earlier panic"),
+        None if panic.is::<Poisoned>() => {
+            format!("{name} found a lock poisoned by an earlier panic")
+        }
         None => format!("{name} panicked"),
     };
     tracing::error!(target: "klog::broker", "{message}");

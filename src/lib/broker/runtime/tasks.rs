@@ -1,4 +1,5 @@
-//! Tasks that outlive their caller, but not the node: once the node is dropped, none of them serves clients or holds the data directory.
+//! Tasks that outlive their caller, but not the node: once the node is dropped, none of them serves
+//! clients or holds the data directory.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,10 +29,13 @@ impl Tasks {
 
     /// Starts a background task, unless the node has stopped. If the task panics, the node stops.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.insert(self.supervisor.clone().critical("a background task", Box::pin(task)).map(drop));
+        self.insert(
+            self.supervisor.clone().critical("a background task", Box::pin(task)).map(drop),
+        );
     }
 
-    /// Starts the task of a connection, unless the node has stopped. If the task panics, only that connection ends.
+    /// Starts the task of a connection, unless the node has stopped. If the task panics, only that
+    /// connection ends.
     pub fn serve(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.insert(self.supervisor.clone().connection(Box::pin(task)));
     }

@@ -1,8 +1,9 @@
 //! Keeps Tokio's I/O driver polled while a task blocks a worker thread.
 //!
-//! The worker that receives an I/O event runs the woken task itself, and wakes no other worker to poll the driver meanwhile (tokio issue
-//! 4730). One expensive request or one disk wait would therefore stall all connections and heartbeats. Spawning any task wakes another
-//! worker, which then takes over the driver.
+//! The worker that receives an I/O event runs the woken task itself, and wakes no other worker to
+//! poll the driver meanwhile (tokio issue 4730). One expensive request or one disk wait would
+//! therefore stall all connections and heartbeats. Spawning any task wakes another worker, which
+//! then takes over the driver.
 
 use std::convert::Infallible;
 use std::sync::mpsc;
@@ -25,7 +26,10 @@ impl WorkerWaker {
                 runtime.spawn(async {});
             }
         };
-        std::thread::Builder::new().name("klog-waker".to_owned()).spawn(wake).map(|_| WorkerWaker { _kept })
+        std::thread::Builder::new()
+            .name("klog-waker".to_owned())
+            .spawn(wake)
+            .map(|_| WorkerWaker { _kept })
     }
 }
 
@@ -35,13 +39,20 @@ mod tests {
 
     #[test]
     fn blocked_worker_does_not_stall_timers() {
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime");
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(2)
+            .enable_all()
+            .build()
+            .expect("a runtime");
         let _waker = WorkerWaker::start(runtime.handle().clone()).expect("a thread");
         let (done, waiting) = mpsc::channel();
-        // Both workers are parked until the first timer fires. The worker that polls the driver then runs the blocking task.
+        // Both workers are parked until the first timer fires. The worker that polls the driver
+        // then runs the blocking task.
         let after = |ms| tokio::time::sleep(Duration::from_millis(ms));
         runtime.spawn(async move { (after(150).await, done.send(())) });
-        let blocking = runtime.spawn(async move { (after(50).await, waiting.recv_timeout(Duration::from_secs(20))).1 });
+        let blocking = runtime.spawn(async move {
+            (after(50).await, waiting.recv_timeout(Duration::from_secs(20))).1
+        });
         assert_eq!(runtime.block_on(blocking).expect("no panic"), Ok(()));
     }
 }

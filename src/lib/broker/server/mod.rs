@@ -37,18 +37,20 @@ const STOP_GRACE: Duration = Duration::from_millis(300);
 
 /// A running Kafka-compatible broker.
 ///
-/// [`Server::start`] creates one from a [`ServerConfig`]. It then serves clients on background tasks of the current Tokio runtime, and
-/// needs no polling. A process can run several servers, each with its own data directory and ports.
+/// [`Server::start`] creates one from a [`ServerConfig`]. It then serves clients on background
+/// tasks of the current Tokio runtime, and needs no polling. A process can run several servers,
+/// each with its own data directory and ports.
 ///
 /// # Shutdown
 ///
-/// [`Server::stop`] hands over leadership and flushes the logs. Dropping the server instead ends it immediately, like a crash, and the
-/// next start recovers the logs. Use [`Server::failed`] to learn that the broker has stopped because of an internal error.
+/// [`Server::stop`] hands over leadership and flushes the logs. Dropping the server instead ends it
+/// immediately, like a crash, and the next start recovers the logs. Use [`Server::failed`] to learn
+/// that the broker has stopped because of an internal error.
 ///
 /// # Logging
 ///
-/// The broker logs through [`tracing`] and installs no subscriber. Its targets are `klog::broker`, `klog::metadata`, `klog::group`,
-/// `klog::raft` and, at debug level, `klog::request`.
+/// The broker logs through [`tracing`] and installs no subscriber. Its targets are `klog::broker`,
+/// `klog::metadata`, `klog::group`, `klog::raft` and, at debug level, `klog::request`.
 ///
 /// # Examples
 ///
@@ -82,22 +84,26 @@ pub struct Server {
 impl Server {
     /// Starts a broker, and returns once it accepts clients.
     ///
-    /// This binds the listeners, opens or creates the data directory, registers with the controller and recovers the logs. In a cluster, it
-    /// waits without a timeout until a majority of the voters is running.
+    /// This binds the listeners, opens or creates the data directory, registers with the controller
+    /// and recovers the logs. In a cluster, it waits without a timeout until a majority of the
+    /// voters is running.
     ///
     /// # Effects on the process
     ///
-    /// - The first access to a memory-mapped log file installs a process-wide SIGBUS handler, which is never removed. It turns a fault in
-    ///   such a file into an error, and passes any other SIGBUS to the previous handler. A handler that is installed later should likewise
-    ///   call this one.
-    /// - The broker periodically returns the free heap memory of the whole process to the operating system.
-    /// - Resource limits, other signals, the allocator's configuration and transparent huge pages are left unchanged.
-    ///   [`prepare_workers`](crate::broker::prepare_workers) tunes the last two.
+    /// - The first access to a memory-mapped log file installs a process-wide SIGBUS handler, which
+    ///   is never removed. It turns a fault in such a file into an error, and passes any other
+    ///   SIGBUS to the previous handler. A handler that is installed later should likewise call
+    ///   this one.
+    /// - The broker periodically returns the free heap memory of the whole process to the operating
+    ///   system.
+    /// - Resource limits, other signals, the allocator's configuration and transparent huge pages
+    ///   are left unchanged. [`prepare_workers`](crate::broker::prepare_workers) tunes the last
+    ///   two.
     ///
     /// # Errors
     ///
-    /// Fails if the configuration is invalid, an address cannot be bound, or the data directory is locked, damaged or belongs to another
-    /// node. See [`StartError`].
+    /// Fails if the configuration is invalid, an address cannot be bound, or the data directory is
+    /// locked, damaged or belongs to another node. See [`StartError`].
     ///
     /// # Panics
     ///
@@ -111,21 +117,33 @@ impl Server {
     }
 
     /// Like [`Server::start`], but sends the node to `opened` before it waits for the other voters.
-    pub fn start_watched(config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> BoxFuture<'static, Result<Server, StartError>> {
-        // Boxing keeps the code in this crate. An `async fn` would be compiled again by each caller, with all of a node's tasks.
+    pub fn start_watched(
+        config: ServerConfig,
+        opened: oneshot::Sender<Arc<Node>>,
+    ) -> BoxFuture<'static, Result<Server, StartError>> {
+        // Boxing keeps the code in this crate. An `async fn` would be compiled again by each
+        // caller, with all of a node's tasks.
         Server::open(config, opened).boxed()
     }
 
-    async fn open(mut config: ServerConfig, opened: oneshot::Sender<Arc<Node>>) -> Result<Server, StartError> {
+    async fn open(
+        mut config: ServerConfig,
+        opened: oneshot::Sender<Arc<Node>>,
+    ) -> Result<Server, StartError> {
         config.check_listeners()?;
         let Sockets { clients, internal, http } = Sockets::bind(&mut config).await?;
         let addresses: Vec<SocketAddr> = clients.iter().map(Acceptor::address).collect();
         let no_thread = |error| StartError::Failed(format!("cannot start a thread: {error}"));
         let _waker = WorkerWaker::start(tokio::runtime::Handle::current()).map_err(no_thread)?;
         let reachable = reachable(&config, &addresses, internal.as_ref().map(Acceptor::address));
-        let internal_address = reachable.internal.as_ref().map(|(host, port)| address_text(host, *port));
+        let internal_address =
+            reachable.internal.as_ref().map(|(host, port)| address_text(host, *port));
         let starting = Supervisor::default();
-        let Some(opening) = starting.spawn_blocking("opening the data directory", move || wiring::open(config, internal_address)).await
+        let Some(opening) = starting
+            .spawn_blocking("opening the data directory", move || {
+                wiring::open(config, internal_address)
+            })
+            .await
         else {
             return Err(StartError::Failed(starting.failed().await));
         };
@@ -133,10 +151,17 @@ impl Server {
         let node = Arc::new(node);
         // The caller may have dropped the receiver.
         let _ = opened.send(Arc::clone(&node));
-        let queue = quorum::start(wiring::publisher(&node), node.tasks.supervisor(), parts).map_err(no_thread)?;
+        let queue = quorum::start(wiring::publisher(&node), node.tasks.supervisor(), parts)
+            .map_err(no_thread)?;
         let http_address = http.as_ref().map(Acceptor::address);
-        let mut server =
-            Server { node: node.clone(), addresses, http_address, connections: Arc::default(), services: JoinSet::new(), _waker };
+        let mut server = Server {
+            node: node.clone(),
+            addresses,
+            http_address,
+            connections: Arc::default(),
+            services: JoinSet::new(),
+            _waker,
+        };
         server.services.spawn(halt_on_panic(node.tasks.clone(), node.quorum.clone()));
         if let Some(listener) = http {
             server.spawn("the HTTP listener", http::serve(listener, node.clone()).boxed());
@@ -144,13 +169,20 @@ impl Server {
         server.spawn("the controller", wiring::controller(&node).run(queue).boxed());
         server.spawn("unclean elections", node.elections().run().boxed());
         server.connect_peers(internal);
-        let joining = node.tasks.supervisor().clone().critical("joining the cluster", join(node.clone(), reachable).boxed());
+        let joining = node
+            .tasks
+            .supervisor()
+            .clone()
+            .critical("joining the cluster", join(node.clone(), reachable).boxed());
         tokio::select! {
             Some(joined) = joining => joined?,
             reason = server.failed() => return Err(StartError::Failed(reason)),
         }
         server.spawn_drivers();
-        server.spawn("the client listener", accept(clients, node.clone(), server.connections.clone()).boxed());
+        server.spawn(
+            "the client listener",
+            accept(clients, node.clone(), server.connections.clone()).boxed(),
+        );
         node.meter.iter().for_each(RequestMetrics::set_joined);
         let version = env!("CARGO_PKG_VERSION");
         tracing::info!(target: "klog::broker", node = node.id().get(), address = %server.address(), %version, "node started");
@@ -159,13 +191,25 @@ impl Server {
 
     fn connect_peers(&mut self, listener: Option<Acceptor>) {
         let node = self.node.clone();
-        self.spawn("failure detection", quorum::forward_reachability(node.quorum.clone(), node.peers.clone()).boxed());
+        self.spawn(
+            "failure detection",
+            quorum::forward_reachability(node.quorum.clone(), node.peers.clone()).boxed(),
+        );
         let notices = node.partitions.shared_notices();
         let voters = wiring::initial_voters(&node);
-        let discovery = quorum::maintain_peer_connections(node.quorum.clone(), node.metadata.clone(), node.peers.clone(), notices, voters);
+        let discovery = quorum::maintain_peer_connections(
+            node.quorum.clone(),
+            node.metadata.clone(),
+            node.peers.clone(),
+            notices,
+            voters,
+        );
         self.spawn("peer discovery", discovery.boxed());
         if let Some(listener) = listener {
-            self.spawn("the comparison of voters", quorum::collect_reports(node.quorum.clone(), node.peers.clone()).boxed());
+            self.spawn(
+                "the comparison of voters",
+                quorum::collect_reports(node.quorum.clone(), node.peers.clone()).boxed(),
+            );
             self.spawn("the inter-broker listener", internal::listen(listener, node).boxed());
         }
     }
@@ -174,7 +218,10 @@ impl Server {
     fn spawn_drivers(&mut self) {
         let node = self.node.clone();
         let maintenance = wiring::maintenance(&self.node);
-        self.spawn("the heartbeat task", wiring::lifecycle(&node).run(wiring::health_check(&node)).boxed());
+        self.spawn(
+            "the heartbeat task",
+            wiring::lifecycle(&node).run(wiring::health_check(&node)).boxed(),
+        );
         self.spawn("log retention", maintenance.clone().housekeeping().boxed());
         self.spawn("a segment flush", maintenance.clone().flush_closed().boxed());
         self.spawn("memory trimming", maintenance.clone().memory().boxed());
@@ -183,7 +230,10 @@ impl Server {
         self.spawn("a checkpoint", maintenance.clone().checkpoints().boxed());
         self.spawn("a checkpoint", maintenance.clone().offset_checkpoints().boxed());
         self.spawn("the group coordinator", node.group_service.clone().run().boxed());
-        self.spawn("dead-letter recovery", node.share_service.clone().resume_dead_letters().boxed());
+        self.spawn(
+            "dead-letter recovery",
+            node.share_service.clone().resume_dead_letters().boxed(),
+        );
         self.spawn("the transaction coordinator", node.txn_service.clone().run().boxed());
         self.spawn("replication", wiring::replicator(&node).run().boxed());
     }
@@ -199,14 +249,20 @@ impl Server {
         });
     }
 
-    /// Returns the bound address of the first client listener. If the configured port was 0, this has the actual port.
+    /// Returns the bound address of the first client listener. If the configured port was 0, this
+    /// has the actual port.
     pub fn address(&self) -> SocketAddr {
         *self.addresses.first().expect("the listener of `listen` is always there")
     }
 
-    /// Returns the name and bound address of each client listener, starting with [`Server::address`].
+    /// Returns the name and bound address of each client listener, starting with
+    /// [`Server::address`].
     pub fn listeners(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
-        self.node.listeners.iter().map(|listener| listener.name.as_str()).zip(self.addresses.iter().copied())
+        self.node
+            .listeners
+            .iter()
+            .map(|listener| listener.name.as_str())
+            .zip(self.addresses.iter().copied())
     }
 
     /// Returns the bound address of the HTTP listener, if [`ServerConfig::http`] is set.
@@ -214,15 +270,18 @@ impl Server {
         self.http_address
     }
 
-    /// Returns the internal parts of the running node. To work with topics and records, use a [`Client`](crate::client::Client) instead.
+    /// Returns the internal parts of the running node. To work with topics and records, use a
+    /// [`Client`](crate::client::Client) instead.
     pub fn node(&self) -> &Arc<Node> {
         &self.node
     }
 
-    /// Waits until the node fails, and returns the reason: the metadata log cannot be written or applied, or a part of the node panicked.
+    /// Waits until the node fails, and returns the reason: the metadata log cannot be written or
+    /// applied, or a part of the node panicked.
     ///
-    /// After a panic the node closes its listeners and connections, whether or not this is awaited, so that other nodes take over. The
-    /// panic does not reach the host program. Call [`Server::stop`] or drop the server to release the data directory.
+    /// After a panic the node closes its listeners and connections, whether or not this is awaited,
+    /// so that other nodes take over. The panic does not reach the host program. Call
+    /// [`Server::stop`] or drop the server to release the data directory.
     ///
     /// # Cancel safety
     ///
@@ -235,18 +294,22 @@ impl Server {
         }
     }
 
-    /// Returns whether the node with this data directory has failed only to rejoin its cluster, so that it should be started again.
+    /// Returns whether the node with this data directory has failed only to rejoin its cluster, so
+    /// that it should be started again.
     ///
-    /// This happens after a node that was restored or emptied has acted as the only voter, and has then learned of the real voters.
+    /// This happens after a node that was restored or emptied has acted as the only voter, and has
+    /// then learned of the real voters.
     pub fn needs_restart(data: &Path) -> bool {
         quorum::is_outdated(data)
     }
 
-    /// Shuts down gracefully: hands over leadership, gives in-flight requests 300 ms to finish, and flushes and closes all logs.
+    /// Shuts down gracefully: hands over leadership, gives in-flight requests 300 ms to finish, and
+    /// flushes and closes all logs.
     ///
     /// # Errors
     ///
-    /// Fails if a log or checkpoint cannot be written. The next start then recovers the logs as it would after a crash.
+    /// Fails if a log or checkpoint cannot be written. The next start then recovers the logs as it
+    /// would after a crash.
     ///
     /// # Cancel safety
     ///
@@ -255,9 +318,12 @@ impl Server {
         let supervisor = self.node.tasks.supervisor().clone();
         let path = self.node.folder.path().to_owned();
         Box::pin(async move {
-            let closed = supervisor.clone().critical("shutdown", self.close().boxed()).await.flatten();
+            let closed =
+                supervisor.clone().critical("shutdown", self.close().boxed()).await.flatten();
             closed.unwrap_or_else(|| {
-                let source = io::Error::other(supervisor.failure().unwrap_or("the runtime is shutting down"));
+                let source = io::Error::other(
+                    supervisor.failure().unwrap_or("the runtime is shutting down"),
+                );
                 Err(LogError::Io { path, source }.into())
             })
         })
@@ -303,7 +369,8 @@ async fn join(node: Arc<Node>, reachable: BrokerEndpoints) -> Result<(), StartEr
     first_user::create(&node).await
 }
 
-/// After a fatal panic, ends the connections and the quorum threads. To other nodes this looks like a crash, so they fail over at once.
+/// After a fatal panic, ends the connections and the quorum threads. To other nodes this looks like
+/// a crash, so they fail over at once.
 async fn halt_on_panic(tasks: Tasks, quorum: QuorumHandle) {
     tasks.panicked().await;
     quorum.stop();

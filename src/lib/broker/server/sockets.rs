@@ -11,7 +11,9 @@ use crate::broker::config::listeners::ListenerConfig;
 use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::drivers::quorum::BrokerEndpoints;
 use crate::broker::error::StartError;
-use crate::os::{Acceptor, accept_unpaced, bind_ipv6_loopback, bind_listener, inherited_listener, sys};
+use crate::os::{
+    Acceptor, accept_unpaced, bind_ipv6_loopback, bind_listener, inherited_listener, sys,
+};
 use crate::types::{CollectMap as _, OrderBy as _};
 
 /// The bound listeners of a node.
@@ -23,10 +25,12 @@ pub struct Sockets {
 }
 
 impl Sockets {
-    /// Binds all listeners. In `config`, the bound addresses replace `fd:N` and an advertised port of 0.
+    /// Binds all listeners. In `config`, the bound addresses replace `fd:N` and an advertised port
+    /// of 0.
     pub async fn bind(config: &mut ServerConfig) -> Result<Sockets, StartError> {
         let mut binder = Binder::default();
-        let mut clients = vec![binder.bind_client(&mut config.listen, &mut config.advertise).await?];
+        let mut clients =
+            vec![binder.bind_client(&mut config.listen, &mut config.advertise).await?];
         for more in &mut config.more_listeners {
             clients.push(binder.bind_client(&mut more.listen, &mut more.advertise).await?);
         }
@@ -40,22 +44,37 @@ impl Sockets {
         };
         // The sockets on `[::1]` come last, so that a listener which names that address gets it.
         Ok(Sockets {
-            clients: clients.into_iter().map(|bound| binder.with_ipv6_loopback(bound)).collect::<Result<_, _>>()?,
+            clients: clients
+                .into_iter()
+                .map(|bound| binder.with_ipv6_loopback(bound))
+                .collect::<Result<_, _>>()?,
             internal: internal.map(|bound| binder.with_ipv6_loopback(bound)).transpose()?,
             http: http.map(|bound| binder.with_ipv6_loopback(bound)).transpose()?,
         })
     }
 }
 
-/// Returns the addresses that this node registers with the controller. A standalone node registers only a configured address. Without one,
-/// it advertises the address that each client connected to.
-pub fn reachable(config: &ServerConfig, addresses: &[SocketAddr], internal: Option<SocketAddr>) -> BrokerEndpoints {
+/// Returns the addresses that this node registers with the controller. A standalone node registers
+/// only a configured address. Without one, it advertises the address that each client connected to.
+pub fn reachable(
+    config: &ServerConfig,
+    addresses: &[SocketAddr],
+    internal: Option<SocketAddr>,
+) -> BrokerEndpoints {
     let fixed = |advertise: Option<Advertised>| advertise.map(|fixed| (fixed.host, fixed.port));
     let (Some(cluster), Some(internal)) = (&config.cluster, internal) else {
-        return BrokerEndpoints { advertised: fixed(config.advertise.clone()), ..BrokerEndpoints::default() };
+        return BrokerEndpoints {
+            advertised: fixed(config.advertise.clone()),
+            ..BrokerEndpoints::default()
+        };
     };
-    // For a listener on a wildcard address, the host under which the other voters know this node is a reachable one.
-    let named = cluster.voters.get(&config.node_id).and_then(|own| host_and_port(own)).filter(|(host, _)| !is_wildcard(host));
+    // For a listener on a wildcard address, the host under which the other voters know this node is
+    // a reachable one.
+    let named = cluster
+        .voters
+        .get(&config.node_id)
+        .and_then(|own| host_and_port(own))
+        .filter(|(host, _)| !is_wildcard(host));
     let host_of = |address: SocketAddr| match (address.ip().is_unspecified(), &named) {
         (false, _) => address.ip().to_canonical().to_string(),
         (true, Some((host, _))) => host.clone(),
@@ -87,7 +106,11 @@ struct Binder {
 }
 
 impl Binder {
-    async fn bind_client(&mut self, address_spec: &mut String, advertise: &mut Option<Advertised>) -> Result<Bound, StartError> {
+    async fn bind_client(
+        &mut self,
+        address_spec: &mut String,
+        advertise: &mut Option<Advertised>,
+    ) -> Result<Bound, StartError> {
         let bound = self.bind(address_spec).await?;
         if let Some(advertised) = advertise.as_mut().filter(|advertised| advertised.port == 0) {
             advertised.port = bound.address.port();
@@ -105,9 +128,13 @@ impl Binder {
         let socket = match address_spec.strip_prefix("fd:") {
             None => bind_named(address_spec).await,
             Some(number) => {
-                let number = number.parse().ok().filter(|number| !self.descriptors.contains(number));
                 let number =
-                    number.ok_or_else(|| io::Error::other("fd:N must name an inherited socket, and each socket can be used only once"));
+                    number.parse().ok().filter(|number| !self.descriptors.contains(number));
+                let number = number.ok_or_else(|| {
+                    io::Error::other(
+                        "fd:N must name an inherited socket, and each socket can be used only once",
+                    )
+                });
                 number.and_then(inherited_listener)
             }
         };
@@ -119,7 +146,8 @@ impl Binder {
         Ok(Bound { socket, address })
     }
 
-    /// Also serves `[::1]` if the listener serves `localhost`, or warns that the port is in use there.
+    /// Also serves `[::1]` if the listener serves `localhost`, or warns that the port is in use
+    /// there.
     fn with_ipv6_loopback(&self, Bound { socket, address }: Bound) -> Result<Acceptor, StartError> {
         let listen_error = |error| StartError::Listen { address: address.to_string(), error };
         let ipv6_loopback = match bind_ipv6_loopback(address, &self.addresses) {
@@ -137,16 +165,19 @@ impl Binder {
 }
 
 fn tune(socket: &TcpListener) -> io::Result<()> {
-    // The default backlog is 128, and a client that overflows it retries only after a second. The kernel caps this value at `somaxconn`.
+    // The default backlog is 128, and a client that overflows it retries only after a second. The
+    // kernel caps this value at `somaxconn`.
     listen(socket, sys::BACKLOG_MAX)?;
-    // Loopback has no congestion, so it needs no pacing. On a network, the operator's choice applies. A failure only costs speed.
+    // Loopback has no congestion, so it needs no pacing. On a network, the operator's choice
+    // applies. A failure only costs speed.
     if socket.local_addr()?.ip().to_canonical().is_loopback() {
         let _ = accept_unpaced(socket);
     }
     Ok(())
 }
 
-/// Binds a host name, preferring IPv4 as Kafka does. If `localhost` resolved to `::1`, clients of 127.0.0.1 could not connect.
+/// Binds a host name, preferring IPv4 as Kafka does. If `localhost` resolved to `::1`, clients of
+/// 127.0.0.1 could not connect.
 async fn bind_named(address_spec: &str) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = lookup_host(address_spec).await?.collect();
     addresses.order_by_key(SocketAddr::is_ipv6);
@@ -178,7 +209,8 @@ mod tests {
 
     #[tokio::test]
     async fn loopback_connections_are_not_paced() {
-        let mut config = ServerConfig { listen: "127.0.0.1:0".to_owned(), ..ServerConfig::default() };
+        let mut config =
+            ServerConfig { listen: "127.0.0.1:0".to_owned(), ..ServerConfig::default() };
         let mut listener = Sockets::bind(&mut config).await.expect("listens").clients.remove(0);
         let address = listener.address();
         let _client = std::net::TcpStream::connect(address).expect("connects");

@@ -11,7 +11,8 @@ use crate::broker::drivers::coordinators::CoordinatorRuntime;
 use crate::broker::drivers::groups::{GroupCoordinators, GroupService};
 use crate::broker::drivers::maintenance::Maintenance;
 use crate::broker::drivers::quorum::{
-    Controller, ControllerClient, HealthCheck, Lifecycle, Publisher, QuorumHandle, QuorumParts, discard_if_outdated,
+    Controller, ControllerClient, HealthCheck, Lifecycle, Publisher, QuorumHandle, QuorumParts,
+    discard_if_outdated,
 };
 use crate::broker::drivers::replication::Replicator;
 use crate::broker::drivers::share::ShareService;
@@ -35,33 +36,53 @@ use crate::log::DataFolder;
 use crate::types::{BrokerId, SystemClock, Uuid, limits};
 
 /// Opens the data directory and the metadata log. Starts no task and opens no partition. Blocks.
-pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Result<(Node, QuorumParts), StartError> {
+pub fn open(
+    mut config: ServerConfig,
+    internal_address: Option<String>,
+) -> Result<(Node, QuorumParts), StartError> {
     BrokerConfig::check(&config.settings)?;
-    // Earlier releases ignored this key, so a value that names another directory must not stop the node.
-    if let Some(Err(error)) = config.settings.get(cordon::KEY).map(|value| cordon::check(value, &config.data)) {
+    // Earlier releases ignored this key, so a value that names another directory must not stop the
+    // node.
+    if let Some(Err(error)) =
+        config.settings.get(cordon::KEY).map(|value| cordon::check(value, &config.data))
+    {
         tracing::warn!(target: "klog::broker", node = config.node_id.get(), "{error}; the broker is not cordoned");
         config.settings.remove(cordon::KEY);
     }
     let listeners = Listener::read_all(&config)?;
     let token_validators = token_validators(&config.settings, &listeners)?;
     // The first user can exist only if some listener authenticates clients.
-    let first_user = config.first_user.as_ref().filter(|_| listeners.iter().any(|listener| listener.authenticates_clients()));
+    let first_user = config
+        .first_user
+        .as_ref()
+        .filter(|_| listeners.iter().any(|listener| listener.authenticates_clients()));
     let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
     let dir = Arc::new(DataFolder::open(&config.data)?);
-    discard_if_outdated(dir.path()).map_err(|error| StartError::Note { path: dir.path().to_owned(), error })?;
+    discard_if_outdated(dir.path())
+        .map_err(|error| StartError::Note { path: dir.path().to_owned(), error })?;
     let metadata = Metadata::open(&config, &dir)?;
     let settings = metadata.config();
     let incarnation = random_id();
-    let mut peers =
-        Peers::new(config.node_id, incarnation, internal_address, config.cluster.as_ref().map(|cluster| cluster.secret.clone()));
+    let mut peers = Peers::new(
+        config.node_id,
+        incarnation,
+        internal_address,
+        config.cluster.as_ref().map(|cluster| cluster.secret.clone()),
+    );
     peers.joined(metadata.noted_cluster().unwrap_or(Uuid::ZERO));
-    let (quorum, parts) = QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, dir.path())?;
+    let (quorum, parts) =
+        QuorumHandle::open(&config, incarnation, settings.quorum_election_ms, dir.path())?;
     let partitions = Partitions::new(config.node_id, Arc::clone(&dir));
     let cluster_clock = Arc::clone(&partitions.faults().clocks);
     peers.clocks = Arc::clone(&cluster_clock);
-    let clock = if config.cluster.is_some() { SystemClock::with_wall(move || cluster_clock.now()) } else { SystemClock::default() };
+    let clock = if config.cluster.is_some() {
+        SystemClock::with_wall(move || cluster_clock.now())
+    } else {
+        SystemClock::default()
+    };
     peers.deadlines = Deadlines::read(&config.settings, &settings);
-    peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices()).map_err(StartError::Tls)?;
+    peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices())
+        .map_err(StartError::Tls)?;
     let mut seed = [0; 8];
     getrandom::fill(&mut seed).expect("the system always has randomness");
     let sessions = FetchSessions::new(settings.fetch_sessions_max, u64::from_le_bytes(seed));
@@ -69,7 +90,11 @@ pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Resul
     let supervisor = partitions.faults().supervisor();
     let flushes = Flushes::new(supervisor.clone());
     let tasks = Tasks::new(supervisor.clone());
-    let controller_client = ControllerClient { metadata: metadata.clone(), quorum: quorum.clone(), peers: peers.clone() };
+    let controller_client = ControllerClient {
+        metadata: metadata.clone(),
+        quorum: quorum.clone(),
+        peers: peers.clone(),
+    };
     let runtime = CoordinatorRuntime {
         clock: clock.clone(),
         metadata: metadata.clone(),
@@ -87,11 +112,18 @@ pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Resul
         share_configs: Default::default(),
     });
     let share_service = Arc::new(ShareService::new(group_service.clone(), peers.clone()));
-    let txn_service =
-        Arc::new(TxnService { runtime, peers: peers.clone(), group_service: group_service.clone(), transactions: transactions.clone() });
+    let txn_service = Arc::new(TxnService {
+        runtime,
+        peers: peers.clone(),
+        group_service: group_service.clone(),
+        transactions: transactions.clone(),
+    });
     let is_configured = config.settings.contains_key("queued.max.request.bytes");
-    let request_bytes_max =
-        settings.queued_request_bytes_max.unwrap_or(if is_configured { usize::MAX } else { crate::os::usable_memory() / 8 });
+    let request_bytes_max = settings.queued_request_bytes_max.unwrap_or(if is_configured {
+        usize::MAX
+    } else {
+        crate::os::usable_memory() / 8
+    });
     let node = Node {
         meter: config.http.is_some().then(RequestMetrics::new),
         config,
@@ -104,7 +136,10 @@ pub fn open(mut config: ServerConfig, internal_address: Option<String>) -> Resul
         groups,
         transactions,
         producer_ids: Arc::default(),
-        quotas: Arc::new(Quotas::new(Windows { count: settings.quota_windows_count, ms: settings.quota_window_ms })),
+        quotas: Arc::new(Quotas::new(Windows {
+            count: settings.quota_windows_count,
+            ms: settings.quota_window_ms,
+        })),
         listeners,
         token_validators,
         authorizer,
@@ -183,7 +218,13 @@ pub fn maintenance(node: &Node) -> Arc<Maintenance> {
 }
 
 pub fn health_check(node: &Node) -> HealthCheck {
-    HealthCheck::new(node.metadata.clone(), node.quorum.clone(), node.partitions.clone(), node.flushes.clone(), node.disk.clone())
+    HealthCheck::new(
+        node.metadata.clone(),
+        node.quorum.clone(),
+        node.partitions.clone(),
+        node.flushes.clone(),
+        node.disk.clone(),
+    )
 }
 
 /// The voters named in the configuration, with their addresses.

@@ -21,16 +21,20 @@ pub const FEATURES: &[Feature] = &[
     Feature { name: "metadata.version", min: 7, max: 30, level: 30 },
     // Share groups (KIP-932). Level 2 adds dead-letter topics (KIP-1191).
     Feature { name: "share.version", min: 0, max: 2, level: 2 },
-    // At level 2, each transaction bumps the producer epoch, and the broker adds partitions implicitly (KIP-890).
+    // At level 2, each transaction bumps the producer epoch, and the broker adds partitions
+    // implicitly (KIP-890).
     Feature { name: "transaction.version", min: 0, max: 2, level: 2 },
 ];
 
-/// Returns the supported features for an ApiVersions response. Up to version 3, features with a minimum level of 0 are omitted, because
-/// older Java clients cannot parse them.
+/// Returns the supported features for an ApiVersions response. Up to version 3, features with a
+/// minimum level of 0 are omitted, because older Java clients cannot parse them.
 pub fn supported(version: i16) -> Vec<ResponseSupportedFeature> {
     let listed = FEATURES.iter().filter(|feature| version >= 4 || feature.min > 0);
-    let to_wire =
-        |feature: &Feature| ResponseSupportedFeature { name: feature.name.to_owned(), min_version: feature.min, max_version: feature.max };
+    let to_wire = |feature: &Feature| ResponseSupportedFeature {
+        name: feature.name.to_owned(),
+        min_version: feature.min,
+        max_version: feature.max,
+    };
     listed.map(to_wire).collect()
 }
 

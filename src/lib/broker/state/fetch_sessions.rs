@@ -1,9 +1,11 @@
-//! The fetch session cache (KIP-227). A session remembers what a client requested and what it was sent, so that requests and responses
-//! carry only changes. The cache has no I/O and takes the time as a parameter.
+//! The fetch session cache (KIP-227). A session remembers what a client requested and what it was
+//! sent, so that requests and responses carry only changes. The cache has no I/O and takes the time
+//! as a parameter.
 //!
-//! A partition that had no data for its reader is marked idle. Requests skip it until its watch sees a change or the client names it, so
-//! the cost of a fetch depends on the number of changed partitions only. A metadata change makes a consumer's session read its idle
-//! partitions again, because ACLs and preferred read replicas wake no watch.
+//! A partition that had no data for its reader is marked idle. Requests skip it until its watch
+//! sees a change or the client names it, so the cost of a fetch depends on the number of changed
+//! partitions only. A metadata change makes a consumer's session read its idle partitions again,
+//! because ACLs and preferred read replicas wake no watch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +15,8 @@ use crate::types::limits::{FETCH_SESSION_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::types::{Tick, TopicId};
 use crate::wire::api::k01_fetch::{FetchRequest, RequestPartition, ResponsePartition};
 
-/// How a request identifies a topic: by name, or by id from version 13. A session cannot switch between the two.
+/// How a request identifies a topic: by name, or by id from version 13. A session cannot switch
+/// between the two.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TopicRef {
     /// An unvalidated name. It can be very long, so all partitions of the topic share it.
@@ -22,7 +25,8 @@ pub enum TopicRef {
     Id(TopicId),
 }
 
-/// The partitions that one Fetch request reads: those that it names, and those of its session that are not idle.
+/// The partitions that one Fetch request reads: those that it names, and those of its session that
+/// are not idle.
 #[derive(Debug)]
 pub struct FetchContext {
     /// The kind of request.
@@ -48,7 +52,8 @@ pub struct IncrementalFetch {
     epoch: i32,
     /// Woken by every partition of the session.
     pub waiter: Arc<Waiter>,
-    /// One watch for each entry of [`FetchContext::wanted`]. Each must be registered before its partition is first read.
+    /// One watch for each entry of [`FetchContext::wanted`]. Each must be registered before its
+    /// partition is first read.
     pub watches: Vec<Arc<Watch>>,
     /// Whether the session has idle partitions, which the request skips.
     pub has_idle: bool,
@@ -59,7 +64,8 @@ pub struct IncrementalFetch {
 pub enum FetchKind {
     /// The request and the response list all partitions, and no session is created.
     Sessionless,
-    /// The request and the response list all partitions, and a session is created if the cache has space.
+    /// The request and the response list all partitions, and a session is created if the cache has
+    /// space.
     Full,
     /// The request and the response list only changes.
     Incremental {
@@ -99,9 +105,11 @@ pub enum SessionError {
 const FINAL_EPOCH: i32 = -1;
 /// Epoch of the request that starts a session.
 const INITIAL_EPOCH: i32 = 0;
-/// A session that is unused for this long can be evicted by any other (Kafka's `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
+/// A session that is unused for this long can be evicted by any other (Kafka's
+/// `MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS`).
 const IDLE_MS: u64 = 120_000;
-/// A consumer's session reads its idle partitions at most this often while the metadata keeps changing.
+/// A consumer's session reads its idle partitions at most this often while the metadata keeps
+/// changing.
 const REREAD_INTERVAL_MS: u64 = 250;
 
 /// The fetch sessions of one node.
@@ -143,7 +151,8 @@ impl Drop for Session {
 struct CachedPartition {
     topic: TopicRef,
     params: RequestPartition,
-    /// The high watermark and log start offset last sent. `None` forces the partition into the next response.
+    /// The high watermark and log start offset last sent. `None` forces the partition into the next
+    /// response.
     last_sent: Option<(i64, i64)>,
 }
 
@@ -154,8 +163,9 @@ impl CachedPartition {
 }
 
 impl FetchSessions {
-    /// Creates an empty cache for up to `slots_max` sessions (`max.incremental.fetch.session.cache.slots`). `seed` initializes the
-    /// generator of session ids.
+    /// Creates an empty cache for up to `slots_max` sessions
+    /// (`max.incremental.fetch.session.cache.slots`). `seed` initializes the generator of session
+    /// ids.
     pub fn new(slots_max: usize, seed: u64) -> FetchSessions {
         FetchSessions { slots_max, next_id: seed, metadata_index: 0, sessions: BTreeMap::new() }
     }
@@ -165,18 +175,27 @@ impl FetchSessions {
         self.metadata_index = self.metadata_index.max(index);
     }
 
-    /// Returns whether a request neither uses nor closes a session, so that it does not need the cache's lock.
+    /// Returns whether a request neither uses nor closes a session, so that it does not need the
+    /// cache's lock.
     pub fn is_sessionless(request: &FetchRequest) -> bool {
         request.session_id == 0 && request.session_epoch == FINAL_EPOCH
     }
 
-    /// Applies a request to its session and returns the partitions to read. Moves the partitions out of `request`. `by_id` is whether the
-    /// request's version uses topic ids.
-    pub fn open(&mut self, now: Tick, request: &mut FetchRequest, by_id: bool) -> Result<FetchContext, SessionError> {
+    /// Applies a request to its session and returns the partitions to read. Moves the partitions
+    /// out of `request`. `by_id` is whether the request's version uses topic ids.
+    pub fn open(
+        &mut self,
+        now: Tick,
+        request: &mut FetchRequest,
+        by_id: bool,
+    ) -> Result<FetchContext, SessionError> {
         match request.session_epoch {
             FINAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
-                Ok(FetchContext::whole(FetchKind::Sessionless, FetchSessions::wanted(request, by_id)))
+                Ok(FetchContext::whole(
+                    FetchKind::Sessionless,
+                    FetchSessions::wanted(request, by_id),
+                ))
             }
             INITIAL_EPOCH => {
                 self.sessions.remove(&request.session_id);
@@ -188,19 +207,33 @@ impl FetchSessions {
 
     /// Moves the partitions out of a request, in request order.
     pub fn wanted(request: &mut FetchRequest, by_id: bool) -> Vec<(TopicRef, RequestPartition)> {
-        let mut wanted = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
+        let mut wanted =
+            Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
         for topic in std::mem::take(&mut request.topics) {
-            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic.into()) };
+            let name = if by_id {
+                TopicRef::Id(topic.topic_id)
+            } else {
+                TopicRef::Name(topic.topic.into())
+            };
             wanted.extend(topic.partitions.into_iter().map(|partition| (name.clone(), partition)));
         }
         wanted
     }
 
-    fn open_incremental(&mut self, now: Tick, request: &mut FetchRequest, by_id: bool) -> Result<FetchContext, SessionError> {
+    fn open_incremental(
+        &mut self,
+        now: Tick,
+        request: &mut FetchRequest,
+        by_id: bool,
+    ) -> Result<FetchContext, SessionError> {
         let id = request.session_id;
         let session = self.sessions.get_mut(&id).ok_or(SessionError::NotFound { id })?;
         if session.epoch != request.session_epoch {
-            return Err(SessionError::WrongEpoch { id, epoch: request.session_epoch, expected: session.epoch });
+            return Err(SessionError::WrongEpoch {
+                id,
+                epoch: request.session_epoch,
+                expected: session.epoch,
+            });
         }
         if session.positions.is_empty() {
             session.by_id = by_id;
@@ -214,7 +247,11 @@ impl FetchSessions {
             session.upsert(topic, partition);
         }
         for topic in std::mem::take(&mut request.forgotten_topics_data) {
-            let name = if by_id { TopicRef::Id(topic.topic_id) } else { TopicRef::Name(topic.topic.into()) };
+            let name = if by_id {
+                TopicRef::Id(topic.topic_id)
+            } else {
+                TopicRef::Name(topic.topic.into())
+            };
             for partition in topic.partitions {
                 session.forget(&name, partition);
             }
@@ -227,7 +264,8 @@ impl FetchSessions {
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
         let context = session.begin_request(now, id, self.metadata_index);
         let grows = session.positions.len() > count_before;
-        // If the session is removed here, this request is still served, and the next one gets an error.
+        // If the session is removed here, this request is still served, and the next one gets an
+        // error.
         if !is_sound {
             self.sessions.remove(&id);
         } else if grows {
@@ -236,7 +274,8 @@ impl FetchSessions {
         Ok(context)
     }
 
-    /// Returns all partitions of a session, and makes its next request read the idle ones too, because a request fault may fail them.
+    /// Returns all partitions of a session, and makes its next request read the idle ones too,
+    /// because a request fault may fail them.
     pub(crate) fn activate_all(&mut self, id: i32) -> Vec<(TopicRef, i32)> {
         let Some(session) = self.sessions.get_mut(&id) else { return Vec::new() };
         while let Some((position, (partition, _))) = session.idle.pop_first() {
@@ -250,8 +289,13 @@ impl FetchSessions {
         self.sessions.get_mut(&round.id).filter(|session| session.epoch == round.epoch)
     }
 
-    /// Adds the idle partitions that have changed to a delayed request. Returns whether the session still belongs to that request.
-    pub fn add_changed(&mut self, round: &mut IncrementalFetch, wanted: &mut Vec<(TopicRef, RequestPartition)>) -> bool {
+    /// Adds the idle partitions that have changed to a delayed request. Returns whether the session
+    /// still belongs to that request.
+    pub fn add_changed(
+        &mut self,
+        round: &mut IncrementalFetch,
+        wanted: &mut Vec<(TopicRef, RequestPartition)>,
+    ) -> bool {
         let Some(session) = self.session_of(round) else {
             // This request may have consumed a wakeup that was meant for its successor.
             round.waiter.wake();
@@ -267,9 +311,13 @@ impl FetchSessions {
         true
     }
 
-    /// Marks the partitions of a finished request as idle if they are drained and have not changed since the request arrived. `are_drained`
-    /// has one entry per partition.
-    pub fn set_aside(&mut self, round: IncrementalFetch, are_drained: impl IntoIterator<Item = bool>) {
+    /// Marks the partitions of a finished request as idle if they are drained and have not changed
+    /// since the request arrived. `are_drained` has one entry per partition.
+    pub fn set_aside(
+        &mut self,
+        round: IncrementalFetch,
+        are_drained: impl IntoIterator<Item = bool>,
+    ) {
         let Some(session) = self.session_of(&round) else { return };
         for (watch, is_drained) in round.watches.into_iter().zip(are_drained) {
             if is_drained
@@ -281,10 +329,11 @@ impl FetchSessions {
         }
     }
 
-    /// Completes a request: creates or updates its session, and removes unchanged partitions from `responses`. Returns the session id, or 0
-    /// if there is no session.
+    /// Completes a request: creates or updates its session, and removes unchanged partitions from
+    /// `responses`. Returns the session id, or 0 if there is no session.
     ///
-    /// `requested` and `responses` are in the same order. A follower's session (`by_replica`) can evict a consumer's, but not the reverse.
+    /// `requested` and `responses` are in the same order. A follower's session (`by_replica`) can
+    /// evict a consumer's, but not the reverse.
     pub fn finish(
         &mut self,
         now: Tick,
@@ -350,8 +399,8 @@ impl FetchSessions {
         oldest.filter(|(_, session)| now.ms_since(session.last_used) >= IDLE_MS).map(|(id, _)| *id)
     }
 
-    /// Makes space for a session of this priority, if necessary by evicting a stale session or one of lower priority. Returns whether there
-    /// is space.
+    /// Makes space for a session of this priority, if necessary by evicting a stale session or one
+    /// of lower priority. Returns whether there is space.
     fn free_slot(&mut self, now: Tick, priority: (bool, usize)) -> bool {
         if self.sessions.len() < self.slots_max {
             return true;
@@ -361,17 +410,23 @@ impl FetchSessions {
         self.stale(now).or(less).is_some_and(|id| self.sessions.remove(&id).is_some())
     }
 
-    /// Evicts sessions while their total partition count exceeds the limit: stale ones first, then consumers' before followers', and the
-    /// largest and newest first. A few huge sessions therefore cannot crowd out the rest.
+    /// Evicts sessions while their total partition count exceeds the limit: stale ones first, then
+    /// consumers' before followers', and the largest and newest first. A few huge sessions
+    /// therefore cannot crowd out the rest.
     fn evict_excess(&mut self, now: Tick) {
-        while self.sessions.values().map(|session| session.positions.len()).sum::<usize>() > FETCH_SESSION_PARTITIONS_MAX {
-            let largest = self.sessions.iter().max_by_key(|(_, session)| (!session.by_replica, session.positions.len(), session.last_used));
+        while self.sessions.values().map(|session| session.positions.len()).sum::<usize>()
+            > FETCH_SESSION_PARTITIONS_MAX
+        {
+            let largest = self.sessions.iter().max_by_key(|(_, session)| {
+                (!session.by_replica, session.positions.len(), session.last_used)
+            });
             let Some(id) = self.stale(now).or(largest.map(|(id, _)| *id)) else { return };
             self.sessions.remove(&id);
         }
     }
 
-    /// Returns an unused, positive session id from a SplitMix64 generator, so that ids are not sequential.
+    /// Returns an unused, positive session id from a SplitMix64 generator, so that ids are not
+    /// sequential.
     fn generate_id(&mut self) -> i32 {
         loop {
             self.next_id = self.next_id.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -387,7 +442,8 @@ impl FetchSessions {
 }
 
 impl Session {
-    /// The eviction priority, like Kafka's `EvictableKey`: followers rank above consumers, then larger sessions above smaller ones.
+    /// The eviction priority, like Kafka's `EvictableKey`: followers rank above consumers, then
+    /// larger sessions above smaller ones.
     fn priority(&self) -> (bool, usize) {
         (self.by_replica, self.positions.len())
     }
@@ -396,7 +452,10 @@ impl Session {
     fn begin_request(&mut self, now: Tick, id: i32, metadata_index: u64) -> FetchContext {
         let mut positions = self.waiter.take_changed();
         let (reread_at, reread_index) = self.last_reread;
-        if !self.by_replica && metadata_index != reread_index && now.ms_since(reread_at) >= REREAD_INTERVAL_MS {
+        if !self.by_replica
+            && metadata_index != reread_index
+            && now.ms_since(reread_at) >= REREAD_INTERVAL_MS
+        {
             self.last_reread = (now, metadata_index);
             positions.extend(self.idle.keys());
         }
@@ -404,7 +463,13 @@ impl Session {
             self.activate(position);
         }
         let watches = self.partitions.keys().map(|position| self.waiter.watch(*position)).collect();
-        let round = IncrementalFetch { id, epoch: self.epoch, waiter: Arc::clone(&self.waiter), watches, has_idle: !self.idle.is_empty() };
+        let round = IncrementalFetch {
+            id,
+            epoch: self.epoch,
+            waiter: Arc::clone(&self.waiter),
+            watches,
+            has_idle: !self.idle.is_empty(),
+        };
         let wanted = self.partitions.values().map(CachedPartition::to_request).collect();
         FetchContext { kind: FetchKind::Incremental { id }, wanted, round: Some(round) }
     }
@@ -415,16 +480,21 @@ impl Session {
         Some((self.partitions.entry(position).or_insert(partition), watch))
     }
 
-    /// Appends a partition to the read order, or updates its fetch parameters if it is already there.
+    /// Appends a partition to the read order, or updates its fetch parameters if it is already
+    /// there.
     fn upsert(&mut self, topic: TopicRef, requested: RequestPartition) {
         let key = (topic, requested.partition);
-        let position = self.positions.get(&key).copied().inspect(|position| _ = self.activate(*position));
+        let position =
+            self.positions.get(&key).copied().inspect(|position| _ = self.activate(*position));
         match position.and_then(|position| self.partitions.get_mut(&position)) {
             Some(partition) => partition.params = requested,
             None => {
                 let topic = key.0.clone();
                 self.positions.insert(key, self.next_position);
-                self.partitions.insert(self.next_position, CachedPartition { topic, params: requested, last_sent: None });
+                self.partitions.insert(
+                    self.next_position,
+                    CachedPartition { topic, params: requested, last_sent: None },
+                );
                 self.next_position += 1;
             }
         }
@@ -437,16 +507,22 @@ impl Session {
         }
     }
 
-    /// Caches a partition's response and returns whether it must be sent. A partition with records moves to the end of the read order, so
-    /// that it cannot keep using up the byte limit before the others.
+    /// Caches a partition's response and returns whether it must be sent. A partition with records
+    /// moves to the end of the read order, so that it cannot keep using up the byte limit before
+    /// the others.
     fn record_response(&mut self, topic: &TopicRef, response: &ResponsePartition) -> bool {
-        let Some(position) = self.positions.get_mut(&(topic.clone(), response.partition_index)) else { return true };
+        let Some(position) = self.positions.get_mut(&(topic.clone(), response.partition_index))
+        else {
+            return true;
+        };
         let Some(partition) = self.partitions.get_mut(position) else { return true };
         let now = (response.high_watermark, response.log_start_offset);
         let records = has_records(response);
         let error = response.error_code != 0;
-        let has_extra_fields = response.preferred_read_replica >= 0 || response.diverging_epoch.epoch >= 0;
-        // The state of compaction is not cached: a replica's session reads a partition only if it has changed.
+        let has_extra_fields =
+            response.preferred_read_replica >= 0 || response.diverging_epoch.epoch >= 0;
+        // The state of compaction is not cached: a replica's session reads a partition only if it
+        // has changed.
         let has_extra_fields = has_extra_fields || response.snapshot_id.end_offset >= 0;
         let must_send = records || error || has_extra_fields || partition.last_sent != Some(now);
         // An error is repeated in every response, and the first success after it is sent too.
@@ -460,7 +536,8 @@ impl Session {
     }
 }
 
-/// Returns whether all topic names are within the length limit. A longer name can be as large as a frame, and must not be cached.
+/// Returns whether all topic names are within the length limit. A longer name can be as large as a
+/// frame, and must not be cached.
 fn has_valid_names(requested: &[(TopicRef, RequestPartition)]) -> bool {
     requested.iter().all(|(topic, _)| match topic {
         TopicRef::Name(name) => name.len() <= TOPIC_NAME_LEN_MAX,
@@ -493,17 +570,26 @@ mod tests {
             fetch_offset: *offset,
             ..RequestPartition::default()
         });
-        let topic = RequestTopic { topic: "t".into(), partitions: partitions.collect(), ..RequestTopic::default() };
+        let topic = RequestTopic {
+            topic: "t".into(),
+            partitions: partitions.collect(),
+            ..RequestTopic::default()
+        };
         let topics = if topic.partitions.is_empty() { Vec::new() } else { vec![topic] };
         FetchRequest { session_id: id, session_epoch: epoch, topics, ..FetchRequest::default() }
     }
 
     fn forgetting(id: i32, epoch: i32, partition: i32) -> FetchRequest {
-        let gone = RequestForgottenTopicsData { topic: "t".into(), partitions: vec![partition], ..RequestForgottenTopicsData::default() };
+        let gone = RequestForgottenTopicsData {
+            topic: "t".into(),
+            partitions: vec![partition],
+            ..RequestForgottenTopicsData::default()
+        };
         FetchRequest { forgotten_topics_data: vec![gone], ..request(id, epoch, &[]) }
     }
 
-    /// Runs one request. `ends` has each partition's high watermark, or a negative value for an error. Those in `full` have records.
+    /// Runs one request. `ends` has each partition's high watermark, or a negative value for an
+    /// error. Those in `full` have records.
     fn fetch(
         sessions: &mut FetchSessions,
         mut requested: FetchRequest,
@@ -520,7 +606,11 @@ mod tests {
                     partition_index: partition.partition,
                     high_watermark: end,
                     error_code: if end < 0 { 3 } else { 0 },
-                    records: if full.contains(&partition.partition) { Records::Here(vec![1].into()) } else { Records::EMPTY },
+                    records: if full.contains(&partition.partition) {
+                        Records::Here(vec![1].into())
+                    } else {
+                        Records::EMPTY
+                    },
                     ..ResponsePartition::default()
                 };
                 (topic.clone(), response)
@@ -531,7 +621,12 @@ mod tests {
     }
 
     /// Returns the session id that a full request gets.
-    fn start(sessions: &mut FetchSessions, now: Tick, by_replica: bool, mut requested: FetchRequest) -> i32 {
+    fn start(
+        sessions: &mut FetchSessions,
+        now: Tick,
+        by_replica: bool,
+        mut requested: FetchRequest,
+    ) -> i32 {
         let context = sessions.open(now, &mut requested, false).expect("opens");
         sessions.finish(now, context.kind, by_replica, context.wanted, &mut Vec::new())
     }
@@ -539,11 +634,24 @@ mod tests {
     #[test]
     fn incremental_response_lists_only_changes() {
         let mut sessions = FetchSessions::new(10, 1);
-        let (id, sent) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[0, 5, 0], &[1]).expect("starts");
+        let (id, sent) =
+            fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[0, 5, 0], &[1])
+                .expect("starts");
         assert_eq!((id > 0, sent), (true, vec![0, 1, 2]));
-        assert_eq!(fetch(&mut sessions, request(id, 1, &[]), &[0, 5, 0], &[1]), Ok((id, vec![1])), "records still wait");
-        assert_eq!(fetch(&mut sessions, request(id, 2, &[(1, 5)]), &[0, 5, 0], &[]), Ok((id, vec![])));
-        assert_eq!(fetch(&mut sessions, request(id, 3, &[]), &[0, 5, 9], &[]), Ok((id, vec![2])), "a high watermark moved");
+        assert_eq!(
+            fetch(&mut sessions, request(id, 1, &[]), &[0, 5, 0], &[1]),
+            Ok((id, vec![1])),
+            "records still wait"
+        );
+        assert_eq!(
+            fetch(&mut sessions, request(id, 2, &[(1, 5)]), &[0, 5, 0], &[]),
+            Ok((id, vec![]))
+        );
+        assert_eq!(
+            fetch(&mut sessions, request(id, 3, &[]), &[0, 5, 9], &[]),
+            Ok((id, vec![2])),
+            "a high watermark moved"
+        );
         assert_eq!(fetch(&mut sessions, forgetting(id, 4, 2), &[0, 5, 10], &[]), Ok((id, vec![])));
     }
 
@@ -559,9 +667,12 @@ mod tests {
     #[test]
     fn partition_with_records_moves_to_the_end() {
         let mut sessions = FetchSessions::new(10, 1);
-        let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[1, 1, 1], &[0]).expect("starts");
+        let (id, _) =
+            fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0), (2, 0)]), &[1, 1, 1], &[0])
+                .expect("starts");
         let context = sessions.open(T0, &mut request(id, 1, &[]), false).expect("continues");
-        let order: Vec<i32> = context.wanted.iter().map(|(_, partition)| partition.partition).collect();
+        let order: Vec<i32> =
+            context.wanted.iter().map(|(_, partition)| partition.partition).collect();
         assert_eq!(order, [1, 2, 0]);
     }
 
@@ -578,15 +689,28 @@ mod tests {
             let count = 3;
             let mut sessions = FetchSessions::new(10, 1);
             let all = Vec::from_iter((0..count).map(|partition| (partition, 0)));
-            let (id, _) = fetch(&mut sessions, request(0, 0, &all), &vec![0; all.len()], &[]).expect("starts");
-            let mut drained = Drained { sessions, id, epoch: 0, partitions: all.iter().map(|_| Watches::default()).collect() };
+            let (id, _) = fetch(&mut sessions, request(0, 0, &all), &vec![0; all.len()], &[])
+                .expect("starts");
+            let mut drained = Drained {
+                sessions,
+                id,
+                epoch: 0,
+                partitions: all.iter().map(|_| Watches::default()).collect(),
+            };
             assert_eq!(drained.read(T0, &[]), Vec::from_iter(0..count));
             drained
         }
 
-        fn open(&mut self, now: Tick, named: &[(i32, i64)]) -> (IncrementalFetch, Vec<(TopicRef, RequestPartition)>) {
+        fn open(
+            &mut self,
+            now: Tick,
+            named: &[(i32, i64)],
+        ) -> (IncrementalFetch, Vec<(TopicRef, RequestPartition)>) {
             self.epoch += 1;
-            let context = self.sessions.open(now, &mut request(self.id, self.epoch, named), false).expect("continues");
+            let context = self
+                .sessions
+                .open(now, &mut request(self.id, self.epoch, named), false)
+                .expect("continues");
             let round = context.round.expect("is incremental");
             for ((_, requested), watch) in context.wanted.iter().zip(&round.watches) {
                 self.partitions[requested.partition as usize].add(watch);
@@ -615,7 +739,8 @@ mod tests {
     fn a_metadata_change_makes_only_a_consumer_reread_idle_partitions() {
         for (by_replica, reread) in [(false, vec![0, 1, 2]), (true, vec![])] {
             let mut session = Drained::new();
-            session.sessions.sessions.get_mut(&session.id).expect("is there").by_replica = by_replica;
+            session.sessions.sessions.get_mut(&session.id).expect("is there").by_replica =
+                by_replica;
             session.sessions.set_metadata_index(1);
             assert!(session.read(T0.plus_ms(REREAD_INTERVAL_MS - 1), &[]).is_empty());
             assert_eq!(session.read(T0.plus_ms(REREAD_INTERVAL_MS), &[]), reread);
@@ -656,10 +781,23 @@ mod tests {
         let wrong = |epoch| Err(SessionError::WrongEpoch { id, epoch, expected: 1 });
         assert_eq!(fetch(&mut sessions, request(id, 2, &[]), &[0], &[]), wrong(2));
         assert_eq!(fetch(&mut sessions, request(id, -2, &[]), &[0], &[]), wrong(-2));
-        assert_eq!(fetch(&mut sessions, request(0, 5, &[]), &[0], &[]), Err(SessionError::NotFound { id: 0 }));
-        assert_eq!(sessions.open(T0, &mut request(id, 1, &[]), true).err(), Some(SessionError::TopicForm { id }));
-        assert_eq!(fetch(&mut sessions, request(id, -1, &[]), &[0], &[]), Ok((0, vec![])), "closed");
-        assert_eq!(fetch(&mut sessions, request(id, 1, &[]), &[0], &[]), Err(SessionError::NotFound { id }));
+        assert_eq!(
+            fetch(&mut sessions, request(0, 5, &[]), &[0], &[]),
+            Err(SessionError::NotFound { id: 0 })
+        );
+        assert_eq!(
+            sessions.open(T0, &mut request(id, 1, &[]), true).err(),
+            Some(SessionError::TopicForm { id })
+        );
+        assert_eq!(
+            fetch(&mut sessions, request(id, -1, &[]), &[0], &[]),
+            Ok((0, vec![])),
+            "closed"
+        );
+        assert_eq!(
+            fetch(&mut sessions, request(id, 1, &[]), &[0], &[]),
+            Err(SessionError::NotFound { id })
+        );
     }
 
     #[test]
@@ -667,17 +805,29 @@ mod tests {
         let mut sessions = FetchSessions::new(10, 1);
         let (id, _) = fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0], &[]).expect("starts");
         assert_eq!(fetch(&mut sessions, forgetting(id, 1, 0), &[0], &[]), Ok((0, vec![])));
-        assert_eq!(fetch(&mut sessions, request(id, 2, &[]), &[0], &[]), Err(SessionError::NotFound { id }));
+        assert_eq!(
+            fetch(&mut sessions, request(id, 2, &[]), &[0], &[]),
+            Err(SessionError::NotFound { id })
+        );
     }
 
     #[test]
     fn full_cache_evicts_smaller_and_stale_sessions() {
         let mut sessions = FetchSessions::new(1, 1);
-        let (small, _) = fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0, 0], &[]).expect("starts");
-        assert_eq!(fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0, 0], &[]), Ok((0, vec![0])), "no larger than the other");
-        let (large, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
+        let (small, _) =
+            fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0, 0], &[]).expect("starts");
+        assert_eq!(
+            fetch(&mut sessions, request(0, 0, &[(0, 0)]), &[0, 0], &[]),
+            Ok((0, vec![0])),
+            "no larger than the other"
+        );
+        let (large, _) =
+            fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
         assert!(large > 0 && large != small);
-        assert_eq!(fetch(&mut sessions, request(small, 1, &[]), &[0, 0], &[]), Err(SessionError::NotFound { id: small }));
+        assert_eq!(
+            fetch(&mut sessions, request(small, 1, &[]), &[0, 0], &[]),
+            Err(SessionError::NotFound { id: small })
+        );
         assert!(start(&mut sessions, T0.plus_ms(IDLE_MS), false, request(0, 0, &[(0, 0)])) > 0);
         assert_eq!(sessions.sessions.len(), 1);
     }
@@ -691,7 +841,10 @@ mod tests {
         assert!(first > 0 && second == 0, "the second has no room");
         let small = start(&mut sessions, T0, false, request(0, 0, &[(0, 0)]));
         assert!(sessions.open(T1, &mut request(small, 1, &many), false).is_ok());
-        assert_eq!(sessions.open(T1, &mut request(small, 2, &[]), false).err(), Some(SessionError::NotFound { id: small }));
+        assert_eq!(
+            sessions.open(T1, &mut request(small, 2, &[]), false).err(),
+            Some(SessionError::NotFound { id: small })
+        );
         let mut long = request(0, 0, &[(0, 0)]);
         long.topics[0].topic = "x".repeat(TOPIC_NAME_LEN_MAX + 1);
         assert_eq!(start(&mut sessions, T0, false, long), 0, "no topic has such a name");
@@ -699,11 +852,14 @@ mod tests {
 
     #[test]
     fn huge_session_does_not_block_others() {
-        let all: Vec<(i32, i64)> = (0..).map(|partition| (partition, 0)).take(FETCH_SESSION_PARTITIONS_MAX).collect();
+        let all: Vec<(i32, i64)> =
+            (0..).map(|partition| (partition, 0)).take(FETCH_SESSION_PARTITIONS_MAX).collect();
         let few = &all[..2];
         let most = &all[1..];
         // The time of the second request, whether it comes from a follower, and its partitions.
-        for (now, by_replica, wanted) in [(T1, false, few), (T1, true, &all), (T0.plus_ms(IDLE_MS), false, &all)] {
+        for (now, by_replica, wanted) in
+            [(T1, false, few), (T1, true, &all), (T0.plus_ms(IDLE_MS), false, &all)]
+        {
             let mut sessions = FetchSessions::new(10, 1);
             assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
             assert_ne!(start(&mut sessions, now, by_replica, request(0, 0, wanted)), 0);
@@ -713,16 +869,25 @@ mod tests {
         let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
         assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
         assert!(sessions.open(T1, &mut request(replica, 1, few), false).is_ok());
-        assert_eq!(sessions.sessions.keys().collect::<Vec<_>>(), [&replica], "it has grown, at the cost of the client");
+        assert_eq!(
+            sessions.sessions.keys().collect::<Vec<_>>(),
+            [&replica],
+            "it has grown, at the cost of the client"
+        );
     }
 
     #[test]
     fn follower_session_evicts_a_consumer_session() {
         let mut sessions = FetchSessions::new(1, 1);
-        let (client, _) = fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
+        let (client, _) =
+            fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]).expect("starts");
         let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
         assert!(replica > 0 && replica != client);
-        assert_eq!(fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]), Ok((0, vec![0, 1])), "no room for a client");
+        assert_eq!(
+            fetch(&mut sessions, request(0, 0, &[(0, 0), (1, 0)]), &[0, 0], &[]),
+            Ok((0, vec![0, 1])),
+            "no room for a client"
+        );
         assert!(sessions.open(T0, &mut request(replica, 1, &[]), false).is_ok());
     }
 }

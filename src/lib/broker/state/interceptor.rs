@@ -1,4 +1,5 @@
-//! The request faults that a node of a local cluster has loaded, and the traces that are attached to it.
+//! The request faults that a node of a local cluster has loaded, and the traces that are attached
+//! to it.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +24,8 @@ pub struct Interceptor {
     /// Whether `rules` has anything. This is all that a request reads otherwise.
     is_active: AtomicBool,
     rules: Mutex<Arc<Rules>>,
-    /// Held while the files are read, so that an older listing cannot replace a newer one. Requests do not wait for it.
+    /// Held while the files are read, so that an older listing cannot replace a newer one. Requests
+    /// do not wait for it.
     loading: Mutex<()>,
     loaded: Notify,
 }
@@ -38,7 +40,10 @@ pub struct Rules {
 impl Interceptor {
     /// Loads the faults if this process is a node of a local cluster.
     pub fn from_environment() -> Interceptor {
-        let interceptor = Interceptor { dir: std::env::var_os(NODE_OF).map(PathBuf::from), ..Interceptor::default() };
+        let interceptor = Interceptor {
+            dir: std::env::var_os(NODE_OF).map(PathBuf::from),
+            ..Interceptor::default()
+        };
         interceptor.load();
         interceptor
     }
@@ -58,14 +63,20 @@ impl Interceptor {
     pub fn load(&self) -> Vec<u64> {
         let Some(dir) = &self.dir else { return Vec::new() };
         let _loading = self.loading.locked();
-        let faults: Vec<_> = store::ids(dir).into_iter().flatten().filter_map(|id| StoredFault::read(dir, id).ok()).map(Arc::new).collect();
+        let faults: Vec<_> = store::ids(dir)
+            .into_iter()
+            .flatten()
+            .filter_map(|id| StoredFault::read(dir, id).ok())
+            .map(Arc::new)
+            .collect();
         let ids = faults.iter().map(|fault| fault.id).collect();
         self.change(|rules| rules.faults = faults);
         self.loaded.notify_waiters();
         ids
     }
 
-    /// Waits for the time of a delay, or until its fault is removed. A request must not take effect long after its test has ended.
+    /// Waits for the time of a delay, or until its fault is removed. A request must not take effect
+    /// long after its test has ended.
     pub async fn delay(&self, fault: &StoredFault, time: Duration) {
         let removed = async {
             loop {
@@ -82,7 +93,8 @@ impl Interceptor {
     /// Starts a trace. Returns `None` outside a local cluster.
     pub fn attach(self: &Arc<Self>, filter: Filter, shows_all: bool) -> Option<AttachedTrace> {
         self.dir.as_ref()?;
-        let trace = Arc::new(Trace { filter, shows_all, queue: Mutex::default(), pushed: Notify::new() });
+        let trace =
+            Arc::new(Trace { filter, shows_all, queue: Mutex::default(), pushed: Notify::new() });
         self.change(|rules| rules.traces.push(Arc::clone(&trace)));
         Some(AttachedTrace { interceptor: Arc::clone(self), trace })
     }
@@ -91,7 +103,8 @@ impl Interceptor {
         let mut current = self.rules.locked();
         let rules = Arc::make_mut(&mut current);
         change(rules);
-        self.is_active.store(!(rules.faults.is_empty() && rules.traces.is_empty()), Ordering::Relaxed);
+        self.is_active
+            .store(!(rules.faults.is_empty() && rules.traces.is_empty()), Ordering::Relaxed);
     }
 }
 
@@ -103,7 +116,8 @@ pub struct AttachedTrace {
 
 impl Drop for AttachedTrace {
     fn drop(&mut self) {
-        self.interceptor.change(|rules| rules.traces.retain(|trace| !Arc::ptr_eq(trace, &self.trace)));
+        self.interceptor
+            .change(|rules| rules.traces.retain(|trace| !Arc::ptr_eq(trace, &self.trace)));
     }
 }
 
@@ -120,8 +134,14 @@ pub struct Trace {
 impl Trace {
     /// Queues a request, or counts it as lost if the queue is full. Never waits for the reader.
     pub fn push(&self, request: &TracedRequest) {
-        let names = request.topics.iter().chain(&request.groups).chain(&request.txn_ids).chain([&request.client_id]);
-        let bytes_len = size_of::<TracedRequest>() + names.map(|name| size_of::<String>() + name.len()).sum::<usize>();
+        let names = request
+            .topics
+            .iter()
+            .chain(&request.groups)
+            .chain(&request.txn_ids)
+            .chain([&request.client_id]);
+        let bytes_len = size_of::<TracedRequest>()
+            + names.map(|name| size_of::<String>() + name.len()).sum::<usize>();
         let mut queue = self.queue.locked();
         if queue.1 >= QUEUE_BYTES_MAX {
             queue.0.lost_count += 1;

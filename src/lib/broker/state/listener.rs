@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::access::{DeclaredUsers, SaslMechanism};
-use crate::broker::config::listeners::{ListenerConfig, MECHANISMS, Protocol, declared_users, listener_settings, set};
+use crate::broker::config::listeners::{
+    ListenerConfig, MECHANISMS, Protocol, declared_users, listener_settings, set,
+};
 use crate::broker::config::{Advertised, ServerConfig};
 use crate::broker::error::StartError;
 use crate::client::LoginMechanism;
@@ -21,7 +23,8 @@ pub struct Listener {
     pub advertise: Option<Advertised>,
     /// The enabled SASL mechanisms. If there are none, clients do not use SASL.
     pub sasl: Vec<LoginMechanism>,
-    /// The users from the listener's JAAS config. If set, PLAIN accepts these instead of the cluster's users.
+    /// The users from the listener's JAAS config. If set, PLAIN accepts these instead of the
+    /// cluster's users.
     pub declared: Option<DeclaredUsers>,
     /// The TLS configuration, or `None` for plaintext.
     pub tls: Option<Tls>,
@@ -36,8 +39,13 @@ impl Listener {
             let protocol = Protocol::of(&config.settings, &name)?;
             let settings = listener_settings(&config.settings, &name);
             let sasl = if protocol.has_sasl { sasl_mechanisms(&settings)? } else { Vec::new() };
-            let declared = declared_users(&settings, &name)?.filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
-            let tls = protocol.has_tls.then(|| Tls::read(settings)).transpose().map_err(StartError::Tls)?;
+            let declared = declared_users(&settings, &name)?
+                .filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
+            let tls = protocol
+                .has_tls
+                .then(|| Tls::read(settings))
+                .transpose()
+                .map_err(StartError::Tls)?;
             Ok(Arc::new(Listener { name, advertise, sasl, declared, tls }))
         };
         config.listeners().into_iter().map(read).collect()
@@ -60,12 +68,17 @@ impl Listener {
 pub(crate) type TokenValidators = BTreeMap<String, Arc<TokenValidator>>;
 
 /// Creates the validators and loads their keys. Blocks.
-pub(crate) fn token_validators(settings: &Settings, listeners: &[Arc<Listener>]) -> Result<TokenValidators, StartError> {
+pub(crate) fn token_validators(
+    settings: &Settings,
+    listeners: &[Arc<Listener>],
+) -> Result<TokenValidators, StartError> {
     let mut validators = BTreeMap::new();
-    for listener in listeners.iter().filter(|listener| listener.sasl.contains(&LoginMechanism::OAuthBearer)) {
+    for listener in
+        listeners.iter().filter(|listener| listener.sasl.contains(&LoginMechanism::OAuthBearer))
+    {
         let name = &listener.name;
-        let validator =
-            TokenValidator::new(&listener_settings(settings, name)).map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
+        let validator = TokenValidator::new(&listener_settings(settings, name))
+            .map_err(|why| StartError::Failed(format!("listener {name}: {why}")))?;
         validators.insert(name.clone(), Arc::new(validator));
     }
     Ok(validators)
@@ -73,8 +86,13 @@ pub(crate) fn token_validators(settings: &Settings, listeners: &[Arc<Listener>])
 
 fn sasl_mechanisms(settings: &Settings) -> Result<Vec<LoginMechanism>, StartError> {
     let unsupported = |name: &str| StartError::NoSuchLogin { name: name.to_owned() };
-    let mechanisms = items_of(settings, MECHANISMS).map(|name| LoginMechanism::of_name(name).ok_or_else(|| unsupported(name)));
+    let mechanisms = items_of(settings, MECHANISMS)
+        .map(|name| LoginMechanism::of_name(name).ok_or_else(|| unsupported(name)));
     let mechanisms: Vec<LoginMechanism> = mechanisms.collect::<Result<_, _>>()?;
     // A value with only commas is a mistake, and must not disable authentication.
-    if mechanisms.is_empty() { Err(unsupported(&format!("'{}'", set(settings, MECHANISMS).unwrap_or_default()))) } else { Ok(mechanisms) }
+    if mechanisms.is_empty() {
+        Err(unsupported(&format!("'{}'", set(settings, MECHANISMS).unwrap_or_default())))
+    } else {
+        Ok(mechanisms)
+    }
 }

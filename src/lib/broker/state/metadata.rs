@@ -1,4 +1,5 @@
-//! This node's view of the cluster metadata: the current image, its index in the metadata log, and the effective broker config.
+//! This node's view of the cluster metadata: the current image, its index in the metadata log, and
+//! the effective broker config.
 //!
 //! The metadata applier publishes it, and all other parts of the broker read it.
 
@@ -22,11 +23,13 @@ use crate::types::files::{DIVERGED_QUORUM, OLD_METADATA, OUTDATED, QUORUM, QUORU
 use crate::types::{BrokerId, Clock, PartitionIndex, Uuid};
 use crate::wire::error::ErrorCode;
 
-/// How long Metadata responses still list a fenced broker. This is Kafka's default `broker.session.timeout.ms`.
+/// How long Metadata responses still list a fenced broker. This is Kafka's default
+/// `broker.session.timeout.ms`.
 ///
-/// librdkafka 2.10 and later treats an unlisted broker as removed, and then pauses for a second on partitions that get a new leader in the
-/// same response. The consumers of kafkajs and Platformatic, and Java's `listTransactions`, fail if a broker disappears briefly. That
-/// outweighs the admin calls that try the dead broker.
+/// librdkafka 2.10 and later treats an unlisted broker as removed, and then pauses for a second on
+/// partitions that get a new leader in the same response. The consumers of kafkajs and
+/// Platformatic, and Java's `listTransactions`, fail if a broker disappears briefly. That outweighs
+/// the admin calls that try the dead broker.
 const FENCED_LISTED_FOR: Duration = Duration::from_secs(9);
 
 /// A snapshot of the cluster metadata.
@@ -63,7 +66,8 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Checks that the data directory belongs to this node and that starting would not destroy its data. The image starts empty.
+    /// Checks that the data directory belongs to this node and that starting would not destroy its
+    /// data. The image starts empty.
     pub fn open(config: &ServerConfig, dir: &DataFolder) -> Result<Metadata, MetadataError> {
         if dir.path().join(KAFKAS_LOG).exists() {
             return Err(MetadataError::OfKafka { path: dir.path().to_owned() });
@@ -72,14 +76,19 @@ impl Metadata {
         if let Some(meta) = &meta
             && meta.node != config.node_id
         {
-            return Err(MetadataError::OtherNode { path: dir.path().to_owned(), found: meta.node, own: config.node_id });
+            return Err(MetadataError::OtherNode {
+                path: dir.path().to_owned(),
+                found: meta.node,
+                own: config.node_id,
+            });
         }
         if dir.path().join(OLD_METADATA).exists() {
             return Err(MetadataError::TooOld { path: dir.path().to_owned() });
         }
-        // Without metadata, all partitions would look deleted and be removed. A cluster member can fetch the metadata from the other
-        // voters.
-        let can_fetch_metadata = meta.is_some() && (config.has_other_voters() || must_fetch_metadata(config, dir.path()));
+        // Without metadata, all partitions would look deleted and be removed. A cluster member can
+        // fetch the metadata from the other voters.
+        let can_fetch_metadata = meta.is_some()
+            && (config.has_other_voters() || must_fetch_metadata(config, dir.path()));
         if !can_fetch_metadata && !has_log(dir.path()) && !dir.partitions()?.is_empty() {
             return Err(MetadataError::NoMetadata { path: dir.path().to_owned() });
         }
@@ -87,7 +96,8 @@ impl Metadata {
             return Err(MetadataError::NoOwner { path: dir.path().to_owned() });
         }
         let fixed = fixed_settings(config);
-        let settings = Arc::new(BrokerConfig::read(&layers(&ClusterImage::default(), config.node_id, &fixed)));
+        let settings =
+            Arc::new(BrokerConfig::read(&layers(&ClusterImage::default(), config.node_id, &fixed)));
         let snapshot = watch::channel(MetadataSnapshot::default()).0;
         let fixed = Arc::new(fixed);
         let meta = Arc::new(meta);
@@ -107,7 +117,8 @@ impl Metadata {
         self.node_id
     }
 
-    /// Returns the cluster id that `meta.properties` had at startup, unless the node has discarded that cluster's metadata by itself.
+    /// Returns the cluster id that `meta.properties` had at startup, unless the node has discarded
+    /// that cluster's metadata by itself.
     pub fn noted_cluster(&self) -> Option<Uuid> {
         if self.is_rejoining {
             return None;
@@ -117,23 +128,35 @@ impl Metadata {
 
     /// The cluster id for clients: `cluster.id` if it is configured, or else the generated one.
     ///
-    /// Nodes always compare the generated id with each other. A configured id survives the loss of the quorum's disks, so a node that still
-    /// has its data would join the new, empty cluster and delete its partitions.
+    /// Nodes always compare the generated id with each other. A configured id survives the loss of
+    /// the quorum's disks, so a node that still has its data would join the new, empty cluster and
+    /// delete its partitions.
     pub(crate) fn reported_cluster_id(&self, image: &ClusterImage) -> String {
-        self.fixed.get("cluster.id").filter(|id| !id.is_empty()).cloned().unwrap_or_else(|| image.cluster_id().to_string())
+        self.fixed
+            .get("cluster.id")
+            .filter(|id| !id.is_empty())
+            .cloned()
+            .unwrap_or_else(|| image.cluster_id().to_string())
     }
 
-    /// Checks that the data directory belongs to `cluster`, or writes `meta.properties` if the directory is new.
+    /// Checks that the data directory belongs to `cluster`, or writes `meta.properties` if the
+    /// directory is new.
     pub fn join(&self, dir: &DataFolder, cluster: Uuid) -> Result<(), MetadataError> {
         match dir.read_meta()? {
             Some(meta) if meta.cluster_id == cluster.to_string() => Ok(()),
-            Some(meta) if self.is_rejoining => Ok(dir.write_meta(&FolderMeta { cluster_id: cluster.to_string(), ..meta })?),
+            Some(meta) if self.is_rejoining => {
+                Ok(dir.write_meta(&FolderMeta { cluster_id: cluster.to_string(), ..meta })?)
+            }
             Some(meta) => {
                 let path = dir.path().to_owned();
                 Err(MetadataError::OtherCluster { path, found: meta.cluster_id, own: cluster })
             }
             None => {
-                let meta = FolderMeta { node: self.node_id, cluster_id: cluster.to_string(), directory_id: random_id() };
+                let meta = FolderMeta {
+                    node: self.node_id,
+                    cluster_id: cluster.to_string(),
+                    directory_id: random_id(),
+                };
                 Ok(dir.write_meta(&meta)?)
             }
         }
@@ -161,7 +184,8 @@ impl Metadata {
 
     /// Returns whether this node's effective config cordons it.
     pub(crate) fn is_cordoned(&self) -> bool {
-        cordon::is_set_in(self.layers(&self.image()).node).unwrap_or_else(|| self.has_static_cordon())
+        cordon::is_set_in(self.layers(&self.image()).node)
+            .unwrap_or_else(|| self.has_static_cordon())
     }
 
     /// Subscribes to metadata updates.
@@ -181,8 +205,13 @@ impl Metadata {
         tokio::time::timeout_at(deadline, reached).await.is_ok_and(|reached| reached.is_ok())
     }
 
-    /// Waits for a request to another broker. Returns `None` as soon as that broker is fenced, because it then leads nothing.
-    pub(crate) async fn unless_fenced<T>(&self, id: BrokerId, request: impl Future<Output = T>) -> Option<T> {
+    /// Waits for a request to another broker. Returns `None` as soon as that broker is fenced,
+    /// because it then leads nothing.
+    pub(crate) async fn unless_fenced<T>(
+        &self,
+        id: BrokerId,
+        request: impl Future<Output = T>,
+    ) -> Option<T> {
         let mut snapshot = self.watch();
         tokio::select! {
             response = request => Some(response),
@@ -195,17 +224,23 @@ impl Metadata {
         layers(image, self.node_id, &self.fixed)
     }
 
-    /// Returns whether Metadata responses list a broker: it is unfenced, or was fenced only recently.
+    /// Returns whether Metadata responses list a broker: it is unfenced, or was fenced only
+    /// recently.
     ///
-    /// A broker that shut down gracefully is listed only if `with_stopped` is set. librdkafka's producer waits forever for a group
-    /// coordinator that is no longer listed (librdkafka issue 5511), but admin clients fail to list groups while a stopped broker is
-    /// listed.
+    /// A broker that shut down gracefully is listed only if `with_stopped` is set. librdkafka's
+    /// producer waits forever for a group coordinator that is no longer listed (librdkafka issue
+    /// 5511), but admin clients fail to list groups while a stopped broker is listed.
     pub fn is_named(&self, broker: &Broker, with_stopped: bool) -> bool {
-        let fenced = || self.recently_fenced.read().unwrap_or_else(poisoned).get(&broker.id).copied();
-        !broker.fenced || fenced().is_some_and(|fenced| fenced.at.elapsed() < FENCED_LISTED_FOR && (with_stopped || !fenced.has_stopped))
+        let fenced =
+            || self.recently_fenced.read().unwrap_or_else(poisoned).get(&broker.id).copied();
+        !broker.fenced
+            || fenced().is_some_and(|fenced| {
+                fenced.at.elapsed() < FENCED_LISTED_FOR && (with_stopped || !fenced.has_stopped)
+            })
     }
 
-    /// Returns the error for a partition that has no replica on this node, or `None` if the partition does not exist.
+    /// Returns the error for a partition that has no replica on this node, or `None` if the
+    /// partition does not exist.
     pub(crate) fn not_leader_error(&self, topic: &Topic, index: i32) -> Option<ReplicaError> {
         let image = self.image();
         let partition = image.topic_by_id(topic.id)?.partition(PartitionIndex::new(index)?)?;
@@ -213,7 +248,11 @@ impl Metadata {
     }
 
     /// Returns the error code for a partition that this node does not host.
-    pub(crate) fn missing_replica_error(&self, topic: Option<&Arc<Topic>>, index: i32) -> ErrorCode {
+    pub(crate) fn missing_replica_error(
+        &self,
+        topic: Option<&Arc<Topic>>,
+        index: i32,
+    ) -> ErrorCode {
         match topic.and_then(|topic| self.not_leader_error(topic, index)) {
             Some(_) => ErrorCode::NotLeaderOrFollower,
             None => ErrorCode::UnknownTopicOrPartition,
@@ -221,11 +260,16 @@ impl Metadata {
     }
 
     /// Combines an image with this node's config into the target state of its partitions.
-    pub(crate) fn reconcile_target<'a>(&'a self, image: &'a ClusterImage, clock: &'a dyn Clock) -> ReconcileTarget<'a> {
+    pub(crate) fn reconcile_target<'a>(
+        &'a self,
+        image: &'a ClusterImage,
+        clock: &'a dyn Clock,
+    ) -> ReconcileTarget<'a> {
         ReconcileTarget { image, layers: self.layers(image), clock }
     }
 
-    /// Returns the partition of an internal topic that stores a group or transactional id, or `None` if the topic does not exist.
+    /// Returns the partition of an internal topic that stores a group or transactional id, or
+    /// `None` if the topic does not exist.
     pub(crate) fn partition_of_key(&self, topic: &str, key: &str) -> Option<i32> {
         let partitions = i32::try_from(self.image().topic(topic)?.partitions.len()).ok()?;
         (partitions > 0).then(|| java_hash(key) % partitions)
@@ -242,13 +286,20 @@ impl Metadata {
         let before = self.image();
         let now = Instant::now();
         let mut fenced = self.recently_fenced.write().unwrap_or_else(poisoned);
-        // Keep a broker that is unfenced again, because a response may still be built from an image in which it is fenced.
+        // Keep a broker that is unfenced again, because a response may still be built from an image
+        // in which it is fenced.
         fenced.retain(|_, fenced| fenced.at.elapsed() < FENCED_LISTED_FOR);
-        let newly_fenced =
-            image.brokers().filter(|broker| broker.fenced).filter_map(|broker| before.broker(broker.id).filter(|was| !was.fenced));
-        fenced.extend(newly_fenced.map(|was| (was.id, RecentlyFenced { at: now, has_stopped: was.in_controlled_shutdown })));
+        let newly_fenced = image
+            .brokers()
+            .filter(|broker| broker.fenced)
+            .filter_map(|broker| before.broker(broker.id).filter(|was| !was.fenced));
+        fenced.extend(newly_fenced.map(|was| {
+            (was.id, RecentlyFenced { at: now, has_stopped: was.in_controlled_shutdown })
+        }));
         // Fencings that this node replayed before its own registration may be of any age.
-        if image.broker(self.node_id).map(|me| me.epoch) != before.broker(self.node_id).map(|me| me.epoch) {
+        if image.broker(self.node_id).map(|me| me.epoch)
+            != before.broker(self.node_id).map(|me| me.epoch)
+        {
             fenced.values_mut().for_each(|fenced| fenced.has_stopped = true);
         }
     }
@@ -271,7 +322,11 @@ impl Metadata {
 }
 
 fn layers<'a>(image: &'a ClusterImage, node_id: BrokerId, fixed: &'a Settings) -> Layers<'a> {
-    Layers { node: image.settings(&Resource::Broker(node_id)), cluster: image.settings(&Resource::Cluster), fixed }
+    Layers {
+        node: image.settings(&Resource::Broker(node_id)),
+        cluster: image.settings(&Resource::Cluster),
+        fixed,
+    }
 }
 
 /// Returns the static configs, with the fields of `config` added under Kafka's keys.
@@ -283,22 +338,31 @@ fn fixed_settings(config: &ServerConfig) -> Settings {
     set("node.id", config.node_id.to_string());
     set("broker.id", config.node_id.to_string());
     set("process.roles", "broker,controller".to_owned());
-    let bound: Vec<String> = listeners.iter().map(|listener| format!("{}://{}", listener.name, listener.listen)).collect();
+    let bound: Vec<String> = listeners
+        .iter()
+        .map(|listener| format!("{}://{}", listener.name, listener.listen))
+        .collect();
     set("listeners", bound.join(","));
     set("log.dirs", data.display().to_string());
     if let Some(cluster) = &config.cluster {
-        let voters: Vec<String> = cluster.voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
+        let voters: Vec<String> =
+            cluster.voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
         set("controller.quorum.voters", voters.join(","));
     }
-    let advertised = listeners.iter().filter_map(|listener| Some((&listener.name, listener.advertise.as_ref()?)));
-    let advertised: Vec<String> = advertised.map(|(name, at)| format!("{name}://{}", address_text(&at.host, at.port))).collect();
+    let advertised = listeners
+        .iter()
+        .filter_map(|listener| Some((&listener.name, listener.advertise.as_ref()?)));
+    let advertised: Vec<String> = advertised
+        .map(|(name, at)| format!("{name}://{}", address_text(&at.host, at.port)))
+        .collect();
     if !advertised.is_empty() {
         set("advertised.listeners", advertised.join(","));
     }
     fixed
 }
 
-/// Returns a random id. Like Kafka's `Uuid.randomUuid`, it never starts with `-`, which a command line would parse as a flag.
+/// Returns a random id. Like Kafka's `Uuid.randomUuid`, it never starts with `-`, which a command
+/// line would parse as a flag.
 pub fn random_id() -> Uuid {
     loop {
         let mut bytes = [0; 16];
@@ -310,12 +374,14 @@ pub fn random_id() -> Uuid {
     }
 }
 
-/// Returns whether the node has discarded its metadata, and must get the cluster's from other nodes instead of founding a cluster.
+/// Returns whether the node has discarded its metadata, and must get the cluster's from other nodes
+/// instead of founding a cluster.
 pub fn must_fetch_metadata(config: &ServerConfig, data: &Path) -> bool {
     config.cluster.is_some() && data.join(DIVERGED_QUORUM).exists()
 }
 
-/// Returns whether the node has discarded its metadata by itself. It may have founded a second cluster, so its cluster id is void too.
+/// Returns whether the node has discarded its metadata by itself. It may have founded a second
+/// cluster, so its cluster id is void too.
 fn is_rejoining(data: &Path) -> bool {
     data.join(DIVERGED_QUORUM).join(OUTDATED).exists()
 }
@@ -327,7 +393,9 @@ pub fn has_log(data: &Path) -> bool {
 
 /// Java's `String.hashCode`, made positive the way Kafka does (`Utils.abs`).
 fn java_hash(text: &str) -> i32 {
-    let hash = text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
+    let hash = text
+        .encode_utf16()
+        .fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     hash.checked_abs().unwrap_or(0)
 }
 
@@ -338,7 +406,9 @@ mod tests {
     #[test]
     fn key_hash_matches_java() {
         // The last string hashes to `i32::MIN`, which has no absolute value.
-        for (text, hash) in [("", 0), ("a", 97), ("readers", 1_080_410_128), ("é", 233), ("polygenelubricants", 0)] {
+        for (text, hash) in
+            [("", 0), ("a", 97), ("readers", 1_080_410_128), ("é", 233), ("polygenelubricants", 0)]
+        {
             assert_eq!(java_hash(text), hash, "{text}");
         }
     }

@@ -1,4 +1,5 @@
-//! Validates the OAUTHBEARER tokens of one listener (KIP-768), and reloads the issuer's keys as they rotate.
+//! Validates the OAUTHBEARER tokens of one listener (KIP-768), and reloads the issuer's keys as
+//! they rotate.
 
 use std::io;
 use std::path::PathBuf;
@@ -22,9 +23,14 @@ const JWKS_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limits the requests to the issuer that clients can cause with forged tokens.
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Clients wait for a fetch, so it is retried only once. Even with jitter, the backoff is at least [`FETCH_INTERVAL_MIN`].
-const HTTP_POLICY: HttpPolicy =
-    HttpPolicy { timeout: FETCH_TIMEOUT, retries: 1, backoff: Duration::from_millis(1250), response_bytes_max: 1 << 20 };
+/// Clients wait for a fetch, so it is retried only once. Even with jitter, the backoff is at least
+/// [`FETCH_INTERVAL_MIN`].
+const HTTP_POLICY: HttpPolicy = HttpPolicy {
+    timeout: FETCH_TIMEOUT,
+    retries: 1,
+    backoff: Duration::from_millis(1250),
+    response_bytes_max: 1 << 20,
+};
 /// How long a client waits for a periodic refresh before the cached keys are used.
 const REFRESH_WAIT_MAX: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -62,39 +68,66 @@ enum KeySource {
 }
 
 impl TokenValidator {
-    /// Reads a listener's configs and loads the keys. Blocks. An unreachable URL is only logged, because the issuer may start later.
+    /// Reads a listener's configs and loads the keys. Blocks. An unreachable URL is only logged,
+    /// because the issuer may start later.
     pub fn new(settings: &Settings) -> Result<TokenValidator, String> {
         let value = |key: &str| {
             let given = set(settings, &format!("oauthbearer.{key}")).or_else(|| set(settings, key));
-            given.or_else(|| config::key(Scope::Broker, key)?.default).unwrap_or_default().to_owned()
+            given
+                .or_else(|| config::key(Scope::Broker, key)?.default)
+                .unwrap_or_default()
+                .to_owned()
         };
-        let number = |key: &str| value(key).trim().parse::<u64>().map_err(|_| format!("{key}: expected a non-negative number"));
-        let source = KeySource::new(&value(JWKS_URL), &value(JAAS)).map_err(|why| format!("{JWKS_URL}: {why}"))?;
+        let number = |key: &str| {
+            value(key)
+                .trim()
+                .parse::<u64>()
+                .map_err(|_| format!("{key}: expected a non-negative number"))
+        };
+        let source = KeySource::new(&value(JWKS_URL), &value(JAAS))
+            .map_err(|why| format!("{JWKS_URL}: {why}"))?;
         let now = Instant::now();
         let loaded = source.load();
         let refresh_interval = match (&source, &loaded) {
-            (KeySource::File(_), Err(failure)) => return Err(format!("{JWKS_URL}: {}", failure.reason)),
+            (KeySource::File(_), Err(failure)) => {
+                return Err(format!("{JWKS_URL}: {}", failure.reason));
+            }
             (KeySource::File(path), Ok(keys)) if keys.is_empty() => {
                 return Err(format!("{JWKS_URL}: {} has no public signature key", path.display()));
             }
             (KeySource::File(_), Ok(_)) => Duration::ZERO,
-            (KeySource::Url(..), _) => Duration::from_millis(number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?),
+            (KeySource::Url(..), _) => {
+                Duration::from_millis(number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?)
+            }
         };
         let expected = ExpectedClaims {
-            issuer: Some(value("sasl.oauthbearer.expected.issuer")).filter(|issuer| !issuer.is_empty()),
-            audiences: config::items(&value("sasl.oauthbearer.expected.audience")).map(str::to_owned).collect(),
+            issuer: Some(value("sasl.oauthbearer.expected.issuer"))
+                .filter(|issuer| !issuer.is_empty()),
+            audiences: config::items(&value("sasl.oauthbearer.expected.audience"))
+                .map(str::to_owned)
+                .collect(),
             subject_claim: value("sasl.oauthbearer.sub.claim.name"),
             clock_skew: Duration::from_secs(number("sasl.oauthbearer.clock.skew.seconds")?),
         };
-        let cache = watch::Sender::new(Cache { keys: Arc::default(), refresh_at: now, is_failing: false });
-        let validator =
-            TokenValidator { expected, source, refresh_interval, cache, loading: Arc::new(Mutex::new(LastLoad::new(now, &loaded))) };
+        let cache =
+            watch::Sender::new(Cache { keys: Arc::default(), refresh_at: now, is_failing: false });
+        let validator = TokenValidator {
+            expected,
+            source,
+            refresh_interval,
+            cache,
+            loading: Arc::new(Mutex::new(LastLoad::new(now, &loaded))),
+        };
         validator.store(loaded);
         Ok(validator)
     }
 
     /// Returns the token's user, and how much longer the token is accepted.
-    pub async fn validate(self: &Arc<Self>, token: &str, now: WallMs) -> Result<(String, Duration), TokenError> {
+    pub async fn validate(
+        self: &Arc<Self>,
+        token: &str,
+        now: WallMs,
+    ) -> Result<(String, Duration), TokenError> {
         let received = Instant::now();
         let keys = || Arc::clone(&self.cache.borrow().keys);
         if self.cache.borrow().refresh_at <= received {
@@ -114,8 +147,8 @@ impl TokenValidator {
         self.expected.check(&claims?, now.0 as f64 / 1000.0 + received.elapsed().as_secs_f64())
     }
 
-    /// Returns once a load that began after `since` has ended, or at once during the issuer's `Retry-After`. A load continues if the
-    /// caller stops waiting.
+    /// Returns once a load that began after `since` has ended, or at once during the issuer's
+    /// `Retry-After`. A load continues if the caller stops waiting.
     async fn reload(self: &Arc<Self>, since: Instant) {
         let mut last = Arc::clone(&self.loading).lock_owned().await;
         if since < last.began || last.next_at > Instant::now() + FETCH_INTERVAL_MIN {
@@ -136,13 +169,20 @@ impl TokenValidator {
 
     /// Keeps the previous keys if the load failed, and logs the first failure in a row.
     fn store(&self, loaded: Result<KeySet, LoadFailure>) {
-        if let Some(LoadFailure { reason, .. }) = loaded.as_ref().err().filter(|_| !self.cache.borrow().is_failing) {
-            tracing::warn!(target: "klog::broker", "cannot load the JWKS, so only keys that were loaded earlier are accepted: {reason}");
+        if let Some(LoadFailure { reason, .. }) =
+            loaded.as_ref().err().filter(|_| !self.cache.borrow().is_failing)
+        {
+            tracing::warn!(target: "klog::broker", "cannot load the JWKS, so only keys that were \
+                 loaded earlier are accepted: {reason}");
         }
         self.cache.send_modify(|cache| {
             cache.is_failing = loaded.is_err();
-            cache.refresh_at =
-                Instant::now() + if cache.is_failing { RETRY_AFTER.min(self.refresh_interval) } else { self.refresh_interval };
+            cache.refresh_at = Instant::now()
+                + if cache.is_failing {
+                    RETRY_AFTER.min(self.refresh_interval)
+                } else {
+                    self.refresh_interval
+                };
             if let Ok(keys) = loaded {
                 cache.keys = Arc::new(keys);
             }
@@ -155,7 +195,9 @@ impl LastLoad {
     fn new(began: Instant, loaded: &Result<KeySet, LoadFailure>) -> LastLoad {
         let next_at = match loaded {
             Ok(_) => began + FETCH_INTERVAL_MIN,
-            Err(failure) => Instant::now() + FETCH_INTERVAL_MIN.max(failure.retry_after.unwrap_or_default()),
+            Err(failure) => {
+                Instant::now() + FETCH_INTERVAL_MIN.max(failure.retry_after.unwrap_or_default())
+            }
         };
         LastLoad { began, next_at }
     }
@@ -165,18 +207,40 @@ impl KeySource {
     /// As in Kafka, the trust store for HTTPS is an option of the listener's login module.
     fn new(url: &str, jaas: &str) -> io::Result<KeySource> {
         match url.split_once(':') {
-            Some(("file", path)) => Ok(KeySource::File(percent_decode_str(path).decode_utf8_lossy().into_owned().into())),
-            Some(("http" | "https", _)) if url.split('/').nth(2).is_some_and(|host| !host.is_empty() && !host.contains('@')) => {
-                let mut options = jaas_options(jaas).ok_or_else(|| io::Error::other(format!("{JAAS} has an unclosed quote")))?;
-                let inline = options.remove("ssl.truststore.certificates").map(|pem| StoreSource::Text(Password::new(pem)));
-                let source = options.remove("ssl.truststore.location").map(StoreSource::File).or(inline);
-                let trusted = TrustStore { source, password: options.remove("ssl.truststore.password").map(Password::new) };
-                let endpoint = HttpEndpoint { url: url.to_owned(), headers: vec![("accept", Password::new("application/json"))] };
-                let http = HttpClient::new(vec![endpoint], &SecurityConfig { trusted, ..SecurityConfig::default() }, HTTP_POLICY)?;
+            Some(("file", path)) => Ok(KeySource::File(
+                percent_decode_str(path).decode_utf8_lossy().into_owned().into(),
+            )),
+            Some(("http" | "https", _))
+                if url
+                    .split('/')
+                    .nth(2)
+                    .is_some_and(|host| !host.is_empty() && !host.contains('@')) =>
+            {
+                let mut options = jaas_options(jaas)
+                    .ok_or_else(|| io::Error::other(format!("{JAAS} has an unclosed quote")))?;
+                let inline = options
+                    .remove("ssl.truststore.certificates")
+                    .map(|pem| StoreSource::Text(Password::new(pem)));
+                let source =
+                    options.remove("ssl.truststore.location").map(StoreSource::File).or(inline);
+                let trusted = TrustStore {
+                    source,
+                    password: options.remove("ssl.truststore.password").map(Password::new),
+                };
+                let endpoint = HttpEndpoint {
+                    url: url.to_owned(),
+                    headers: vec![("accept", Password::new("application/json"))],
+                };
+                let http = HttpClient::new(
+                    vec![endpoint],
+                    &SecurityConfig { trusted, ..SecurityConfig::default() },
+                    HTTP_POLICY,
+                )?;
                 Ok(KeySource::Url(url.to_owned(), http))
             }
             _ => Err(io::Error::other(
-                "OAUTHBEARER needs a file:, http:// or https:// URL without credentials; unsigned tokens are not supported",
+                "OAUTHBEARER needs a file:, http:// or https:// URL without credentials; unsigned \
+                 tokens are not supported",
             )),
         }
     }

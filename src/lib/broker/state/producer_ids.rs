@@ -8,10 +8,12 @@ use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::partitions::Table;
 use crate::types::{ProducerId, limits};
 
-/// Limits how many blocks are skipped. Each costs a metadata log entry, and a client can produce with any id.
+/// Limits how many blocks are skipped. Each costs a metadata log entry, and a client can produce
+/// with any id.
 const SKIPPED_BLOCKS_MAX: i64 = 100;
 
-/// The unassigned producer ids of this node. A restart discards them, so an id is never assigned twice.
+/// The unassigned producer ids of this node. A restart discards them, so an id is never assigned
+/// twice.
 #[derive(Debug, Default)]
 pub struct ProducerIds {
     blocks: Mutex<VecDeque<Range<i64>>>,
@@ -20,13 +22,17 @@ pub struct ProducerIds {
 }
 
 impl ProducerIds {
-    /// Records the ids from `next` on that already appear in the logs, so that their blocks are skipped. If the metadata has lost its tail,
-    /// those ids would be assigned again, and a new producer's first batches would be dropped as duplicates.
+    /// Records the ids from `next` on that already appear in the logs, so that their blocks are
+    /// skipped. If the metadata has lost its tail, those ids would be assigned again, and a new
+    /// producer's first batches would be dropped as duplicates.
     pub(crate) fn skip_used_ids(&self, table: &Table, next: ProducerId) {
-        let near = next.get()..next.get().saturating_add(SKIPPED_BLOCKS_MAX * limits::PRODUCER_IDS_PER_BLOCK);
+        let near = next.get()
+            ..next.get().saturating_add(SKIPPED_BLOCKS_MAX * limits::PRODUCER_IDS_PER_BLOCK);
         let mut ahead = BTreeSet::new();
         for partition in table.partitions() {
-            partition.with_log(|log| ahead.extend(log.producers().map(|known| known.id).filter(|id| near.contains(id))));
+            partition.with_log(|log| {
+                ahead.extend(log.producers().map(|known| known.id).filter(|id| near.contains(id)))
+            });
         }
         let _ = self.ahead.set(ahead);
     }

@@ -55,7 +55,8 @@ impl Quotas {
         Duration::from_millis(self.state().ledger.connect(now, from))
     }
 
-    /// Charges accepted connections to the broker-wide rate limit, and returns how long to wait before the next accept.
+    /// Charges accepted connections to the broker-wide rate limit, and returns how long to wait
+    /// before the next accept.
     pub fn taken(&self, now: Tick, per_second: u32, connections: u32) -> Duration {
         Duration::from_millis(self.state().ledger.taken(now, per_second.into(), connections.into()))
     }

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{Mutex, Notify};
 
-/// Each connection may use this much outside the budget, so heartbeats and offset commits never wait.
+/// Each connection may use this much outside the budget, so heartbeats and offset commits never
+/// wait.
 pub const UNCOUNTED_BYTES: usize = 16 << 10;
 /// Requests up to this size do not queue behind larger ones.
 const MEDIUM_BYTES_MAX: usize = 256 << 10;
@@ -14,7 +15,8 @@ const MEDIUM_BYTES_MAX: usize = 256 << 10;
 /// The budget of one node.
 #[derive(Debug)]
 pub struct RequestMemory {
-    /// For buffers that connections reuse. No connection waits for this pool, so a lease can be held indefinitely.
+    /// For buffers that connections reuse. No connection waits for this pool, so a lease can be
+    /// held indefinitely.
     leases: Arc<Pool>,
     medium: Arc<Pool>,
     large: Arc<Pool>,
@@ -40,7 +42,8 @@ pub struct Reservation {
 
 impl RequestMemory {
     pub fn new(bytes_max: usize) -> RequestMemory {
-        let pool = |divisor| Arc::new(Pool { bytes_max: bytes_max.div_ceil(divisor), ..Pool::default() });
+        let pool =
+            |divisor| Arc::new(Pool { bytes_max: bytes_max.div_ceil(divisor), ..Pool::default() });
         RequestMemory { leases: pool(4), medium: pool(4), large: pool(2) }
     }
 
@@ -49,7 +52,8 @@ impl RequestMemory {
         Reservation { pool: Arc::clone(&self.leases), bytes_len: 0, waited: Duration::ZERO }
     }
 
-    /// Reserves a whole request, in arrival order. As in Kafka, any free byte admits it, so no request is too large for the budget.
+    /// Reserves a whole request, in arrival order. As in Kafka, any free byte admits it, so no
+    /// request is too large for the budget.
     pub async fn reserve(&self, bytes_len: usize) -> Reservation {
         let pool = if bytes_len <= MEDIUM_BYTES_MAX { &self.medium } else { &self.large };
         let began = Instant::now();
@@ -108,7 +112,9 @@ mod tests {
 
     use super::*;
 
-    fn poll_reservation(future: &mut Pin<Box<impl Future<Output = Reservation>>>) -> Option<Reservation> {
+    fn poll_reservation(
+        future: &mut Pin<Box<impl Future<Output = Reservation>>>,
+    ) -> Option<Reservation> {
         match future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(reservation) => Some(reservation),
             Poll::Pending => None,
@@ -130,10 +136,15 @@ mod tests {
     #[test]
     fn reservations_are_granted_in_order_while_any_memory_is_free() {
         let memory = RequestMemory::new(40);
-        let [mut a, mut b, mut cancelled, mut c, mut d] = [9, 100, 1, 1, 1].map(|bytes_len| Box::pin(memory.reserve(bytes_len)));
+        let [mut a, mut b, mut cancelled, mut c, mut d] =
+            [9, 100, 1, 1, 1].map(|bytes_len| Box::pin(memory.reserve(bytes_len)));
         let first = poll_reservation(&mut a).expect("all is left");
         let second = poll_reservation(&mut b).expect("one byte is left");
-        assert!([&mut cancelled, &mut c, &mut d].into_iter().all(|taking| poll_reservation(taking).is_none()));
+        assert!(
+            [&mut cancelled, &mut c, &mut d]
+                .into_iter()
+                .all(|taking| poll_reservation(taking).is_none())
+        );
         drop((cancelled, second));
         assert!(poll_reservation(&mut d).is_none(), "it is not its turn");
         let _third = poll_reservation(&mut c).expect("one byte is left again");

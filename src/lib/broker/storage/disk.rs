@@ -1,4 +1,5 @@
-//! Tracks the health of the disk that holds the data directory, and publishes changes to subscribers.
+//! Tracks the health of the disk that holds the data directory, and publishes changes to
+//! subscribers.
 
 use std::path::Path;
 
@@ -19,7 +20,8 @@ pub enum DiskState {
     Unwritable,
     /// The disk has lost written data. This state lasts until the node restarts.
     Failing,
-    /// The disk keeps returning I/O errors, or a flush that a request waits for hangs. It may recover.
+    /// The disk keeps returning I/O errors, or a flush that a request waits for hangs. It may
+    /// recover.
     Faltering,
 }
 
@@ -47,22 +49,29 @@ impl Disk {
         self.state.subscribe()
     }
 
-    /// Subscribes to the status of compaction: the error when it starts to fail, and `None` when it recovers.
+    /// Subscribes to the status of compaction: the error when it starts to fail, and `None` when it
+    /// recovers.
     pub fn watch_compaction(&self) -> watch::Receiver<Option<String>> {
         self.compaction.subscribe()
     }
 
     pub(crate) fn set_compaction_status(&self, failure: Option<String>) {
-        const HINT: &str = "it needs intact segments (check with 'klog log verify') and free space for one more (segment.bytes)";
-        if self.compaction.send_if_modified(|known| std::mem::replace(known, failure.clone()).is_some() != known.is_some()) {
+        const HINT: &str = "it needs intact segments (check with 'klog log verify') and free \
+             space for one more (segment.bytes)";
+        if self.compaction.send_if_modified(|known| {
+            std::mem::replace(known, failure.clone()).is_some() != known.is_some()
+        }) {
             match failure {
-                Some(why) => tracing::error!(target: "klog::broker", "compaction failed and will be retried: {why}; {HINT}"),
+                Some(why) => {
+                    tracing::error!(target: "klog::broker", "compaction failed and will be retried: {why}; {HINT}")
+                }
                 None => tracing::info!(target: "klog::broker", "compaction has recovered"),
             }
         }
     }
 
-    /// Checks the disk and publishes its state. `is_faltering` is whether the caller has seen persistent I/O errors or a hung flush.
+    /// Checks the disk and publishes its state. `is_faltering` is whether the caller has seen
+    /// persistent I/O errors or a hung flush.
     pub(crate) fn check(&self, dir: &DataFolder, is_faltering: bool) -> DiskState {
         let state = if dir.is_failing() {
             DiskState::Failing
@@ -87,8 +96,14 @@ impl Disk {
 fn log_change(data: &Path, before: DiskState, state: DiskState) {
     let data = data.display();
     let line = match state {
-        DiskState::Full => format!("the disk of {data} is full: writes are rejected or go to other nodes until space is freed"),
-        DiskState::Failing => format!("the disk of {data} failed, or a log was deleted from it: fix the cause and restart the node"),
+        DiskState::Full => format!(
+            "the disk of {data} is full: writes are rejected or go to other nodes until space is \
+             freed"
+        ),
+        DiskState::Failing => format!(
+            "the disk of {data} failed, or a log was deleted from it: fix the cause and restart \
+             the node"
+        ),
         DiskState::Unwritable => {
             format!(
                 "{data} is not writable (read-only, owned by another user, or missing): \
@@ -97,11 +112,13 @@ fn log_change(data: &Path, before: DiskState, state: DiskState) {
         }
         DiskState::Faltering => {
             format!(
-                "the disk of {data} is returning errors or stalling: \
-                 other nodes take over leadership until it recovers, unless one of them is also unavailable"
+                "the disk of {data} is returning errors or stalling: other nodes take over \
+                 leadership until it recovers, unless one of them is also unavailable"
             )
         }
-        DiskState::Good if before == DiskState::Faltering => format!("the disk of {data} has recovered"),
+        DiskState::Good if before == DiskState::Faltering => {
+            format!("the disk of {data} has recovered")
+        }
         DiskState::Good if before == DiskState::Unwritable => format!("{data} is writable again"),
         DiskState::Good => format!("the disk of {data} has free space again"),
     };
@@ -115,8 +132,12 @@ fn log_change(data: &Path, before: DiskState, state: DiskState) {
 fn has_free_space(path: &Path, was_full: bool) -> bool {
     // Hysteresis: a full disk needs twice the minimum to recover, so that the state does not flap.
     let factor = if was_full { 2 } else { 1 };
-    let has_files = |space: DiskSpace| space.files_usable.is_none_or(|usable| usable >= factor * limits::DISK_ROOM_FILES_MIN);
+    let has_files = |space: DiskSpace| {
+        space.files_usable.is_none_or(|usable| usable >= factor * limits::DISK_ROOM_FILES_MIN)
+    };
     // A file system that reports no size is assumed to have space.
     let reported = disk_space(path).ok().filter(|space| space.bytes_total > 0);
-    reported.is_none_or(|space| space.bytes_usable >= factor * limits::DISK_ROOM_BYTES_MIN && has_files(space))
+    reported.is_none_or(|space| {
+        space.bytes_usable >= factor * limits::DISK_ROOM_BYTES_MIN && has_files(space)
+    })
 }

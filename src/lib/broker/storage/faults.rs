@@ -64,7 +64,12 @@ impl StorageFaults {
     }
 
     /// Logs where a follower has kept the records that it truncates, or why it could not.
-    pub(crate) fn tail_copied(&self, tp: &TopicPartition, from: Offset, copy: io::Result<std::path::PathBuf>) {
+    pub(crate) fn tail_copied(
+        &self,
+        tp: &TopicPartition,
+        from: Offset,
+        copy: io::Result<std::path::PathBuf>,
+    ) {
         let tp = tp.clone();
         self.notices.log_incident(&match copy {
             Ok(copy) => Incident::TruncatedRecordsKept { tp, from, copy },
@@ -72,20 +77,28 @@ impl StorageFaults {
         });
     }
 
-    /// Logs and counts an I/O error on a log. Each cause is logged once, because it usually affects all partitions.
+    /// Logs and counts an I/O error on a log. Each cause is logged once, because it usually affects
+    /// all partitions.
     pub(crate) fn failed(&self, tp: &TopicPartition, what: LogOperation, why: &io::Error) {
         self.count(tp, why);
-        self.notices.log_once_per(format!("{what:?} {}", cause_of(why)), &Notice::Failed { tp: tp.clone(), what, why: why.to_string() });
+        self.notices.log_once_per(
+            format!("{what:?} {}", cause_of(why)),
+            &Notice::Failed { tp: tp.clone(), what, why: why.to_string() },
+        );
     }
 
     /// Like [`StorageFaults::failed`], for background file operations. The error is not counted.
     pub(crate) fn file_failed(&self, what: FileOperation, why: &dyn std::error::Error) {
-        let cause = why.source().and_then(|source| source.downcast_ref()).map(cause_of).unwrap_or_default();
-        self.notices.log_once_per(format!("{what:?} {cause}"), &Notice::FileFailed { what, why: why.to_string() });
+        let cause =
+            why.source().and_then(|source| source.downcast_ref()).map(cause_of).unwrap_or_default();
+        self.notices.log_once_per(
+            format!("{what:?} {cause}"),
+            &Notice::FileFailed { what, why: why.to_string() },
+        );
     }
 
-    /// Handles a failure to send records from a segment. Only disk errors are logged, because the cause may also be a broken connection or
-    /// a concurrent truncation.
+    /// Handles a failure to send records from a segment. Only disk errors are logged, because the
+    /// cause may also be a broken connection or a concurrent truncation.
     pub fn send_failed(&self, records: &FileSlice, source: io::Error) {
         if is_disk_failure(&source) {
             let path = records.file.path().unwrap_or_default();
@@ -104,17 +117,20 @@ impl StorageFaults {
         self.errors().persistent(Instant::now())
     }
 
-    /// Logs that a partition rejects writes. Only the first is logged, because the node must restart in any case.
+    /// Logs that a partition rejects writes. Only the first is logged, because the node must
+    /// restart in any case.
     pub fn poisoned(&self, tp: &TopicPartition, why: String) {
         self.notices.log_once_per("poisoned".to_owned(), &Notice::Poisoned { tp: tp.clone(), why });
     }
 
     /// Logs that a follower received a corrupt batch at offset `at`, once per partition.
     pub fn corrupt_batch_fetched(&self, tp: &TopicPartition, at: Offset) {
-        self.notices.log_once_per(format!("damaged {tp}"), &Notice::CorruptBatch { tp: tp.clone(), at });
+        self.notices
+            .log_once_per(format!("damaged {tp}"), &Notice::CorruptBatch { tp: tp.clone(), at });
     }
 
-    /// Logs that a follower has truncated the offsets in `removed`. `committed` was its high watermark.
+    /// Logs that a follower has truncated the offsets in `removed`. `committed` was its high
+    /// watermark.
     pub fn truncated(&self, tp: &TopicPartition, removed: Range<Offset>, committed: Offset) {
         let tp = tp.clone();
         self.notices.log_incident(&if removed.start < committed {
@@ -146,15 +162,25 @@ impl Streak {
     }
 
     fn is_over(self, now: Instant) -> bool {
-        now >= self.last + if self.is_long() { limits::DISK_ERRORS_OVER_AFTER } else { limits::DISK_ERRORS_APART_MAX }
+        now >= self.last
+            + if self.is_long() {
+                limits::DISK_ERRORS_OVER_AFTER
+            } else {
+                limits::DISK_ERRORS_APART_MAX
+            }
     }
 }
 
 impl DiskErrors {
-    /// Records an error if it comes from the disk itself. Resource limits and permission errors may affect all nodes equally.
+    /// Records an error if it comes from the disk itself. Resource limits and permission errors may
+    /// affect all nodes equally.
     fn record(&mut self, tp: &TopicPartition, error: &io::Error, now: Instant) {
         if is_disk_failure(error) {
-            let first = self.0.get(tp).filter(|streak| !streak.is_over(now)).map_or(now, |streak| streak.first);
+            let first = self
+                .0
+                .get(tp)
+                .filter(|streak| !streak.is_over(now))
+                .map_or(now, |streak| streak.first);
             self.0.insert(tp.clone(), Streak { first, last: now });
         }
     }
@@ -189,7 +215,11 @@ mod tests {
             let mut errors = DiskErrors::default();
             let at = |second: u64| began + Duration::from_secs(second);
             seconds.iter().for_each(|second| errors.record(&tp, &errno.into(), at(*second)));
-            assert_eq!(errors.persistent(at(checked_at)).contains(&tp), is_persistent, "{errno} at {seconds:?}, asked at {checked_at}");
+            assert_eq!(
+                errors.persistent(at(checked_at)).contains(&tp),
+                is_persistent,
+                "{errno} at {seconds:?}, asked at {checked_at}"
+            );
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Runs the flushes that `flush.messages` and `flush.ms` require.
 //!
-//! Different partitions are flushed concurrently. Requests that wait for the same partition share one fsync.
+//! Different partitions are flushed concurrently. Requests that wait for the same partition share
+//! one fsync.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
@@ -35,7 +36,11 @@ impl RunningFlushes {
         self.began().push(now);
         let done = work();
         let mut began = self.began();
-        began.iter().position(|at| *at == now).into_iter().for_each(|index| _ = began.swap_remove(index));
+        began
+            .iter()
+            .position(|at| *at == now)
+            .into_iter()
+            .for_each(|index| _ = began.swap_remove(index));
         done
     }
 }
@@ -46,12 +51,17 @@ pub struct FlushHandle(Job<bool>);
 impl Flushes {
     /// Creates a queue with its own threads.
     pub fn new(supervisor: Supervisor) -> Flushes {
-        Flushes { supervisor, threads: BlockingPool::new(FLUSHES_AT_ONCE_MAX), running: Arc::default() }
+        Flushes {
+            supervisor,
+            threads: BlockingPool::new(FLUSHES_AT_ONCE_MAX),
+            running: Arc::default(),
+        }
     }
 
     /// Starts flushing a partition's records below `end`.
     pub fn begin(&self, partition: &Arc<Partition>, end: Offset, now: WallMs) -> FlushHandle {
-        let (partition, Flushes { supervisor, threads, running }) = (Arc::clone(partition), self.clone());
+        let (partition, Flushes { supervisor, threads, running }) =
+            (Arc::clone(partition), self.clone());
         FlushHandle(self.supervisor.spawn("a log flush", async move {
             let _guard = partition.flush_turn().await;
             // The previous flush covered everything that was appended before it started.
@@ -59,7 +69,9 @@ impl Flushes {
                 return true;
             }
             let partition = Arc::clone(&partition);
-            let flush = move || running.during(|| supervisor.run("a log flush", || partition.flush_all(now)));
+            let flush = move || {
+                running.during(|| supervisor.run("a log flush", || partition.flush_all(now)))
+            };
             threads.run(flush).await.flatten().unwrap_or(false)
         }))
     }

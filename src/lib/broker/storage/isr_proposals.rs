@@ -1,4 +1,5 @@
-//! The queue of ISR changes that partition leaders propose. The replication driver sends them to the controller.
+//! The queue of ISR changes that partition leaders propose. The replication driver sends them to
+//! the controller.
 
 use std::sync::Mutex;
 
@@ -7,7 +8,8 @@ use tokio::sync::Notify;
 use crate::broker::runtime::lock::MutexExt as _;
 pub use crate::partition::IsrProposal;
 
-/// ISR proposals that have not been sent yet. The queue is bounded because a partition has at most one outstanding proposal.
+/// ISR proposals that have not been sent yet. The queue is bounded because a partition has at most
+/// one outstanding proposal.
 #[derive(Debug, Default)]
 pub struct IsrProposals {
     queued: Mutex<Vec<IsrProposal>>,

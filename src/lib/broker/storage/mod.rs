@@ -1,4 +1,5 @@
-//! This node's partitions and the disk that stores them. This layer does not communicate with other nodes.
+//! This node's partitions and the disk that stores them. This layer does not communicate with other
+//! nodes.
 
 pub mod capacity;
 pub mod disk;

@@ -1,7 +1,9 @@
-//! One partition on this broker: the partition driver behind a mutex, and the requests that wait for it.
+//! One partition on this broker: the partition driver behind a mutex, and the requests that wait
+//! for it.
 //!
-//! Requests call the driver inline on their own task. Slow work, such as a flush, runs without the lock and takes it again to apply its
-//! result. A panic under the lock takes the partition offline and stops the node.
+//! Requests call the driver inline on their own task. Slow work, such as a flush, runs without the
+//! lock and takes it again to apply its result. A panic under the lock takes the partition offline
+//! and stops the node.
 
 mod activity;
 mod maintenance;
@@ -19,9 +21,17 @@ use tokio::sync::{Notify, oneshot};
 use crate::broker::runtime::lock::poisoned;
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::telemetry::notices::LogOperation;
-use crate::log::{AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidateRules, VerificationGuard};
-use crate::partition::{AppendParams, CompactionReport, Driver, IsrProposal, LeaderCompaction, Observer, SpanParams, StorageEvent};
-use crate::replica::{Acks, Assignment, FollowerFetch, IsrResponse, Outcome, Replica, ReplicaError, Ticket};
+use crate::log::{
+    AppendError, Log, LogConfig, ReadError, ReadFrom, Span, TxnProof, ValidBatch, ValidateRules,
+    VerificationGuard,
+};
+use crate::partition::{
+    AppendParams, CompactionReport, Driver, IsrProposal, LeaderCompaction, Observer, SpanParams,
+    StorageEvent,
+};
+use crate::replica::{
+    Acks, Assignment, FollowerFetch, IsrResponse, Outcome, Replica, ReplicaError, Ticket,
+};
 use crate::types::{BrokerId, LeaderEpoch, Offset, Tick, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, ProducerStamp};
 
@@ -31,8 +41,9 @@ use super::watch::{Watch, Watches};
 use activity::Membership;
 
 pub use crate::partition::{
-    CopyError, DeleteRecordsError, FetchResult, FetcherAction, FetchingFollower, Isolation, LeaderFetchResult, PartitionOffsets,
-    PartitionReadError, ReadParams, ReadPhase, Reader, WriteError, Written,
+    CopyError, DeleteRecordsError, FetchResult, FetcherAction, FetchingFollower, Isolation,
+    LeaderFetchResult, PartitionOffsets, PartitionReadError, ReadParams, ReadPhase, Reader,
+    WriteError, Written,
 };
 pub(crate) use activity::{Activity, PartitionSet, ReplicaOffsets};
 
@@ -54,7 +65,8 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// Wraps an open log. `rolled` is notified when closed segments need a flush; `faults` receives storage errors.
+    /// Wraps an open log. `rolled` is notified when closed segments need a flush; `faults` receives
+    /// storage errors.
     pub(super) fn new(
         log: Log,
         replica: Replica,
@@ -68,8 +80,15 @@ impl Partition {
             let followers = Watches::default();
             let supervisor = faults.supervisor().clone();
             let membership = Membership::new(activity, partition.clone());
-            let observer =
-                BrokerObserver { consumers, followers, producers: BTreeMap::new(), last_ticket: 0, proposals, faults, membership };
+            let observer = BrokerObserver {
+                consumers,
+                followers,
+                producers: BTreeMap::new(),
+                last_ticket: 0,
+                proposals,
+                faults,
+                membership,
+            };
             Partition {
                 tp: log.tp().clone(),
                 topic_id: log.topic_id(),
@@ -101,7 +120,13 @@ impl Partition {
     }
 
     /// Appends a validated batch.
-    pub fn append(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+    pub fn append(
+        self: &Arc<Self>,
+        batch: &ValidBatch,
+        acks: Acks,
+        tick: Tick,
+        now: WallMs,
+    ) -> Result<Written, WriteError> {
         self.append_under(None, batch, acks, tick, now)
     }
 
@@ -117,14 +142,27 @@ impl Partition {
         self.append_with(batch, AppendParams { epoch, acks, may_buffer: false }, tick, now)
     }
 
-    /// Like [`Partition::append`], but may buffer the batch to write it together with the following ones.
+    /// Like [`Partition::append`], but may buffer the batch to write it together with the following
+    /// ones.
     /// No response may be sent until [`Partition::publish`] has succeeded.
     #[doc(alias = "append_buffered")]
-    pub fn gather(self: &Arc<Self>, batch: &ValidBatch, acks: Acks, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+    pub fn gather(
+        self: &Arc<Self>,
+        batch: &ValidBatch,
+        acks: Acks,
+        tick: Tick,
+        now: WallMs,
+    ) -> Result<Written, WriteError> {
         self.append_with(batch, AppendParams { epoch: None, acks, may_buffer: true }, tick, now)
     }
 
-    fn append_with(&self, batch: &ValidBatch, params: AppendParams, tick: Tick, now: WallMs) -> Result<Written, WriteError> {
+    fn append_with(
+        &self,
+        batch: &ValidBatch,
+        params: AppendParams,
+        tick: Tick,
+        now: WallMs,
+    ) -> Result<Written, WriteError> {
         let (written, jobs) = self.lock_for_append().append(batch, params, tick, now)?;
         self.spawn(jobs);
         Ok(written)
@@ -137,14 +175,22 @@ impl Partition {
         if has_failed { Err(AppendError::Poisoned) } else { Ok(()) }
     }
 
-    /// Returns whether this broker is the leader and lacks an earlier batch of this batch's producer.
+    /// Returns whether this broker is the leader and lacks an earlier batch of this batch's
+    /// producer.
     pub fn misses_before(&self, batch: &BatchHeader) -> bool {
         let driver = self.lock();
-        driver.replica().check_leader(None).is_ok() && driver.log().is_some_and(|log| !log.is_in_sequence(batch))
+        driver.replica().check_leader(None).is_ok()
+            && driver.log().is_some_and(|log| !log.is_in_sequence(batch))
     }
 
-    /// Starts verifying that a producer's transaction includes this partition. See [`Log::begin_verification`].
-    pub fn begin_verification(&self, by: ProducerStamp, begins_at_zero: bool, now: WallMs) -> Result<TxnProof, WriteError> {
+    /// Starts verifying that a producer's transaction includes this partition. See
+    /// [`Log::begin_verification`].
+    pub fn begin_verification(
+        &self,
+        by: ProducerStamp,
+        begins_at_zero: bool,
+        now: WallMs,
+    ) -> Result<TxnProof, WriteError> {
         self.lock().begin_verification(by, begins_at_zero, now)
     }
 
@@ -153,9 +199,15 @@ impl Partition {
         self.lock().end_verification(by, guard);
     }
 
-    /// Waits until the records below `upto`, which were in the log during `epoch`, are committed, or until `deadline`.
-    /// The wait starts with this call, not when the future is first polled.
-    pub fn committed(&self, upto: Offset, epoch: LeaderEpoch, tick: Tick, deadline: Tick) -> impl Future<Output = Outcome> {
+    /// Waits until the records below `upto`, which were in the log during `epoch`, are committed,
+    /// or until `deadline`. The wait starts with this call, not when the future is first polled.
+    pub fn committed(
+        &self,
+        upto: Offset,
+        epoch: LeaderEpoch,
+        tick: Tick,
+        deadline: Tick,
+    ) -> impl Future<Output = Outcome> {
         let (sender, mut receiver) = oneshot::channel();
         let mut driver = self.lock();
         driver.observer.last_ticket += 1;
@@ -163,7 +215,8 @@ impl Partition {
         driver.observer.producers.insert(ticket, sender);
         driver.wait_for_commit(tick, ticket, upto, epoch, deadline);
         drop(driver);
-        let until = tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));
+        let until =
+            tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));
         async move {
             if let Ok(outcome) = tokio::time::timeout_at(until, &mut receiver).await {
                 return outcome.unwrap_or(Outcome::LeaderChanged);
@@ -193,12 +246,19 @@ impl Partition {
     }
 
     /// Serves a share group's read. Returns a file region and copies no records.
-    pub(crate) fn read_span(&self, params: &SpanParams) -> Result<Option<Span>, PartitionReadError> {
+    pub(crate) fn read_span(
+        &self,
+        params: &SpanParams,
+    ) -> Result<Option<Span>, PartitionReadError> {
         self.lock().read_span(params)
     }
 
     /// Copies at least one committed batch at or after `from`; `None` at the high watermark.
-    pub fn read_copy(&self, from: Offset, bytes_max: usize) -> Result<Option<Bytes>, PartitionReadError> {
+    pub fn read_copy(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<Option<Bytes>, PartitionReadError> {
         let slice = self.lock().read_below_high_watermark(from, bytes_max)?;
         let bytes = slice.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?;
         Ok(bytes.map(Bytes::from))
@@ -220,19 +280,26 @@ impl Partition {
         Some((assignment.leader.filter(|_| !self.has_panicked())?, assignment.leader_epoch))
     }
 
-    /// Fails while a new leader's high watermark may be behind the previous leader's. See [`Replica::check_high_watermark`].
+    /// Fails while a new leader's high watermark may be behind the previous leader's. See
+    /// [`Replica::check_high_watermark`].
     pub fn mark_is_settled(&self) -> Result<(), ReplicaError> {
         self.lock().replica().check_high_watermark()
     }
 
     /// Returns the offsets if this broker is the leader, and `epoch` is absent or current.
     #[doc(alias = "offsets")]
-    pub fn marks(&self, epoch: Option<LeaderEpoch>) -> Result<PartitionOffsets, PartitionReadError> {
+    pub fn marks(
+        &self,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<PartitionOffsets, PartitionReadError> {
         self.lock().leader_offsets(epoch)
     }
 
     /// Like [`Partition::marks`], but also succeeds on a follower.
-    pub fn marks_of_any(&self, epoch: Option<LeaderEpoch>) -> Result<PartitionOffsets, PartitionReadError> {
+    pub fn marks_of_any(
+        &self,
+        epoch: Option<LeaderEpoch>,
+    ) -> Result<PartitionOffsets, PartitionReadError> {
         self.lock().local_offsets(epoch)
     }
 
@@ -251,13 +318,16 @@ impl Partition {
         self.lock().replica().has(follower, at)
     }
 
-    /// Returns whether this broker, `me`, throttles replication to `follower` (KIP-73). In-sync replicas are never throttled.
+    /// Returns whether this broker, `me`, throttles replication to `follower` (KIP-73). In-sync
+    /// replicas are never throttled.
     pub fn is_throttled(&self, me: BrokerId, follower: BrokerId) -> bool {
         let driver = self.lock();
         let Some(log) = driver.log() else { return false };
         let topic = &log.config().topic;
-        let throttled = if me == follower { &topic.follower_throttled } else { &topic.leader_throttled };
-        throttled.contains(self.tp.partition, me) && !driver.replica().assignment().isr.contains(&follower)
+        let throttled =
+            if me == follower { &topic.follower_throttled } else { &topic.leader_throttled };
+        throttled.contains(self.tp.partition, me)
+            && !driver.replica().assignment().isr.contains(&follower)
     }
 
     /// Runs `query` under the lock, on any replica. Returns `None` if the partition is offline.
@@ -265,15 +335,23 @@ impl Partition {
         self.lock().log().map(query)
     }
 
-    /// Like [`Partition::with_log`], for data that may not be in the page cache. Blocks, without the lock, while that is loaded.
-    pub fn look_up<R>(&self, query: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>) -> Result<R, PartitionReadError> {
+    /// Like [`Partition::with_log`], for data that may not be in the page cache. Blocks, without
+    /// the lock, while that is loaded.
+    pub fn look_up<R>(
+        &self,
+        query: impl Fn(&Log, ReadFrom) -> Result<R, ReadError>,
+    ) -> Result<R, PartitionReadError> {
         let mut loads_count = 0;
         loop {
             match self
-                .with_log(|log| query(log, ReadFrom::after_loads(loads_count)).map_err(|error| log.retriable_if_repairable(error)))
+                .with_log(|log| {
+                    query(log, ReadFrom::after_loads(loads_count))
+                        .map_err(|error| log.retriable_if_repairable(error))
+                })
                 .ok_or(PartitionReadError::Gone)?
             {
-                // If loading keeps failing, the last attempt reads the disk itself and returns the error.
+                // If loading keeps failing, the last attempt reads the disk itself and returns the
+                // error.
                 Err(ReadError::OnDisk(missing)) => drop(missing.load()),
                 found => {
                     self.lock().release_files(Offset::ZERO);
@@ -284,7 +362,8 @@ impl Partition {
         }
     }
 
-    /// Returns the largest epoch that is not above `epoch`, and its end offset (KIP-101). `known` is the caller's current leader epoch.
+    /// Returns the largest epoch that is not above `epoch`, and its end offset (KIP-101). `known`
+    /// is the caller's current leader epoch.
     pub fn end_of_epoch(
         &self,
         known: Option<LeaderEpoch>,
@@ -295,23 +374,27 @@ impl Partition {
         driver.end_of_epoch(epoch)
     }
 
-    /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns it.
+    /// Advances the log start offset to `before`, or to the high watermark if `None`, and returns
+    /// it.
     pub fn delete_records(&self, before: Option<Offset>) -> Result<Offset, DeleteRecordsError> {
         self.lock().delete_records(before)
     }
 
-    /// Returns the smallest log start offset of the live replicas; `None` until all of them have reported one.
+    /// Returns the smallest log start offset of the live replicas; `None` until all of them have
+    /// reported one.
     pub fn low_watermark(&self) -> Result<Option<Offset>, DeleteRecordsError> {
         self.lock().low_watermark()
     }
 
-    /// Returns the next replica fetch and the local log start offset; `None` unless this replica follows a leader.
+    /// Returns the next replica fetch and the local log start offset; `None` unless this replica
+    /// follows a leader.
     #[doc(alias = "next_fetch")]
     pub fn copy_ask(&self) -> Option<(FollowerFetch, Offset)> {
         self.lock().next_fetch()
     }
 
-    /// Applies the leader's response to a replica fetch. Blocks briefly if the log must be truncated.
+    /// Applies the leader's response to a replica fetch. Blocks briefly if the log must be
+    /// truncated.
     pub fn copied(
         self: &Arc<Self>,
         request: &FollowerFetch,
@@ -331,7 +414,8 @@ impl Partition {
         tick: Tick,
         now: WallMs,
     ) -> Result<FetcherAction, CopyError> {
-        let (next, jobs) = self.lock().handle_fetch_response(request, response, compaction, tick, now)?;
+        let (next, jobs) =
+            self.lock().handle_fetch_response(request, response, compaction, tick, now)?;
         self.spawn(jobs);
         Ok(next)
     }
@@ -361,7 +445,13 @@ impl Partition {
     }
 
     /// Applies the result of the ISR proposal that was made in these epochs.
-    pub fn isr_answered(&self, tick: Tick, leader_epoch: LeaderEpoch, partition_epoch: i32, response: IsrResponse) {
+    pub fn isr_answered(
+        &self,
+        tick: Tick,
+        leader_epoch: LeaderEpoch,
+        partition_epoch: i32,
+        response: IsrResponse,
+    ) {
         self.lock().handle_isr_response(tick, leader_epoch, partition_epoch, response);
     }
 
@@ -389,7 +479,8 @@ impl Partition {
         driver.take_log()
     }
 
-    /// Returns whether a thread panicked under the lock. If so, the log needs recovery and its offsets must not be checkpointed.
+    /// Returns whether a thread panicked under the lock. If so, the log needs recovery and its
+    /// offsets must not be checkpointed.
     pub(crate) fn has_panicked(&self) -> bool {
         self.driver.is_poisoned()
     }
@@ -415,7 +506,8 @@ impl Partition {
         })
     }
 
-    /// Drops a possibly half-updated log without flushing or closing it, which leaves its files as a crash would.
+    /// Drops a possibly half-updated log without flushing or closing it, which leaves its files as
+    /// a crash would.
     #[cold]
     fn take_offline(&self, driver: &mut Driver<BrokerObserver>) {
         driver.observer.producers.clear();
@@ -474,7 +566,8 @@ struct BrokerObserver {
     consumers: Watches,
     /// Delayed fetches that wait for any record.
     followers: Watches,
-    /// Appends that wait for replication. Dropping a sender completes its wait with [`Outcome::LeaderChanged`].
+    /// Appends that wait for replication. Dropping a sender completes its wait with
+    /// [`Outcome::LeaderChanged`].
     producers: BTreeMap<Ticket, oneshot::Sender<Outcome>>,
     last_ticket: u64,
     proposals: Arc<IsrProposals>,
@@ -511,9 +604,13 @@ impl Observer for BrokerObserver {
     fn report(&mut self, tp: &TopicPartition, event: StorageEvent<'_>) {
         match event {
             StorageEvent::AppendFailed(error) => self.faults.failed(tp, LogOperation::Write, error),
-            StorageEvent::ReplicationFailed(error) => self.faults.failed(tp, LogOperation::Replicate, error),
+            StorageEvent::ReplicationFailed(error) => {
+                self.faults.failed(tp, LogOperation::Replicate, error)
+            }
             StorageEvent::CorruptBatchFetched(at) => self.faults.corrupt_batch_fetched(tp, at),
-            StorageEvent::Truncated { removed, high_watermark } => self.faults.truncated(tp, removed, high_watermark),
+            StorageEvent::Truncated { removed, high_watermark } => {
+                self.faults.truncated(tp, removed, high_watermark)
+            }
             StorageEvent::TailCopied { from, copy } => self.faults.tail_copied(tp, from, copy),
             StorageEvent::Stale { copy } => self.faults.stale(tp, copy),
         }

@@ -1,4 +1,5 @@
-//! The table of this node's partitions. They are opened at startup, reconciled with each metadata image, and closed at shutdown.
+//! The table of this node's partitions. They are opened at startup, reconciled with each metadata
+//! image, and closed at shutdown.
 
 mod checkpoints;
 mod maintenance;
@@ -25,11 +26,15 @@ use crate::broker::telemetry::notices::{FileOperation, LogOperation, Notices};
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
 use crate::controller::{self, ClusterImage};
-use crate::log::{DataFolder, FolderError, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal, Shutdown};
+use crate::log::{
+    DataFolder, FolderError, Log, LogConfig, LogError, Offsets, RecoveryParams, Removal, Shutdown,
+};
 use crate::partition::{active_brokers, assignment_of};
 use crate::replica::{LogOffsets, Replica, ReplicaConfig};
 use crate::types::files::OPENING;
-use crate::types::{BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition};
+use crate::types::{
+    BrokerEpoch, BrokerId, Clock, Offset, PartitionIndex, Tick, TopicId, TopicName, TopicPartition,
+};
 
 use super::faults::StorageFaults;
 use super::partition::{Activity, Partition, ReplicaOffsets};
@@ -46,7 +51,8 @@ pub struct Topic {
     pub name: TopicName,
     /// The topic id.
     pub id: TopicId,
-    /// The partitions by index. An entry is `None` if this node has no open replica of that partition.
+    /// The partitions by index. An entry is `None` if this node has no open replica of that
+    /// partition.
     pub partitions: Vec<Option<Arc<Partition>>>,
 }
 
@@ -99,7 +105,8 @@ struct Shared {
     leader_changes: [(&'static str, Notify); 2],
     /// Deleted topics whose committed offsets the group coordinators have not removed yet.
     deleted_topics: Mutex<Vec<(TopicName, TopicId)>>,
-    /// The renamed directories of removed partitions. Deleting large ones is slow, so a background task does it.
+    /// The renamed directories of removed partitions. Deleting large ones is slow, so a background
+    /// task does it.
     removals: Mutex<Vec<Removal>>,
     removable: Notify,
     /// Notified by a partition that has unflushed closed segments.
@@ -116,7 +123,8 @@ struct Shared {
     reconciled: Mutex<Reconciled>,
 }
 
-/// The metadata that the partitions were last reconciled with. Comparing against it lets unchanged topics be skipped.
+/// The metadata that the partitions were last reconciled with. Comparing against it lets unchanged
+/// topics be skipped.
 #[derive(Default)]
 struct Reconciled {
     topics: HashMap<TopicId, Arc<controller::Topic>>,
@@ -175,7 +183,10 @@ impl Reconciled {
         let cluster = &self.layers.1;
         let layers = Layers { node, cluster, fixed: &self.fixed };
         let expiry = self.node.as_ref().map_or(i64::MAX, |node| node.producer_expiry_ms);
-        Arc::new(LogConfig { topic: TopicConfig::read(&layers, &topic.settings), producer_expiry_ms: expiry })
+        Arc::new(LogConfig {
+            topic: TopicConfig::read(&layers, &topic.settings),
+            producer_expiry_ms: expiry,
+        })
     }
 }
 
@@ -246,7 +257,8 @@ impl Partitions {
         &self.shared.faults
     }
 
-    /// Returns the metadata applier's progress counter. A reconciliation advances it for each partition.
+    /// Returns the metadata applier's progress counter. A reconciliation advances it for each
+    /// partition.
     pub(crate) fn watchdog(&self) -> &Arc<Watchdog> {
         &self.shared.watchdog
     }
@@ -256,12 +268,14 @@ impl Partitions {
         &self.shared.replication
     }
 
-    /// Returns the signal that a leader of a coordinator topic may have changed, or `None` for any other topic.
+    /// Returns the signal that a leader of a coordinator topic may have changed, or `None` for any
+    /// other topic.
     pub fn moved(&self, topic: &str) -> Option<&Notify> {
         self.shared.leader_changes.iter().find(|(name, _)| *name == topic).map(|(_, moved)| moved)
     }
 
-    /// Tells all partitions whether this node is isolated, in which case other nodes may have taken over as leaders.
+    /// Tells all partitions whether this node is isolated, in which case other nodes may have taken
+    /// over as leaders.
     pub fn cut_off(&self, tick: Tick, cut_off: bool) {
         self.table().partitions().for_each(|partition| partition.cut_off(tick, cut_off));
         // A coordinator that could not load during the isolation tries again.
@@ -277,7 +291,8 @@ impl Partitions {
         self.shared.deleted_topics.locked()
     }
 
-    /// Waits until there are files to delete, and returns them. The next start finds any that the caller does not delete.
+    /// Waits until there are files to delete, and returns them. The next start finds any that the
+    /// caller does not delete.
     pub async fn removals(&self) -> Vec<Removal> {
         loop {
             let removals = std::mem::take(&mut *self.shared.removals.locked());
@@ -294,7 +309,8 @@ impl Partitions {
         self.shared.removable.notify_one();
     }
 
-    /// Logs the cause of a failed read, which clients see only as a storage error, and wakes the repair task.
+    /// Logs the cause of a failed read, which clients see only as a storage error, and wakes the
+    /// repair task.
     pub(crate) fn report_read_error(&self, partition: &Partition, error: &std::io::Error) {
         use std::io::ErrorKind::{NotFound, ResourceBusy, UnexpectedEof};
         self.shared.faults.suspected.notify_one();
@@ -304,11 +320,17 @@ impl Partitions {
         }
     }
 
-    /// Opens all replicas that the image assigns to this node. Blocks. Call it once, before [`Partitions::follow`].
+    /// Opens all replicas that the image assigns to this node. Blocks. Call it once, before
+    /// [`Partitions::follow`].
     ///
-    /// Returns the logs that have or may have lost committed records. The controller must learn of them before this node may lead. Every
-    /// start finds them again until [`Partitions::checkpoint_marks`] has run.
-    pub fn open(&self, wanted: &ReconcileTarget<'_>, removed: &Deletions) -> Result<IncompleteLogs, PartitionsError> {
+    /// Returns the logs that have or may have lost committed records. The controller must learn of
+    /// them before this node may lead. Every start finds them again until
+    /// [`Partitions::checkpoint_marks`] has run.
+    pub fn open(
+        &self,
+        wanted: &ReconcileTarget<'_>,
+        removed: &Deletions,
+    ) -> Result<IncompleteLogs, PartitionsError> {
         self.shared.dir.check_maps()?;
         self.shared.dir.note_opening();
         self.shared.dir.drop_outdated_manifests()?;
@@ -328,8 +350,13 @@ impl Partitions {
         scan.present.retain(|tp| !skipped.contains(tp));
         scan.missing.retain(|tp| !skipped.contains(tp));
         match changed {
-            // On a full disk, new partitions can wait. The node must be running for an operator to delete a topic.
-            Err(PartitionsError::Log(LogError::Io { source, .. })) if crate::os::is_disk_full(&source) && self.has_opened(&scan) => (),
+            // On a full disk, new partitions can wait. The node must be running for an operator to
+            // delete a topic.
+            Err(PartitionsError::Log(LogError::Io { source, .. }))
+                if crate::os::is_disk_full(&source) && self.has_opened(&scan) =>
+            {
+                ()
+            }
             changed => changed?,
         }
         tracing::info!(target: "klog::broker", node, partitions, elapsed_ms = began.elapsed().as_millis() as u64, "loaded logs");
@@ -338,7 +365,8 @@ impl Partitions {
         let mut bare = self.find_emptied(wanted.image, &checkpointed, &short);
         bare.retain(|key| self.unopened_cause(key) != Some(Cause::SkippedAtStartup));
         if checkpointed.shutdown == Shutdown::PowerLost && !skipped.is_empty() {
-            // The skipped logs are not recovered, so the next start must assume a power failure too.
+            // The skipped logs are not recovered, so the next start must assume a power failure
+            // too.
             let _ = std::fs::remove_file(self.shared.dir.path().join(OPENING));
         } else {
             self.shared.dir.begin()?;
@@ -348,7 +376,8 @@ impl Partitions {
 
     /// Reconciles the partitions with an image. Blocks while directories are created or renamed.
     ///
-    /// An error does not stop the rest of the work. The next call retries the partitions that could not be opened.
+    /// An error does not stop the rest of the work. The next call retries the partitions that could
+    /// not be opened.
     pub fn follow(&self, target: &ReconcileTarget<'_>) -> Result<(), PartitionsError> {
         let mut changed = self.reconcile(target, &CheckpointedOffsets::empty(), None);
         // A deletion may have freed memory.
@@ -363,7 +392,8 @@ impl Partitions {
         })
     }
 
-    /// Opens, updates and removes partitions to match `target`. `found` is what the data directory holds, at startup only.
+    /// Opens, updates and removes partitions to match `target`. `found` is what the data directory
+    /// holds, at startup only.
     fn reconcile(
         &self,
         target: &ReconcileTarget<'_>,
@@ -380,14 +410,20 @@ impl Partitions {
         self.delete_replaced_topics(&changed, &old);
         let mut missing = self.find_missing(&changed, &old, &reconciled);
         self.defer_excess(&mut missing, target.image, checkpointed, found);
-        let (opened, mut outcome) = self.open_missing(&missing, &old, &reconciled, target.clock, checkpointed);
+        let (opened, mut outcome) =
+            self.open_missing(&missing, &old, &reconciled, target.clock, checkpointed);
         self.record_attempts(&missing, &opened);
         let removed = self.update_table(&mut reconciled, target, &changed, &opened, &old);
         let table = self.table();
         let tick = target.clock.tick();
         for TopicChange { topic, indexes, config } in &changed {
             let Some(entry) = table.by_id.get(&topic.id) else { continue };
-            for (i, partition) in entry.partitions.iter().enumerate().filter_map(|(i, partition)| Some((i, partition.as_ref()?))) {
+            for (i, partition) in entry
+                .partitions
+                .iter()
+                .enumerate()
+                .filter_map(|(i, partition)| Some((i, partition.as_ref()?)))
+            {
                 self.shared.watchdog.step();
                 if let Some(config) = config {
                     partition.configure(tick, config);
@@ -395,7 +431,9 @@ impl Partitions {
                 if indexes.binary_search(&i).is_ok()
                     && let Some(now) = topic.partitions.get(i)
                 {
-                    if let Some(epoch) = target.image.annotations().unclean_epoch(topic.id, partition.tp().partition) {
+                    if let Some(epoch) =
+                        target.image.annotations().unclean_epoch(topic.id, partition.tp().partition)
+                    {
                         partition.set_unclean_epoch(epoch);
                     }
                     partition.assigned(tick, assignment_of(now, &reconciled.active));
@@ -407,7 +445,8 @@ impl Partitions {
         if !self.deleted_topics().is_empty() {
             self.moved(OFFSETS_TOPIC).into_iter().for_each(Notify::notify_one);
         }
-        // If a directory cannot be renamed, the next start treats it as a stray. The others are still deleted.
+        // If a directory cannot be renamed, the next start treats it as a stray. The others are
+        // still deleted.
         removed.iter().for_each(|partition| self.shared.checkpoints.deleted(&partition.tp().topic));
         for partition in &removed {
             self.shared.watchdog.step();
@@ -417,12 +456,18 @@ impl Partitions {
         outcome
     }
 
-    /// Deletes a replica that is no longer assigned to this node. One that has missed an unclean election becomes a stray instead, because
-    /// it may have committed records that the remaining replicas lack.
-    fn delete_replica(&self, partition: &Partition, target: &ReconcileTarget<'_>) -> Result<(), LogError> {
+    /// Deletes a replica that is no longer assigned to this node. One that has missed an unclean
+    /// election becomes a stray instead, because it may have committed records that the remaining
+    /// replicas lack.
+    fn delete_replica(
+        &self,
+        partition: &Partition,
+        target: &ReconcileTarget<'_>,
+    ) -> Result<(), LogError> {
         let tp = partition.tp();
         let log = partition.take_log();
-        // The partition still names this node as its leader. Its coordinator learns of the removal from the missing log.
+        // The partition still names this node as its leader. Its coordinator learns of the removal
+        // from the missing log.
         self.moved(tp.topic.as_str()).into_iter().for_each(Notify::notify_one);
         let Some(log) = log else { return Ok(()) };
         let unclean_epoch = target.image.annotations().unclean_epoch(log.topic_id(), tp.partition);
@@ -434,25 +479,35 @@ impl Partitions {
         Ok(())
     }
 
-    /// Deletes the logs of topics that were deleted and created again since the last reconciliation. The new logs need their directory
-    /// names.
+    /// Deletes the logs of topics that were deleted and created again since the last
+    /// reconciliation. The new logs need their directory names.
     fn delete_replaced_topics(&self, changed: &[TopicChange<'_>], old: &Table) {
-        let earlier = changed.iter().filter_map(|changed| old.topic(changed.topic.name.as_str()).filter(|old| old.id != changed.topic.id));
+        let earlier = changed.iter().filter_map(|changed| {
+            old.topic(changed.topic.name.as_str()).filter(|old| old.id != changed.topic.id)
+        });
         let earlier = earlier.inspect(|topic| self.shared.checkpoints.deleted(&topic.name));
-        let partitions = earlier.flat_map(|topic| topic.partitions.iter().flatten()).inspect(|_| self.shared.watchdog.step());
+        let partitions = earlier
+            .flat_map(|topic| topic.partitions.iter().flatten())
+            .inspect(|_| self.shared.watchdog.step());
         let logs = partitions.filter_map(|partition| partition.take_log());
-        // A directory that stays is recognized by its topic id when its name is needed, or by the next start.
+        // A directory that stays is recognized by its topic id when its name is needed, or by the
+        // next start.
         self.remove_later(logs.filter_map(|log| log.delete().ok()));
     }
 
     /// Returns the topics that differ between `reconciled` and `target`, and updates `reconciled`.
-    fn diff<'a>(&self, reconciled: &mut Reconciled, target: &ReconcileTarget<'a>) -> Vec<TopicChange<'a>> {
+    fn diff<'a>(
+        &self,
+        reconciled: &mut Reconciled,
+        target: &ReconcileTarget<'a>,
+    ) -> Vec<TopicChange<'a>> {
         let active = active_brokers(target.image);
         let brokers_changed = reconciled.active != active;
         let mut retriable = self.retriable(target.image);
         reconciled.active = active;
-        let config_changed =
-            reconciled.node.is_none() || reconciled.layers.0 != *target.layers.node || reconciled.layers.1 != *target.layers.cluster;
+        let config_changed = reconciled.node.is_none()
+            || reconciled.layers.0 != *target.layers.node
+            || reconciled.layers.1 != *target.layers.cluster;
         if config_changed {
             reconciled.fixed = target.layers.fixed.clone();
             reconciled.layers = (target.layers.node.clone(), target.layers.cluster.clone());
@@ -465,25 +520,42 @@ impl Partitions {
         for topic in target.image.topics() {
             let before = reconciled.topics.get(&topic.id);
             let retried = retriable.remove(&topic.id).unwrap_or_default();
-            if !brokers_changed && !config_changed && retried.is_empty() && before.is_some_and(|before| Arc::ptr_eq(before, topic)) {
+            if !brokers_changed
+                && !config_changed
+                && retried.is_empty()
+                && before.is_some_and(|before| Arc::ptr_eq(before, topic))
+            {
                 continue;
             }
             let same = |i: usize, partition: &Arc<controller::Partition>| {
                 !brokers_changed
                     && !retried.contains(&i)
-                    && before.and_then(|before| before.partitions.get(i)).is_some_and(|before| Arc::ptr_eq(before, partition))
+                    && before
+                        .and_then(|before| before.partitions.get(i))
+                        .is_some_and(|before| Arc::ptr_eq(before, partition))
             };
-            let indexes = topic.partitions.iter().enumerate().filter(|(i, partition)| !same(*i, partition)).map(|(i, _)| i).collect();
-            let same_settings = !config_changed && before.is_some_and(|before| before.settings == topic.settings);
-            let config = (!same_settings).then(|| target.log_config(&topic.settings, node.producer_expiry_ms));
+            let indexes = topic
+                .partitions
+                .iter()
+                .enumerate()
+                .filter(|(i, partition)| !same(*i, partition))
+                .map(|(i, _)| i)
+                .collect();
+            let same_settings =
+                !config_changed && before.is_some_and(|before| before.settings == topic.settings);
+            let config = (!same_settings)
+                .then(|| target.log_config(&topic.settings, node.producer_expiry_ms));
             changed.push(TopicChange { topic, indexes, config });
         }
-        reconciled.topics.extend(changed.iter().map(|changed| (changed.topic.id, Arc::clone(changed.topic))));
+        reconciled
+            .topics
+            .extend(changed.iter().map(|changed| (changed.topic.id, Arc::clone(changed.topic))));
         reconciled.node = Some(node);
         changed
     }
 
-    /// Publishes a new table with the `opened` partitions and without those that are no longer assigned here. Returns the removed ones.
+    /// Publishes a new table with the `opened` partitions and without those that are no longer
+    /// assigned here. Returns the removed ones.
     fn update_table(
         &self,
         reconciled: &mut Reconciled,
@@ -499,7 +571,9 @@ impl Partitions {
             let partitions: Vec<Option<Arc<Partition>>> = (0..)
                 .zip(&topic.partitions)
                 .map(|(index, partition)| {
-                    let present = before.and_then(|before| before.partition(index)).or_else(|| opened.get(&(topic.id, index)));
+                    let present = before
+                        .and_then(|before| before.partition(index))
+                        .or_else(|| opened.get(&(topic.id, index)));
                     if !partition.replicas.contains(&self.shared.me) {
                         unassigned.extend(present.cloned());
                         return None;
@@ -513,15 +587,25 @@ impl Partitions {
                 (Some(_), None) | (None, Some(_)) => false,
             };
             let same = before.is_some_and(|before| {
-                before.partitions.len() == partitions.len() && before.partitions.iter().zip(&partitions).all(|(a, b)| is_same(a, b))
+                before.partitions.len() == partitions.len()
+                    && before.partitions.iter().zip(&partitions).all(|(a, b)| is_same(a, b))
             });
             if !same {
-                entries.push(Arc::new(Topic { name: topic.name.clone(), id: topic.id, partitions }));
+                entries.push(Arc::new(Topic {
+                    name: topic.name.clone(),
+                    id: topic.id,
+                    partitions,
+                }));
             }
         }
         let removed: Vec<TopicId> = match reconciled.topics.len() == target.image.topics().len() {
             true => Vec::new(),
-            false => reconciled.topics.keys().filter(|id| target.image.topic_by_id(**id).is_none()).copied().collect(),
+            false => reconciled
+                .topics
+                .keys()
+                .filter(|id| target.image.topic_by_id(**id).is_none())
+                .copied()
+                .collect(),
         };
         if entries.is_empty() && removed.is_empty() {
             return unassigned;
@@ -543,17 +627,31 @@ impl Partitions {
         unassigned
     }
 
-    /// Returns the replicas of changed partitions that are assigned to this node and should be opened.
-    fn find_missing<'a>(&self, changed: &[TopicChange<'a>], old: &Table, reconciled: &Reconciled) -> Vec<MissingReplica<'a>> {
+    /// Returns the replicas of changed partitions that are assigned to this node and should be
+    /// opened.
+    fn find_missing<'a>(
+        &self,
+        changed: &[TopicChange<'a>],
+        old: &Table,
+        reconciled: &Reconciled,
+    ) -> Vec<MissingReplica<'a>> {
         let mut missing = Vec::new();
         for TopicChange { topic, indexes, config } in changed {
             let (topic, before) = (*topic, old.by_id.get(&topic.id));
             let mut shared = config.clone();
-            for index in indexes.iter().filter_map(|i| PartitionIndex::new(i32::try_from(*i).ok()?)) {
-                let Some(partition) = topic.partition(index).filter(|it| it.replicas.contains(&self.shared.me)) else { continue };
+            for index in indexes.iter().filter_map(|i| PartitionIndex::new(i32::try_from(*i).ok()?))
+            {
+                let Some(partition) =
+                    topic.partition(index).filter(|it| it.replicas.contains(&self.shared.me))
+                else {
+                    continue;
+                };
                 let is_open = before.is_some_and(|before| before.partition(index.get()).is_some());
-                if !is_open && self.unopened_cause(&(topic.id, index)) != Some(Cause::SkippedAtStartup) {
-                    let config = Arc::clone(shared.get_or_insert_with(|| reconciled.log_config(topic)));
+                if !is_open
+                    && self.unopened_cause(&(topic.id, index)) != Some(Cause::SkippedAtStartup)
+                {
+                    let config =
+                        Arc::clone(shared.get_or_insert_with(|| reconciled.log_config(topic)));
                     missing.push(MissingReplica { topic, index, partition, config });
                 }
             }
@@ -570,11 +668,16 @@ impl Partitions {
         clock: &dyn Clock,
         checkpointed: &CheckpointedOffsets,
     ) -> (Opened, Result<(), PartitionsError>) {
-        // Return before the checkpoints are touched: a mere leader change must not wait for them to be written.
+        // Return before the checkpoints are touched: a mere leader change must not wait for them to
+        // be written.
         if missing.is_empty() {
             return (Opened::new(), Ok(()));
         }
-        if let Err(error) = self.shared.checkpoints.remove_stale_entries(missing.iter().map(|missing| &missing.topic.name), old) {
+        if let Err(error) = self
+            .shared
+            .checkpoints
+            .remove_stale_entries(missing.iter().map(|missing| &missing.topic.name), old)
+        {
             return (Opened::new(), Err(error.into()));
         }
         let workers = cores_count().min(missing.len());
@@ -584,7 +687,9 @@ impl Partitions {
             let mut outcome = Ok(());
             while let Some(replica) = missing.get(next.fetch_add(1, Ordering::Relaxed)) {
                 match self.open_replica(replica, reconciled, clock, checkpointed) {
-                    Ok(partition) => drop(opened.locked().insert((replica.topic.id, replica.index.get()), partition)),
+                    Ok(partition) => drop(
+                        opened.locked().insert((replica.topic.id, replica.index.get()), partition),
+                    ),
                     Err(error) => outcome = outcome.and(Err(error)),
                 }
             }
@@ -595,10 +700,14 @@ impl Partitions {
         } else {
             std::thread::scope(|scope| {
                 // If a thread cannot be started, the others do its share.
-                let threads: Vec<_> = (1..workers).filter_map(|_| std::thread::Builder::new().spawn_scoped(scope, work).ok()).collect();
+                let threads: Vec<_> = (1..workers)
+                    .filter_map(|_| std::thread::Builder::new().spawn_scoped(scope, work).ok())
+                    .collect();
                 threads
                     .into_iter()
-                    .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                    .map(|thread| {
+                        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                    })
                     .fold(work(), Result::and)
             })
         };
@@ -622,7 +731,9 @@ impl Partitions {
             self.rename_as_stray(&dir)?;
         }
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
-        let is_last = topic.partition(index).is_some_and(|now| now.isr.iter().chain(&now.elr).all(|id| *id == self.shared.me));
+        let is_last = topic
+            .partition(index)
+            .is_some_and(|now| now.isr.iter().chain(&now.elr).all(|id| *id == self.shared.me));
         let irreplaceable_to = if is_last { checkpointed.durable_end(&tp) } else { Offset::ZERO };
         let opened = RecoveryParams {
             shutdown: checkpointed.shutdown,
@@ -639,18 +750,35 @@ impl Partitions {
         let mut log = log?;
         log.set_cleaned_to(at(&checkpointed.cleaned));
         let lag_ms_max = reconciled.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);
-        let rules =
-            ReplicaConfig { min_in_sync: config.topic.min_insync_replicas, lag_ms_max, elects_uncleanly: config.topic.elects_uncleanly };
-        let marks = LogOffsets { start: log.start(), high_watermark: at(&checkpointed.high_watermarks), end: log.end() };
+        let rules = ReplicaConfig {
+            min_in_sync: config.topic.min_insync_replicas,
+            lag_ms_max,
+            elects_uncleanly: config.topic.elects_uncleanly,
+        };
+        let marks = LogOffsets {
+            start: log.start(),
+            high_watermark: at(&checkpointed.high_watermarks),
+            end: log.end(),
+        };
         let replica = Replica::new(self.shared.me, clock.tick(), assignment, rules, marks);
         let proposals = Arc::clone(&self.shared.replication.proposals);
         let Shared { rolled, faults, activity, .. } = &*self.shared;
-        Ok(Partition::new(log, replica, proposals, Arc::clone(rolled), Arc::clone(faults), Arc::clone(activity)))
+        Ok(Partition::new(
+            log,
+            replica,
+            proposals,
+            Arc::clone(rolled),
+            Arc::clone(faults),
+            Arc::clone(activity),
+        ))
     }
 
     /// Writes all checkpoint files, so that the next start has less to recover. Blocks.
     pub fn checkpoint(&self) -> Result<(), FolderError> {
-        self.shared.checkpoints.write(&self.table()).inspect_err(|error| self.shared.faults.file_failed(FileOperation::Checkpoint, error))
+        self.shared
+            .checkpoints
+            .write(&self.table())
+            .inspect_err(|error| self.shared.faults.file_failed(FileOperation::Checkpoint, error))
     }
 
     /// Checkpoints the high watermarks and log start offsets, if they have changed. Blocks.
@@ -661,15 +789,18 @@ impl Partitions {
             .inspect_err(|error| self.shared.faults.file_failed(FileOperation::Checkpoint, error))
     }
 
-    /// Runs [`Partitions::checkpoint_marks`] on a blocking thread and returns its error. A failed checkpoint is retried within seconds.
+    /// Runs [`Partitions::checkpoint_marks`] on a blocking thread and returns its error. A failed
+    /// checkpoint is retried within seconds.
     pub(crate) async fn checkpoint_offsets(&self) -> Option<FolderError> {
         self.spawn_blocking("a checkpoint", Partitions::checkpoint_marks).await?.err()
     }
 
-    /// Closes all logs and, if that succeeds, marks the shutdown as clean. Returns the first error. Blocks while the disk syncs.
+    /// Closes all logs and, if that succeeds, marks the shutdown as clean. Returns the first error.
+    /// Blocks while the disk syncs.
     pub fn close(&self, clock: &dyn Clock) -> Result<(), PartitionsError> {
         self.shared.reconciled.locked().is_closed = true;
-        // A concurrent checkpoint would find no offsets for logs that are already closed, and would overwrite the final one.
+        // A concurrent checkpoint would find no offsets for logs that are already closed, and would
+        // overwrite the final one.
         self.shared.checkpoints.close();
         let table = self.table();
         let mut offsets = Vec::new();
@@ -677,11 +808,15 @@ impl Partitions {
         for partition in table.partitions() {
             let high_watermark = partition.high_watermark();
             let Some(log) = partition.take_log() else { continue };
-            // The recovery point excludes the active segment, because the next run modifies its files when it rolls.
+            // The recovery point excludes the active segment, because the next run modifies its
+            // files when it rolls.
             let recovery_point = log.active_base();
             let start = log.start();
             let cleaned_to = log.cleaned_to();
-            offsets.push((partition.tp().clone(), ReplicaOffsets { recovery_point, start, high_watermark, cleaned_to }));
+            offsets.push((
+                partition.tp().clone(),
+                ReplicaOffsets { recovery_point, start, high_watermark, cleaned_to },
+            ));
             if log.is_poisoned() {
                 // The log may have failed since the last housekeeping.
                 self.shared.dir.distrust();
@@ -695,11 +830,14 @@ impl Partitions {
             return Err(LogError::Poisoned.into());
         }
         closed?;
-        // A recovery point asserts that everything below it is durable, so the sync must come first.
+        // A recovery point asserts that everything below it is durable, so the sync must come
+        // first.
         self.shared.dir.sync()?;
         self.shared.checkpoints.write_last(&offsets)?;
         // Logs that were skipped after an unclean shutdown still need recovery.
-        if self.shared.dir.shutdown() == Shutdown::Clean || !self.has_unopened(Cause::SkippedAtStartup) {
+        if self.shared.dir.shutdown() == Shutdown::Clean
+            || !self.has_unopened(Cause::SkippedAtStartup)
+        {
             self.shared.dir.mark_clean()?;
         }
         Ok(())

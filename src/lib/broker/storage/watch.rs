@@ -1,6 +1,7 @@
 //! Wakes delayed requests when their partitions change, and tells them which partitions those are.
 //!
-//! A partition holds only weak references to its watches. Dropping a watch therefore cancels it without taking the partition's lock.
+//! A partition holds only weak references to its watches. Dropping a watch therefore cancels it
+//! without taking the partition's lock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -32,7 +33,8 @@ impl Waiter {
         self.wake.notified().await;
     }
 
-    /// Returns the numbers of the watches that have seen their first change since the previous call.
+    /// Returns the numbers of the watches that have seen their first change since the previous
+    /// call.
     pub fn take_changed(&self) -> Vec<u64> {
         std::mem::take(&mut self.changed.locked())
     }
@@ -52,8 +54,9 @@ impl Watch {
         self.number
     }
 
-    /// Returns whether the watch has seen a change. The flag is set before the change appears in [`Waiter::take_changed`], so a caller that
-    /// checks the flag first and that list later misses nothing.
+    /// Returns whether the watch has seen a change. The flag is set before the change appears in
+    /// [`Waiter::take_changed`], so a caller that checks the flag first and that list later misses
+    /// nothing.
     pub fn has_changed(&self) -> bool {
         self.has_changed.load(Ordering::Acquire)
     }

@@ -6,7 +6,8 @@ use crate::types::BrokerId;
 
 const METADATA_LOG: &str = "klog::metadata";
 const GROUP_LOG: &str = "klog::group";
-/// A failover can change thousands of partitions in one metadata entry. Changes beyond this count are logged at debug level.
+/// A failover can change thousands of partitions in one metadata entry. Changes beyond this count
+/// are logged at debug level.
 const INFO_CHANGES_MAX: usize = 10;
 
 /// Logs the changes in one entry of the metadata log.
@@ -20,7 +21,8 @@ impl MetadataChanges {
         MetadataChanges { node, count: 0 }
     }
 
-    /// Logs what `record` is about to change in `image`. Partitions without a replica on this node are skipped.
+    /// Logs what `record` is about to change in `image`. Partitions without a replica on this node
+    /// are skipped.
     pub fn log(&mut self, image: &ClusterImage, record: &Record) {
         let node = self.node.get();
         macro_rules! change {
@@ -34,7 +36,9 @@ impl MetadataChanges {
             }};
         }
         match record {
-            Record::Broker(new) if image.broker(new.id).is_none_or(|old| old.fenced) != new.fenced => {
+            Record::Broker(new)
+                if image.broker(new.id).is_none_or(|old| old.fenced) != new.fenced =>
+            {
                 let message = if new.fenced { "broker is offline" } else { "broker is online" };
                 tracing::info!(target: METADATA_LOG, node, broker = new.id.get(), epoch = new.epoch.get(), "{message}");
             }
@@ -44,8 +48,13 @@ impl MetadataChanges {
                     change!(topic = %topic.name, "topic deleted");
                 }
             }
-            Record::Partition { topic, index, partition: new } if new.replicas.contains(&self.node) => {
-                let Some((topic, old)) = image.topic_by_id(*topic).and_then(|topic| Some((&topic.name, topic.partition(*index)?))) else {
+            Record::Partition { topic, index, partition: new }
+                if new.replicas.contains(&self.node) =>
+            {
+                let Some((topic, old)) = image
+                    .topic_by_id(*topic)
+                    .and_then(|topic| Some((&topic.name, topic.partition(*index)?)))
+                else {
                     return;
                 };
                 let partition = index.get();

@@ -18,44 +18,63 @@ use crate::types::{BrokerId, GroupId, Offset, TopicPartition, TransactionalId, v
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Incident {
     #[error(
-        "this node is isolated: no contact with a controller for broker.session.timeout.ms; rejecting clients because other \
-         replicas may have become leaders"
+        "this node is isolated: no contact with a controller for broker.session.timeout.ms; \
+         rejecting clients because other replicas may have become leaders"
     )]
     Isolated,
     #[error("this node is no longer isolated and is serving all its partitions")]
     IsolationEnded,
-    #[error("no controller for broker.session.timeout.ms: leader elections and topic creation need a majority of the voters")]
+    #[error(
+        "no controller for broker.session.timeout.ms: leader elections and topic creation need a \
+         majority of the voters"
+    )]
     NoController,
     #[error("this node replaced node {before} as the controller in term {term}")]
     ControllerFailover { before: BrokerId, term: u64 },
     #[error("fenced broker {id}: {}", if *is_dead { "process exited" } else { "no heartbeat for broker.session.timeout.ms" })]
     Fenced { id: BrokerId, is_dead: bool },
-    #[error("removed broker {id} from the ISR of {first}{}: it lagged for replica.lag.time.max.ms, is damaged or lost its connection to the \
-         leader", and_others(*others_count))]
+    #[error("removed broker {id} from the ISR of {first}{}: it lagged for \
+         replica.lag.time.max.ms, is damaged or lost its connection to the leader", and_others(*others_count))]
     ReplicaLagging { id: BrokerId, first: TopicPartition, others_count: usize },
     #[error("unclean leader election for {first}{}: committed records may be lost", and_others(*others_count))]
     UncleanElection { first: TopicPartition, others_count: usize },
     #[error("no leader for {first}{}: {} run 'klog cluster elect --unclean', which can lose records", and_others(*others_count),
         no_leader_reason(awaited))]
     NoLeader { first: TopicPartition, others_count: usize, awaited: Vec<BrokerId> },
-    #[error("{tp}: kept a copy of the records from offset {from}, which the leader lacks, in {}: remove it if you do not need it",
+    #[error("{tp}: kept a copy of the records from offset {from}, which the leader lacks, in {}: \
+         remove it if you do not need it",
         copy.display())]
     TruncatedRecordsKept { tp: TopicPartition, from: Offset, copy: PathBuf },
-    #[error("{tp}: cannot keep a copy of the records from offset {from}, which the leader lacks: {why}")]
+    #[error(
+        "{tp}: cannot keep a copy of the records from offset {from}, which the leader lacks: {why}"
+    )]
     TruncatedRecordsNotKept { tp: TopicPartition, from: Offset, why: String },
     #[error("{tp}: truncated the log to offset {} (was {}) to match the leader", cut.start, cut.end)]
     Truncated { tp: TopicPartition, cut: Range<Offset> },
-    #[error("{tp}: truncated the log to offset {} (was {}) to match the leader; offsets below {committed} were committed", cut.start, cut.end)]
+    #[error("{tp}: truncated the log to offset {} (was {}) to match the leader; offsets below \
+         {committed} were committed", cut.start, cut.end)]
     CommittedTruncated { tp: TopicPartition, cut: Range<Offset>, committed: Offset },
     #[error("removed member {member:.255} from group '{group:.255}': {}", removal_reason(*why))]
     MemberRemoved { group: GroupId, member: String, why: Expulsion },
-    #[error("{tp}: share group '{group:.255}' holds its failed records until it can write them to '{topic}': {why}")]
+    #[error(
+        "{tp}: share group '{group:.255}' holds its failed records until it can write them to \
+         '{topic}': {why}"
+    )]
     DeadLettersBlocked { group: GroupId, tp: TopicPartition, topic: String, why: String },
-    #[error("aborted the transaction of '{id:.255}': it was open for longer than transaction.timeout.ms ({timeout_ms})")]
+    #[error(
+        "aborted the transaction of '{id:.255}': it was open for longer than \
+         transaction.timeout.ms ({timeout_ms})"
+    )]
     TransactionTimedOut { id: TransactionalId, timeout_ms: i32 },
-    #[error("replacing the connection to node {peer} for {purpose}: no response in time; check that node and any proxy on the way")]
+    #[error(
+        "replacing the connection to node {peer} for {purpose}: no response in time; check that \
+         node and any proxy on the way"
+    )]
     ConnectionStalled { peer: BrokerId, purpose: &'static str },
-    #[error("rejected a late {api} request from node {peer}, which has replaced the connection that carried it")]
+    #[error(
+        "rejected a late {api} request from node {peer}, which has replaced the connection that \
+         carried it"
+    )]
     LateRequest { peer: BrokerId, api: &'static str },
     /// Omits the user name, because it may be a password that was typed into the wrong field.
     #[error("authentication from {} failed: wrong user name or password", host.trim_start_matches('/'))]
@@ -102,9 +121,17 @@ fn and_others(count: usize) -> String {
 fn no_leader_reason(awaited: &[BrokerId]) -> String {
     let ids: Vec<String> = awaited.iter().map(BrokerId::to_string).collect();
     match &ids[..] {
-        [] => "every replica may have lost committed records; to elect the most complete one,".to_owned(),
-        [id] => format!("broker {id} is offline and may have committed records that the live replicas lack; start it, or"),
-        _ => format!("brokers {} are offline and may have committed records that the live replicas lack; start one, or", ids.join(", ")),
+        [] => "every replica may have lost committed records; to elect the most complete one,"
+            .to_owned(),
+        [id] => format!(
+            "broker {id} is offline and may have committed records that the live replicas lack; \
+             start it, or"
+        ),
+        _ => format!(
+            "brokers {} are offline and may have committed records that the live replicas lack; \
+             start one, or",
+            ids.join(", ")
+        ),
     }
 }
 
@@ -115,7 +142,8 @@ fn removal_reason(why: Expulsion) -> &'static str {
     }
 }
 
-/// Finds the fencings, unclean elections and ISR removals in `records`, which turned the image `before` into `now`.
+/// Finds the fencings, unclean elections and ISR removals in `records`, which turned the image
+/// `before` into `now`.
 pub(crate) fn find_in_records(
     before: &ClusterImage,
     now: &ClusterImage,
@@ -135,10 +163,17 @@ pub(crate) fn find_in_records(
                 let Some(topic) = before.topic_by_id(*topic) else { continue };
                 let Some(old) = topic.partition(*index) else { continue };
                 let tp = || TopicPartition { topic: topic.name.clone(), partition: *index };
-                if partition.recovering && partition.leader.is_some_and(|id| old.leader != Some(id) && !old.last_known_elr.contains(&id)) {
+                if partition.recovering
+                    && partition.leader.is_some_and(|id| {
+                        old.leader != Some(id) && !old.last_known_elr.contains(&id)
+                    })
+                {
                     unclean.insert(tp());
                 }
-                let left = old.isr.iter().filter(|id| !partition.isr.contains(id) && partition.replicas.contains(id));
+                let left = old
+                    .isr
+                    .iter()
+                    .filter(|id| !partition.isr.contains(id) && partition.replicas.contains(id));
                 for id in left.filter(|id| is_active(now, **id)) {
                     lagging.entry(*id).or_default().insert(tp());
                 }
@@ -146,11 +181,21 @@ pub(crate) fn find_in_records(
             _ => (),
         }
     }
-    // Registering again also fences a broker. That is routine, for example after a restart of the whole cluster.
-    fenced.retain(|id| before.broker(*id).map(|broker| broker.epoch) == now.broker(*id).map(|broker| broker.epoch));
-    let mut incidents = Vec::from_iter(fenced.into_iter().map(|id| Incident::Fenced { id, is_dead: is_dead(id) }));
-    incidents.extend(unclean.pop_first().map(|first| Incident::UncleanElection { first, others_count: unclean.len() }));
-    let lags = |(id, mut all): (_, BTreeSet<_>)| Some(Incident::ReplicaLagging { id, first: all.pop_first()?, others_count: all.len() });
+    // Registering again also fences a broker. That is routine, for example after a restart of the
+    // whole cluster.
+    fenced.retain(|id| {
+        before.broker(*id).map(|broker| broker.epoch) == now.broker(*id).map(|broker| broker.epoch)
+    });
+    let mut incidents =
+        Vec::from_iter(fenced.into_iter().map(|id| Incident::Fenced { id, is_dead: is_dead(id) }));
+    incidents.extend(
+        unclean
+            .pop_first()
+            .map(|first| Incident::UncleanElection { first, others_count: unclean.len() }),
+    );
+    let lags = |(id, mut all): (_, BTreeSet<_>)| {
+        Some(Incident::ReplicaLagging { id, first: all.pop_first()?, others_count: all.len() })
+    };
     incidents.extend(lagging.into_iter().filter_map(lags));
     incidents
 }
@@ -168,7 +213,11 @@ impl RateLimiter {
             *count = 0;
         }
         *count = count.saturating_add(1);
-        let last = if INCIDENTS_TOLD_MAX.checked_sub(*count)? == 0 { "; suppressing similar messages for up to a minute" } else { "" };
+        let last = if INCIDENTS_TOLD_MAX.checked_sub(*count)? == 0 {
+            "; suppressing similar messages for up to a minute"
+        } else {
+            ""
+        };
         Some(visible(&format!("{incident}{last}")))
     }
 }
@@ -181,12 +230,15 @@ mod tests {
     fn rate_limit_applies_to_each_kind_separately() {
         let mut limiter = RateLimiter::default();
         let began = Instant::now();
-        let logged: Vec<String> = (0..1_000).filter_map(|_| limiter.message(began, &Incident::IsolationEnded)).collect();
+        let logged: Vec<String> =
+            (0..1_000).filter_map(|_| limiter.message(began, &Incident::IsolationEnded)).collect();
         assert_eq!(
             (logged.len(), logged.iter().position(|line| line.ends_with("for up to a minute"))),
             (INCIDENTS_TOLD_MAX, Some(logged.len() - 1))
         );
         assert!(limiter.message(began, &Incident::Isolated).is_some());
-        assert!(limiter.message(began + INCIDENTS_TOLD_PERIOD, &Incident::IsolationEnded).is_some());
+        assert!(
+            limiter.message(began + INCIDENTS_TOLD_PERIOD, &Incident::IsolationEnded).is_some()
+        );
     }
 }

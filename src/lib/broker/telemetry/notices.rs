@@ -13,80 +13,107 @@ use crate::access::{AclOperation, Requester, ResourceKind};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::client::peer::HandshakeError;
 use crate::log::{DamageReport, FolderError};
-use crate::types::limits::{DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, LOG_LINES_QUEUED_MAX};
+use crate::types::limits::{
+    DENIALS_TOLD_MAX, DENIALS_TOLD_OF_USER_MAX, DENIALS_TOLD_PERIOD, LOG_LINES_QUEUED_MAX,
+};
 use crate::types::{BrokerId, Offset, TopicPartition, visible};
 use crate::wire::api::Api;
 
 use super::incidents::{Incident, RateLimiter};
 
-/// Advice after a cluster id mismatch. If a majority of the voters starts with empty directories, they create a new cluster.
-const TWO_CLUSTERS: &str = "; to join a node that has data, start the other nodes after it, with empty data directories";
+/// Advice after a cluster id mismatch. If a majority of the voters starts with empty directories,
+/// they create a new cluster.
+const TWO_CLUSTERS: &str =
+    "; to join a node that has data, start the other nodes after it, with empty data directories";
 
 /// A condition that the operator needs to know about.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Notice {
-    #[error("{} ends at offset {end} but was committed up to {committed}: the missing records are lost, and their offsets will be \
-         reused", folder.display())]
+    #[error("{} ends at offset {end} but was committed up to {committed}: the missing records are \
+         lost, and their offsets will be reused", folder.display())]
     RecordsLost { folder: PathBuf, end: Offset, committed: Offset },
-    #[error("{} ends at offset {end} but was committed up to {committed}: fetching the missing records from other replicas, if \
-         they have them", folder.display())]
+    #[error("{} ends at offset {end} but was committed up to {committed}: fetching the missing \
+         records from other replicas, if they have them", folder.display())]
     LogIncomplete { folder: PathBuf, end: Offset, committed: Offset },
     #[error(
-        "{} has a checkpointed log start offset {noted} beyond its end: using {start}, so records deleted by 'klog topic \
-         trim' may reappear", folder.display()
+        "{} has a checkpointed log start offset {noted} beyond its end: using {start}, so records \
+         deleted by 'klog topic trim' may reappear", folder.display()
     )]
     InvalidLogStart { folder: PathBuf, noted: Offset, start: Offset },
     #[error("{} is not a partition of this node and is not served: remove it if you do not need it", folder.display())]
     StrayDirectory { folder: PathBuf },
-    #[error("{tp} is replicated from scratch, because compaction has removed tombstones or markers that this replica never fetched; \
-         its old files stay in {} until it is in sync", copy.display())]
+    #[error("{tp} is replicated from scratch, because compaction has removed tombstones or \
+         markers that this replica never fetched; its old files stay in {} until it is in sync", copy.display())]
     StaleReplica { tp: TopicPartition, copy: PathBuf },
     #[error(
-        "this node's clock is {} s {} the other nodes' clocks: the node uses their time until its own is corrected",
+        "this node's clock is {} s {} the other nodes' clocks: the node uses their time until its \
+         own is corrected",
         ahead_s.unsigned_abs(), if *ahead_s > 0 { "ahead of" } else { "behind" }
     )]
     ClockSkew { ahead_s: i64 },
     #[error("this node's clock agrees with the other nodes' again")]
     ClockAgrees,
     #[error(
-        "no majority of the nodes' clocks agrees to within a minute: nothing expires on this node until they are corrected, or more nodes run"
+        "no majority of the nodes' clocks agrees to within a minute: nothing expires on this node \
+         until they are corrected, or more nodes run"
     )]
     ClocksDisagree,
     #[error(
-        "node {replica} holds back the removal of expired tombstones and transaction markers in {count} partition(s), such as {example}, \
-         so they keep growing: start that node and check that it compacts its logs, or reassign its replicas with 'klog topic replicas'"
+        "node {replica} holds back the removal of expired tombstones and transaction markers in \
+         {count} partition(s), such as {example}, so they keep growing: start that node and check \
+         that it compacts its logs, or reassign its replicas with 'klog topic replicas'"
     )]
     RemovalBlocked { replica: BrokerId, count: usize, example: TopicPartition },
     #[error(
-        "stopped waiting for node {heir} on partitions that are empty after a power failure: it will discard its records for \
-         them"
+        "stopped waiting for node {heir} on partitions that are empty after a power failure: it \
+         will discard its records for them"
     )]
     RecoveryTimeout { heir: BrokerId },
-    #[error("this node no longer serves clients: it was unregistered, or another process registered with its node id")]
+    #[error(
+        "this node no longer serves clients: it was unregistered, or another process registered \
+         with its node id"
+    )]
     Unregistered,
-    #[error("this node has stopped applying metadata, possibly because its disk hangs: other nodes take over until it recovers")]
+    #[error(
+        "this node has stopped applying metadata, possibly because its disk hangs: other nodes \
+         take over until it recovers"
+    )]
     MetadataStalled,
     #[error("this node is applying metadata again")]
     MetadataResumed,
     #[error("handshake with node {id} at {address} failed: {why}{}", if *why == HandshakeError::Cluster { TWO_CLUSTERS } else { "" })]
     HandshakeRejected { id: BrokerId, address: String, why: HandshakeError },
-    #[error("cannot establish TLS with node {id} at {address}: {why}; check inter.broker.tls.mode and the certificates on both nodes")]
+    #[error(
+        "cannot establish TLS with node {id} at {address}: {why}; check inter.broker.tls.mode and \
+         the certificates on both nodes"
+    )]
     PeerTls { id: BrokerId, address: String, why: String },
-    #[error("{key} selects TLS, but plaintext between nodes is allowed until inter.broker.tls.mode is 'require'")]
+    #[error(
+        "{key} selects TLS, but plaintext between nodes is allowed until inter.broker.tls.mode is \
+         'require'"
+    )]
     PeerTlsOptional { key: &'static str },
     #[error(
-        "the authorizer of node {id} ({theirs}) differs from this node's ({ours}): clients can use the more permissive node; set the same \
-         authorizer.class.name, super.users and allow.everyone.if.no.acl.found on all nodes"
+        "the authorizer of node {id} ({theirs}) differs from this node's ({ours}): clients can \
+         use the more permissive node; set the same authorizer.class.name, super.users and \
+         allow.everyone.if.no.acl.found on all nodes"
     )]
     AuthorizerMismatch { id: BrokerId, ours: String, theirs: String },
-    #[error("{tp}: skipped {count} undecodable record(s), the first at offset {at} ({why}): groups or transactions may have older state")]
+    #[error(
+        "{tp}: skipped {count} undecodable record(s), the first at offset {at} ({why}): groups or \
+         transactions may have older state"
+    )]
     SkippedRecords { tp: TopicPartition, count: u64, at: i64, why: String },
     #[error(
-        "{tp}: the record at offset {at} was written by a newer version of klog (record version {version}): the partition's groups or \
-         transactions are unavailable until a node with that version leads it"
+        "{tp}: the record at offset {at} was written by a newer version of klog (record version \
+         {version}): the partition's groups or transactions are unavailable until a node with \
+         that version leads it"
     )]
     NewerRecord { tp: TopicPartition, at: i64, version: i16 },
-    #[error("the node is not ready: waiting for a majority of the voters and for registration with the controller{0}")]
+    #[error(
+        "the node is not ready: waiting for a majority of the voters and for registration with \
+         the controller{0}"
+    )]
     WaitingForQuorum(String),
     #[error("{} is damaged: {}", .0.file.display(), .0)]
     Damaged(DamageReport),
@@ -96,37 +123,56 @@ pub(crate) enum Notice {
     Restored { file: PathBuf },
     #[error("cannot repair {} yet: {why}; retrying", folder.display())]
     RepairDelayed { folder: PathBuf, why: String },
-    #[error("no replica has a good copy of {}: {damage}. Reads of the damaged offsets fail. Restore the file from a backup, or stop \
-             the node and accept the loss with: klog log repair {}", damage.file.display(), folder.display())]
+    #[error("no replica has a good copy of {}: {damage}. Reads of the damaged offsets fail. \
+         Restore the file from a backup, or stop the node and accept the loss with: klog log \
+         repair {}", damage.file.display(), folder.display())]
     NoGoodCopy { damage: DamageReport, folder: PathBuf },
     #[error("{tp} cannot be {what}: {why}; the same error is not logged for other partitions")]
     Failed { tp: TopicPartition, what: LogOperation, why: String },
     #[error("{what}: {why}; the same error is not logged for other files")]
     FileFailed { what: FileOperation, why: String },
-    #[error("{tp} rejects writes until the node restarts: {why}; other failed partitions are not logged")]
+    #[error(
+        "{tp} rejects writes until the node restarts: {why}; other failed partitions are not \
+         logged"
+    )]
     Poisoned { tp: TopicPartition, why: String },
     #[error(
-        "{tp}: received a corrupt batch from the leader at offset {at}, retrying: if this replica stays out of sync, run \
-         'klog log verify' on the leader's data directory"
+        "{tp}: received a corrupt batch from the leader at offset {at}, retrying: if this replica \
+         stays out of sync, run 'klog log verify' on the leader's data directory"
     )]
     CorruptBatch { tp: TopicPartition, at: Offset },
     #[error("{0}; ignoring this checkpoint")]
     InvalidCheckpoint(FolderError),
-    #[error("{}: {why}; its groups or transactions are unavailable until you stop the node and run 'klog log repair'", folder.display())]
+    #[error("{}: {why}; its groups or transactions are unavailable until you stop the node and run \
+         'klog log repair'", folder.display())]
     CoordinatorLoadFailed { folder: PathBuf, why: String },
     #[error("cannot reload TLS certificates: {0}; keeping the previous ones")]
     TlsReloadFailed(io::Error),
-    #[error("user '{0}' was not created because the cluster already has users: use 'klog user create'")]
+    #[error(
+        "user '{0}' was not created because the cluster already has users: use 'klog user create'"
+    )]
     FirstUserSkipped(String),
-    #[error("node {id} has no listener {name}: clients of that listener cannot reach it or the partitions it leads")]
+    #[error(
+        "node {id} has no listener {name}: clients of that listener cannot reach it or the \
+         partitions it leads"
+    )]
     NoListener { id: BrokerId, name: String },
     #[error("closed a client connection: {0}; repeats are not logged")]
     ConnectionClosed(CloseReason),
-    #[error("reached the limit of {0} connections: new clients wait (max.connections, capped at three quarters of ulimit -n)")]
+    #[error(
+        "reached the limit of {0} connections: new clients wait (max.connections, capped at three \
+         quarters of ulimit -n)"
+    )]
     ConnectionLimit(usize),
-    #[error("running low on {what}: log files are reopened for each use, which is slower; raise {limit}")]
+    #[error(
+        "running low on {what}: log files are reopened for each use, which is slower; raise \
+         {limit}"
+    )]
     ResourceLimit { what: &'static str, limit: &'static str },
-    #[error("cannot listen on {address} again ({why}): retrying; until then, clients reach whichever process has that port")]
+    #[error(
+        "cannot listen on {address} again ({why}): retrying; until then, clients reach whichever \
+         process has that port"
+    )]
     ListenFailed { address: std::net::SocketAddr, why: String },
 }
 
@@ -190,7 +236,10 @@ pub(crate) enum LogOperation {
 /// The background file operation that failed.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(crate) enum FileOperation {
-    #[error("cannot open or remove a partition (an unopened partition rejects writes and is retried every second)")]
+    #[error(
+        "cannot open or remove a partition (an unopened partition rejects writes and is retried \
+         every second)"
+    )]
     Reconcile,
     #[error("cannot scrub a segment")]
     Scrub,
@@ -198,18 +247,27 @@ pub(crate) enum FileOperation {
     Delete,
     #[error("cannot read records for a fetch")]
     Send,
-    #[error("cannot write a checkpoint (recovery after a crash will be slower, and trimmed records may reappear)")]
+    #[error(
+        "cannot write a checkpoint (recovery after a crash will be slower, and trimmed records \
+         may reappear)"
+    )]
     Checkpoint,
 }
 
-/// Why the broker closed a connection. The messages contain no client-supplied text, so their number is bounded.
+/// Why the broker closed a connection. The messages contain no client-supplied text, so their
+/// number is bounded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CloseReason {
-    #[error("{} version {version} is too old (the minimum is {min}, as in Apache Kafka 4); upgrade the client library", api.name())]
+    #[error("{} version {version} is too old (the minimum is {min}, as in Apache Kafka 4); upgrade \
+         the client library", api.name())]
     TooOld { api: Api, version: i16, min: i16 },
-    #[error("the {} version is above the maximum of {max}; the client must use a version advertised by ApiVersions", api.name())]
+    #[error("the {} version is above the maximum of {max}; the client must use a version \
+         advertised by ApiVersions", api.name())]
     TooNew { api: Api, max: i16 },
-    #[error("it used an API that klog does not support or advertise, such as streams groups or delegation tokens")]
+    #[error(
+        "it used an API that klog does not support or advertise, such as streams groups or \
+         delegation tokens"
+    )]
     UnsupportedApi,
     #[error("malformed {} request", .0.name())]
     Malformed(Api),
@@ -218,13 +276,15 @@ pub(crate) enum CloseReason {
     #[error("it does not use TLS; set security.protocol=SSL or SASL_SSL on the client")]
     NoTls,
     #[error(
-        "the TLS handshake failed: the client does not trust this node's certificate, its own was rejected, or its TLS \
-         version is too old"
+        "the TLS handshake failed: the client does not trust this node's certificate, its own was \
+         rejected, or its TLS version is too old"
     )]
     Handshake,
     #[error("no rule in ssl.principal.mapping.rules matches its certificate")]
     NoPrincipal,
-    #[error("it did not authenticate; set security.protocol=SASL_PLAINTEXT or SASL_SSL on the client")]
+    #[error(
+        "it did not authenticate; set security.protocol=SASL_PLAINTEXT or SASL_SSL on the client"
+    )]
     Unauthenticated,
     #[error("its SASL session expired (connections.max.reauth.ms) and it did not re-authenticate")]
     SessionExpired,
@@ -232,9 +292,14 @@ pub(crate) enum CloseReason {
     FrameTooLarge,
     #[error("too many connections from its IP address (max.connections.per.ip)")]
     TooManyConnections,
-    #[error("it sent a request too slowly while others waited for memory (queued.max.request.bytes)")]
+    #[error(
+        "it sent a request too slowly while others waited for memory (queued.max.request.bytes)"
+    )]
     TooSlow,
-    #[error("there is not enough memory to receive its request; add memory or lower socket.request.max.bytes")]
+    #[error(
+        "there is not enough memory to receive its request; add memory or lower \
+         socket.request.max.bytes"
+    )]
     OutOfMemory,
 }
 
@@ -247,7 +312,8 @@ pub(crate) struct Denial<'a> {
     pub name: &'a str,
 }
 
-/// The deduplicated, rate-limited warnings of one node. Each is emitted as a `tracing` event, and also queued for [`Notices::take`].
+/// The deduplicated, rate-limited warnings of one node. Each is emitted as a `tracing` event, and
+/// also queued for [`Notices::take`].
 #[derive(Debug, Default)]
 pub struct Notices {
     node: Option<BrokerId>,
@@ -258,7 +324,8 @@ pub struct Notices {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Deduplication keys. Bounded by the number of directories, files, nodes, OS errors and close reasons.
+    /// Deduplication keys. Bounded by the number of directories, files, nodes, OS errors and close
+    /// reasons.
     known: BTreeSet<String>,
     /// The start of the current window, and the user and message of each denial logged in it.
     denials: Option<(Instant, BTreeSet<(String, String)>)>,
@@ -291,7 +358,9 @@ impl Notices {
 
     /// Logs an incident, subject to the rate limit of its kind.
     pub(crate) fn log_incident(&self, incident: &Incident) {
-        let Some(message) = self.state.locked().incidents.message(Instant::now(), incident) else { return };
+        let Some(message) = self.state.locked().incidents.message(Instant::now(), incident) else {
+            return;
+        };
         self.emit(incident.kind(), &message);
         self.enqueue(format!("{:.3} {message}", jiff::Timestamp::now()), LOG_LINES_QUEUED_MAX);
     }
@@ -302,9 +371,15 @@ impl Notices {
     }
 
     /// Logs a denial once per window, up to a limit per user and a limit in total.
-    pub(crate) fn log_denial(&self, now: Instant, Denial { principal, operation, kind, name }: Denial<'_>) {
+    pub(crate) fn log_denial(
+        &self,
+        now: Instant,
+        Denial { principal, operation, kind, name }: Denial<'_>,
+    ) {
         let mut state = self.state.locked();
-        state.denials.take_if(|(since, _)| now.saturating_duration_since(*since) >= DENIALS_TOLD_PERIOD);
+        state
+            .denials
+            .take_if(|(since, _)| now.saturating_duration_since(*since) >= DENIALS_TOLD_PERIOD);
         let (_, logged) = state.denials.get_or_insert_with(|| (now, BTreeSet::new()));
         if logged.len() >= DENIALS_TOLD_MAX {
             return;
@@ -313,12 +388,16 @@ impl Notices {
         let host = principal.host;
         let operation = operation.name();
         let kind = kind.name();
-        let suffix = match DENIALS_TOLD_OF_USER_MAX - logged.iter().filter(|(whose, _)| whose == user).count() {
+        let suffix = match DENIALS_TOLD_OF_USER_MAX
+            - logged.iter().filter(|(whose, _)| whose == user).count()
+        {
             0 => return,
             1 => "; suppressing denials for this user for up to a minute",
             _ => "",
         };
-        let message = visible(&format!("denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'"));
+        let message = visible(&format!(
+            "denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'"
+        ));
         if logged.insert((user.to_owned(), message.clone())) {
             drop(state);
             let message = message + suffix;
@@ -337,7 +416,8 @@ impl Notices {
         }
     }
 
-    /// Recurring messages are dropped once `queued_max` are waiting, because most programs never call [`Notices::take`].
+    /// Recurring messages are dropped once `queued_max` are waiting, because most programs never
+    /// call [`Notices::take`].
     fn enqueue(&self, message: String, queued_max: usize) {
         let mut queue = self.queue.locked();
         if queue.len() < queued_max {
@@ -367,11 +447,22 @@ mod tests {
         let began = Instant::now();
         let deny_to = |user: &str, now, name: &str| {
             let principal = Requester { user, host: "10.0.0.7" };
-            notices.log_denial(now, Denial { principal, operation: AclOperation::Read, kind: ResourceKind::Group, name });
+            notices.log_denial(
+                now,
+                Denial {
+                    principal,
+                    operation: AclOperation::Read,
+                    kind: ResourceKind::Group,
+                    name,
+                },
+            );
         };
         let deny = |now, name: &str| deny_to("bob", now, name);
         ["a\nb", "a\nb"].into_iter().for_each(|name| deny(began, name));
-        assert_eq!(notices.take(), ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a\\nb'"]);
+        assert_eq!(
+            notices.take(),
+            ["denied: user 'bob' from 10.0.0.7 lacks `read` on group 'a\\nb'"]
+        );
         (0..1000).for_each(|number| deny(began, &number.to_string()));
         assert_eq!(notices.take().len(), DENIALS_TOLD_OF_USER_MAX - 1);
         (0..1000).for_each(|number| deny_to(&number.to_string(), began, "a"));

@@ -1,11 +1,13 @@
-//! Request counters and latency histograms. A node without an HTTP listener has none, and measures nothing.
+//! Request counters and latency histograms. A node without an HTTP listener has none, and measures
+//! nothing.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::wire::api::Api;
 
 /// Upper bounds of the latency buckets, in microseconds.
-pub const BUCKETS_US: [u64; 12] = [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 100_000, 500_000, 5_000_000];
+pub const BUCKETS_US: [u64; 12] =
+    [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 100_000, 500_000, 5_000_000];
 /// All API keys that clients use are below this.
 pub const API_KEYS_END: usize = 128;
 
@@ -58,7 +60,8 @@ impl RequestMetrics {
     pub(crate) fn completed(&self, api: Api, latency_us: u64) {
         let Some(histogram) = self.latencies.get(api as usize) else { return };
         histogram.total_us.fetch_add(latency_us, Ordering::Relaxed);
-        let bucket = BUCKETS_US.iter().position(|end| latency_us <= *end).unwrap_or(BUCKETS_US.len());
+        let bucket =
+            BUCKETS_US.iter().position(|end| latency_us <= *end).unwrap_or(BUCKETS_US.len());
         histogram.buckets[bucket].fetch_add(1, Ordering::Relaxed);
     }
 }

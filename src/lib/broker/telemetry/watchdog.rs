@@ -1,5 +1,5 @@
-//! A progress counter for the metadata applier. A hung disk blocks that thread without an error; the counter tells this apart from work
-//! that is merely long, such as opening thousands of logs.
+//! A progress counter for the metadata applier. A hung disk blocks that thread without an error;
+//! the counter tells this apart from work that is merely long, such as opening thousands of logs.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

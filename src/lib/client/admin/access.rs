@@ -9,9 +9,15 @@ use crate::access::Mechanism;
 use crate::client::{Effect, Target};
 use crate::types::{CollectMap as _, OrderBy as _};
 use crate::wire::api::k48_describe_client_quotas::{DescribeClientQuotasRequest, RequestComponent};
-use crate::wire::api::k49_alter_client_quotas::{AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp};
-use crate::wire::api::k50_describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, RequestUser};
-use crate::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion};
+use crate::wire::api::k49_alter_client_quotas::{
+    AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp,
+};
+use crate::wire::api::k50_describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, RequestUser,
+};
+use crate::wire::api::k51_alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion,
+};
 
 /// The parameters of a user's SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,27 +37,44 @@ pub enum CredentialChange<'a> {
     Delete(Mechanism),
 }
 
-/// A quota entity: a map from entity type (`user`, `client-id` or `ip`) to name. `None` selects the default entity.
+/// A quota entity: a map from entity type (`user`, `client-id` or `ip`) to name. `None` selects the
+/// default entity.
 pub type QuotaOwner = BTreeMap<String, Option<String>>;
 
 impl Admin {
     /// Describes the SCRAM credentials of `users`, or of all users if it is empty.
-    pub async fn describe_users(&self, users: &[String]) -> Result<ItemResults<String, Vec<ScramCredential>>, ClientError> {
+    pub async fn describe_users(
+        &self,
+        users: &[String],
+    ) -> Result<ItemResults<String, Vec<ScramCredential>>, ClientError> {
         let named = users.iter().map(|name| RequestUser { name: name.clone() }).collect();
-        // Both null and an empty list mean all users, but Kafka 4.3.1 sends no response to null if it has to reject the request.
+        // Both null and an empty list mean all users, but Kafka 4.3.1 sends no response to null if
+        // it has to reject the request.
         let request = DescribeUserScramCredentialsRequest { users: Some(named) };
         let attempt = async || {
             let response = self.client.request(Target::Any, &request).send().await?;
-            ClientError::check(|| "DescribeUserScramCredentials".to_owned(), response.error_code, response.error_message.clone())?;
+            ClientError::check(
+                || "DescribeUserScramCredentials".to_owned(),
+                response.error_code,
+                response.error_message.clone(),
+            )?;
             Ok(response)
         };
         let response = self.client.retry("DescribeUserScramCredentials", attempt).await?;
         let results = response.results.into_iter().map(|result| {
-            let credentials = ClientError::check(|| subject(&result.user), result.error_code, result.error_message).map(|()| {
+            let credentials = ClientError::check(
+                || subject(&result.user),
+                result.error_code,
+                result.error_message,
+            )
+            .map(|()| {
                 let infos = result.credential_infos.iter();
                 infos
                     .filter_map(|info| {
-                        Some(ScramCredential { mechanism: Mechanism::of_number(info.mechanism)?, iterations: info.iterations })
+                        Some(ScramCredential {
+                            mechanism: Mechanism::of_number(info.mechanism)?,
+                            iterations: info.iterations,
+                        })
                     })
                     .collect()
             });
@@ -60,15 +83,24 @@ impl Admin {
         Ok(results.collect())
     }
 
-    /// Changes a user's SCRAM credentials atomically. Passwords are salted and hashed before they are sent.
+    /// Changes a user's SCRAM credentials atomically. Passwords are salted and hashed before they
+    /// are sent.
     ///
-    /// Apache Kafka accepts only one change per user in a request, and otherwise returns `DUPLICATE_RESOURCE` (KIP-554).
-    pub async fn alter_user(&self, user: &str, changes: &[CredentialChange<'_>]) -> Result<(), ClientError> {
+    /// Apache Kafka accepts only one change per user in a request, and otherwise returns
+    /// `DUPLICATE_RESOURCE` (KIP-554).
+    pub async fn alter_user(
+        &self,
+        user: &str,
+        changes: &[CredentialChange<'_>],
+    ) -> Result<(), ClientError> {
         let mut request = AlterUserScramCredentialsRequest::default();
         for change in changes {
             match change {
                 CredentialChange::Delete(mechanism) => {
-                    request.deletions.push(RequestDeletion { name: user.to_owned(), mechanism: mechanism.number() });
+                    request.deletions.push(RequestDeletion {
+                        name: user.to_owned(),
+                        mechanism: mechanism.number(),
+                    });
                 }
                 CredentialChange::Set(ScramCredential { mechanism, iterations }, password) => {
                     let mut salt = [0; 24];
@@ -85,27 +117,48 @@ impl Admin {
             }
         }
         let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
-        let response = request.retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code))).send().await?;
-        let result = response.results.into_iter().next().map(|result| (result.error_code, result.error_message));
+        let response = request
+            .retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code)))
+            .send()
+            .await?;
+        let result = response
+            .results
+            .into_iter()
+            .next()
+            .map(|result| (result.error_code, result.error_message));
         ClientError::check_item(|| subject(user), result)
     }
 
     /// Returns the quotas of all entities that match every component of `of`.
-    pub async fn describe_quotas(&self, of: &QuotaOwner) -> Result<Vec<(QuotaOwner, BTreeMap<String, f64>)>, ClientError> {
+    pub async fn describe_quotas(
+        &self,
+        of: &QuotaOwner,
+    ) -> Result<Vec<(QuotaOwner, BTreeMap<String, f64>)>, ClientError> {
         let component = |(kind, name): (&String, &Option<String>)| RequestComponent {
             entity_type: kind.clone(),
             match_type: i8::from(name.is_none()),
             match_name: name.clone(),
         };
-        let request = DescribeClientQuotasRequest { components: of.iter().map(component).collect(), strict: false };
+        let request = DescribeClientQuotasRequest {
+            components: of.iter().map(component).collect(),
+            strict: false,
+        };
         let attempt = async || {
             let response = self.client.request(Target::Any, &request).send().await?;
-            ClientError::check(|| "DescribeClientQuotas".to_owned(), response.error_code, response.error_message.clone())?;
+            ClientError::check(
+                || "DescribeClientQuotas".to_owned(),
+                response.error_code,
+                response.error_message.clone(),
+            )?;
             Ok(response)
         };
         let response = self.client.retry("DescribeClientQuotas", attempt).await?;
         let entries = response.entries.unwrap_or_default().into_iter().map(|entry| {
-            let owner = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect_map();
+            let owner = entry
+                .entity
+                .into_iter()
+                .map(|part| (part.entity_type, part.entity_name))
+                .collect_map();
             (owner, entry.values.into_iter().map(|value| (value.key, value.value)).collect_map())
         });
         let mut entries: Vec<(QuotaOwner, BTreeMap<String, f64>)> = entries.collect();
@@ -113,19 +166,37 @@ impl Admin {
         Ok(entries)
     }
 
-    /// Changes an entity's quotas atomically. A value of `None` removes the quota. With `validate_only`, nothing is changed.
-    pub async fn alter_quotas(&self, owner: &QuotaOwner, limits: &[(String, Option<f64>)], validate_only: bool) -> Result<(), ClientError> {
-        let entity = owner.iter().map(|(kind, name)| RequestEntity { entity_type: kind.clone(), entity_name: name.clone() });
+    /// Changes an entity's quotas atomically. A value of `None` removes the quota. With
+    /// `validate_only`, nothing is changed.
+    pub async fn alter_quotas(
+        &self,
+        owner: &QuotaOwner,
+        limits: &[(String, Option<f64>)],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        let entity = owner.iter().map(|(kind, name)| RequestEntity {
+            entity_type: kind.clone(),
+            entity_name: name.clone(),
+        });
         let op = |(key, value): &(String, Option<f64>)| RequestOp {
             key: key.clone(),
             value: value.unwrap_or_default(),
             remove: value.is_none(),
         };
-        let entries = vec![RequestEntry { entity: entity.collect(), ops: limits.iter().map(op).collect() }];
+        let entries =
+            vec![RequestEntry { entity: entity.collect(), ops: limits.iter().map(op).collect() }];
         let request = AlterClientQuotasRequest { entries, validate_only };
-        let request = self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
-        let response = request.retry(|r| not_controller_in(r.entries.iter().map(|entry| entry.error_code))).send().await?;
-        let result = response.entries.into_iter().next().map(|entry| (entry.error_code, entry.error_message));
+        let request =
+            self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
+        let response = request
+            .retry(|r| not_controller_in(r.entries.iter().map(|entry| entry.error_code)))
+            .send()
+            .await?;
+        let result = response
+            .entries
+            .into_iter()
+            .next()
+            .map(|entry| (entry.error_code, entry.error_message));
         ClientError::check_item(|| "quotas".to_owned(), result)
     }
 }

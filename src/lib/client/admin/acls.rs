@@ -1,7 +1,9 @@
 //! Admin calls for ACLs.
 
 use super::{Admin, ClientError, ItemResults, not_controller_in};
-use crate::access::{Acl, AclEntry, AclOperation, PatternFilter, PatternType, Permission, ResourceKind};
+use crate::access::{
+    Acl, AclEntry, AclOperation, PatternFilter, PatternType, Permission, ResourceKind,
+};
 use crate::client::{Effect, Target};
 use crate::wire::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
 use crate::wire::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
@@ -22,7 +24,11 @@ impl Admin {
         };
         let attempt = async || {
             let response = self.client.request(Target::Any, &request).send().await?;
-            ClientError::check(|| "ACLs".to_owned(), response.error_code, response.error_message.clone())?;
+            ClientError::check(
+                || "ACLs".to_owned(),
+                response.error_code,
+                response.error_message.clone(),
+            )?;
             Ok(response)
         };
         let response = self.client.retry("DescribeAcls", attempt).await?;
@@ -44,8 +50,14 @@ impl Admin {
         };
         let request = CreateAclsRequest { creations: acls.iter().map(creation).collect() };
         let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
-        let response = request.retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code))).send().await?;
-        Ok(outcomes(acls, response.results.into_iter().map(|result| (result.error_code, result.error_message))))
+        let response = request
+            .retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code)))
+            .send()
+            .await?;
+        Ok(outcomes(
+            acls,
+            response.results.into_iter().map(|result| (result.error_code, result.error_message)),
+        ))
     }
 
     /// Deletes the ACLs that match these exactly.
@@ -61,18 +73,28 @@ impl Admin {
         };
         let request = DeleteAclsRequest { filters: acls.iter().map(filter).collect() };
         let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
-        let response = request.retry(|r| not_controller_in(r.filter_results.iter().map(|result| result.error_code))).send().await?;
+        let response = request
+            .retry(|r| not_controller_in(r.filter_results.iter().map(|result| result.error_code)))
+            .send()
+            .await?;
         let outcome = |result: ResponseFilterResult| {
             let failed = result.matching_acls.into_iter().find(|acl| acl.error_code != 0);
-            failed.map_or((result.error_code, result.error_message), |acl| (acl.error_code, acl.error_message))
+            failed.map_or((result.error_code, result.error_message), |acl| {
+                (acl.error_code, acl.error_message)
+            })
         };
         Ok(outcomes(acls, response.filter_results.into_iter().map(outcome)))
     }
 }
 
 /// Pairs each ACL with the code and message at the same position of the response.
-fn outcomes(acls: &[Acl], mut results: impl Iterator<Item = (i16, Option<String>)>) -> ItemResults<Acl, ()> {
-    acls.iter().map(|acl| (acl.clone(), ClientError::check_item(|| "ACL".to_owned(), results.next()))).collect()
+fn outcomes(
+    acls: &[Acl],
+    mut results: impl Iterator<Item = (i16, Option<String>)>,
+) -> ItemResults<Acl, ()> {
+    acls.iter()
+        .map(|acl| (acl.clone(), ClientError::check_item(|| "ACL".to_owned(), results.next())))
+        .collect()
 }
 
 /// Returns a resource's ACLs, except those with values that this client does not know.

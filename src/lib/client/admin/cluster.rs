@@ -60,29 +60,47 @@ impl Admin {
         let request = DescribeClusterRequest::default();
         self.client
             .retry("DescribeCluster", async || {
-                let response = self.client.request(Target::Any, &request).send().await.and_then(|response| {
-                    ClientError::check(|| "DescribeCluster".to_owned(), response.error_code, response.error_message.clone())
+                let response =
+                    self.client.request(Target::Any, &request).send().await.and_then(|response| {
+                        ClientError::check(
+                            || "DescribeCluster".to_owned(),
+                            response.error_code,
+                            response.error_message.clone(),
+                        )
                         .map(|()| response)
-                });
+                    });
                 let response = match response {
                     // Kafka before 2.8 reports the same in its metadata.
                     Err(error) if error.is_unsupported() => {
-                        return self.client.fetch_metadata(Topics::None, false).await.map(from_metadata);
+                        return self
+                            .client
+                            .fetch_metadata(Topics::None, false)
+                            .await
+                            .map(from_metadata);
                     }
                     response => response?,
                 };
                 let broker = |b: crate::wire::api::k60_describe_cluster::ResponseBroker| {
-                    Some(BrokerInfo { id: BrokerId::new(b.broker_id)?, address: address(&b.host, b.port), rack: b.rack })
+                    Some(BrokerInfo {
+                        id: BrokerId::new(b.broker_id)?,
+                        address: address(&b.host, b.port),
+                        rack: b.rack,
+                    })
                 };
-                let mut brokers: Vec<BrokerInfo> = response.brokers.into_iter().filter_map(broker).collect();
+                let mut brokers: Vec<BrokerInfo> =
+                    response.brokers.into_iter().filter_map(broker).collect();
                 brokers.order_by_key(|broker| broker.id);
-                Ok(ClusterInfo { id: response.cluster_id, controller: BrokerId::new(response.controller_id), brokers })
+                Ok(ClusterInfo {
+                    id: response.cluster_id,
+                    controller: BrokerId::new(response.controller_id),
+                    brokers,
+                })
             })
             .await
     }
 
-    /// Like [`Client::metadata`](crate::client::Client::metadata), but lists only live brokers. Plain metadata can include a broker for a
-    /// few seconds after it stops.
+    /// Like [`Client::metadata`](crate::client::Client::metadata), but lists only live brokers.
+    /// Plain metadata can include a broker for a few seconds after it stops.
     pub async fn live_metadata(&self, topics: Topics<'_>) -> Result<Cluster, ClientError> {
         let mut cluster = Arc::unwrap_or_clone(self.client.metadata(topics).await?);
         let living = self.describe_cluster().await?.brokers;
@@ -96,13 +114,25 @@ impl Admin {
         Ok(connection.ranges())
     }
 
-    /// Like [`Admin::api_versions`], including the APIs that were added after klog 0.1.0, such as those of share groups.
-    pub async fn supported_apis(&self, broker: BrokerId) -> Result<BTreeMap<Api, (i16, i16)>, ClientError> {
-        Ok(self.client.connection_to(broker, ConnectionClass::General).await?.supported_apis().clone())
+    /// Like [`Admin::api_versions`], including the APIs that were added after klog 0.1.0, such as
+    /// those of share groups.
+    pub async fn supported_apis(
+        &self,
+        broker: BrokerId,
+    ) -> Result<BTreeMap<Api, (i16, i16)>, ClientError> {
+        Ok(self
+            .client
+            .connection_to(broker, ConnectionClass::General)
+            .await?
+            .supported_apis()
+            .clone())
     }
 
-    /// Returns the log directories and partition sizes of all brokers, and an error for each broker that failed.
-    pub async fn describe_log_dirs(&self) -> Result<(Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>), ClientError> {
+    /// Returns the log directories and partition sizes of all brokers, and an error for each broker
+    /// that failed.
+    pub async fn describe_log_dirs(
+        &self,
+    ) -> Result<(Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>), ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         self.client.metadata(Topics::None).await?;
         let mut dirs = Vec::new();
@@ -112,7 +142,16 @@ impl Admin {
             let client = self.client.clone();
             let request = DescribeLogDirsRequest::default();
             let timeout = self.timeout;
-            requests.spawn(async move { (id, client.request(Target::Broker(id), &request).total_timeout(timeout).send().await) });
+            requests.spawn(async move {
+                (
+                    id,
+                    client
+                        .request(Target::Broker(id), &request)
+                        .total_timeout(timeout)
+                        .send()
+                        .await,
+                )
+            });
         }
         while let Some(joined) = requests.join_next().await {
             let Ok((broker, response)) = joined else { continue };
@@ -120,7 +159,8 @@ impl Admin {
                 Err(error) => drop(failed.insert(broker, error)),
                 Ok(response) => {
                     for result in response.results {
-                        match ClientError::check(|| result.log_dir.clone(), result.error_code, None) {
+                        match ClientError::check(|| result.log_dir.clone(), result.error_code, None)
+                        {
                             Err(error) => drop(failed.insert(broker, error)),
                             Ok(()) => dirs.push(log_dir(broker, result)),
                         }
@@ -132,14 +172,26 @@ impl Admin {
         Ok((dirs, failed))
     }
 
-    /// Returns those of `brokers` that report all their log directories as cordoned (KIP-1066), and therefore take no new replicas.
+    /// Returns those of `brokers` that report all their log directories as cordoned (KIP-1066), and
+    /// therefore take no new replicas.
     ///
-    /// Use it for planning. A broker that is too old, denies the request or does not respond within two seconds is left out.
-    pub async fn cordoned_brokers(&self, brokers: impl IntoIterator<Item = BrokerId>) -> BTreeSet<BrokerId> {
+    /// Use it for planning. A broker that is too old, denies the request or does not respond within
+    /// two seconds is left out.
+    pub async fn cordoned_brokers(
+        &self,
+        brokers: impl IntoIterator<Item = BrokerId>,
+    ) -> BTreeSet<BrokerId> {
         let request = &DescribeLogDirsRequest { topics: Some(Vec::new()) };
         let check = |id| async move {
-            let response = self.client.request(Target::Broker(id), request).total_timeout(CORDON_TIMEOUT).send().await.ok()?;
-            let is_cordoned = !response.results.is_empty() && response.results.iter().all(|dir| dir.is_cordoned);
+            let response = self
+                .client
+                .request(Target::Broker(id), request)
+                .total_timeout(CORDON_TIMEOUT)
+                .send()
+                .await
+                .ok()?;
+            let is_cordoned =
+                !response.results.is_empty() && response.results.iter().all(|dir| dir.is_cordoned);
             is_cordoned.then_some(id)
         };
         join_all(brokers.into_iter().map(check)).await.into_iter().flatten().collect()
@@ -148,15 +200,28 @@ impl Admin {
 
 fn from_metadata(cluster: Arc<Cluster>) -> ClusterInfo {
     let brokers = cluster.brokers.values().cloned().collect();
-    ClusterInfo { id: cluster.id.clone().unwrap_or_default(), controller: cluster.controller, brokers }
+    ClusterInfo {
+        id: cluster.id.clone().unwrap_or_default(),
+        controller: cluster.controller,
+        brokers,
+    }
 }
 
-fn log_dir(broker: BrokerId, result: crate::wire::api::k35_describe_log_dirs::ResponseResult) -> LogDirInfo {
+fn log_dir(
+    broker: BrokerId,
+    result: crate::wire::api::k35_describe_log_dirs::ResponseResult,
+) -> LogDirInfo {
     let mut partitions = Vec::new();
     for topic in result.topics {
         for partition in topic.partitions {
-            let Some(tp) = parse_partition(&topic.name, partition.partition_index) else { continue };
-            partitions.push(PartitionSize { tp, bytes: partition.partition_size, lag: partition.offset_lag });
+            let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
+                continue;
+            };
+            partitions.push(PartitionSize {
+                tp,
+                bytes: partition.partition_size,
+                lag: partition.offset_lag,
+            });
         }
     }
     partitions.order_by(|a, b| a.tp.cmp(&b.tp));
@@ -183,6 +248,13 @@ mod tests {
         let broker = FakeBroker::start_with_versions(versions, |_, _| Some(ErrorCode::None)).await;
         let cluster = broker.client(|_| ()).admin().describe_cluster().await.expect("falls back");
         let one = BrokerId::new(1);
-        assert_eq!((cluster.id.as_str(), cluster.controller, cluster.brokers.first().map(|broker| broker.id)), ("fake", one, one));
+        assert_eq!(
+            (
+                cluster.id.as_str(),
+                cluster.controller,
+                cluster.brokers.first().map(|broker| broker.id)
+            ),
+            ("fake", one, one)
+        );
     }
 }

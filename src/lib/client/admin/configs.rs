@@ -3,7 +3,9 @@
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
 use crate::client::Target;
 use crate::types::{BrokerId, OrderBy as _};
-use crate::wire::api::k32_describe_configs::{DescribeConfigsRequest, RequestResource, ResponseConfig};
+use crate::wire::api::k32_describe_configs::{
+    DescribeConfigsRequest, RequestResource, ResponseConfig,
+};
 use crate::wire::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, RequestConfig as AlterOnWire, RequestResource as AlterResource,
 };
@@ -122,11 +124,18 @@ struct Resource<'a> {
 impl Resource<'_> {
     fn of(ConfigResource { kind, name }: &ConfigResource) -> Resource<'_> {
         match kind {
-            ConfigKind::Topic => Resource { kind: 2, name, owner: None, subject: format!("topic '{name}'") },
-            ConfigKind::Broker if name.is_empty() => Resource { kind: 4, name, owner: None, subject: "all brokers".to_owned() },
-            ConfigKind::Broker => {
-                Resource { kind: 4, name, owner: name.parse().ok().and_then(BrokerId::new), subject: format!("broker {name}") }
+            ConfigKind::Topic => {
+                Resource { kind: 2, name, owner: None, subject: format!("topic '{name}'") }
             }
+            ConfigKind::Broker if name.is_empty() => {
+                Resource { kind: 4, name, owner: None, subject: "all brokers".to_owned() }
+            }
+            ConfigKind::Broker => Resource {
+                kind: 4,
+                name,
+                owner: name.parse().ok().and_then(BrokerId::new),
+                subject: format!("broker {name}"),
+            },
         }
     }
 
@@ -150,14 +159,22 @@ impl ConfigSource {
 }
 
 impl Admin {
-    /// Returns each resource's configs, sorted by name. With `documentation`, includes their descriptions.
+    /// Returns each resource's configs, sorted by name. With `documentation`, includes their
+    /// descriptions.
     pub async fn describe_configs(
         &self,
         resources: &[ConfigResource],
         documentation: bool,
     ) -> Result<ItemResults<ConfigResource, Vec<ConfigEntry>>, ClientError> {
-        let requests: Vec<_> = resources.iter().map(|resource| self.describe_resource(Resource::of(resource), documentation)).collect();
-        Ok(resources.iter().cloned().zip(crate::client::try_concurrently(requests).await?).collect())
+        let requests: Vec<_> = resources
+            .iter()
+            .map(|resource| self.describe_resource(Resource::of(resource), documentation))
+            .collect();
+        Ok(resources
+            .iter()
+            .cloned()
+            .zip(crate::client::try_concurrently(requests).await?)
+            .collect())
     }
 
     async fn describe_resource(
@@ -175,30 +192,54 @@ impl Admin {
             include_documentation: documentation,
         };
         // The response has no top-level error code, so only network errors are retried.
-        let response = match self.client.request(resource.owner.map_or(Target::Any, Target::Broker), &request).retry(|_| 0).send().await {
+        let response = match self
+            .client
+            .request(resource.owner.map_or(Target::Any, Target::Broker), &request)
+            .retry(|_| 0)
+            .send()
+            .await
+        {
             // Other brokers may still respond, and many callers can do without configs.
-            Err(error) if resource.owner.is_some() || error.is_unsupported() => return Ok(Err(error)),
+            Err(error) if resource.owner.is_some() || error.is_unsupported() => {
+                return Ok(Err(error));
+            }
             response => response?,
         };
         let described = match response.results.into_iter().next() {
             None => Err(ClientError::broker(resource.subject, ErrorCode::UnknownServerError, None)),
-            Some(result) => ClientError::check(|| resource.subject, result.error_code, result.error_message).map(|()| {
-                let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
-                entries.order_by(|a, b| a.name.cmp(&b.name));
-                entries
-            }),
+            Some(result) => {
+                ClientError::check(|| resource.subject, result.error_code, result.error_message)
+                    .map(|()| {
+                        let mut entries: Vec<ConfigEntry> =
+                            result.configs.into_iter().map(entry).collect();
+                        entries.order_by(|a, b| a.name.cmp(&b.name));
+                        entries
+                    })
+            }
         };
         Ok(described)
     }
 
     /// Like [`Admin::describe_configs`], for a single resource.
-    pub async fn configs_of(&self, resource: ConfigResource, documentation: bool) -> Result<Vec<ConfigEntry>, ClientError> {
+    pub async fn configs_of(
+        &self,
+        resource: ConfigResource,
+        documentation: bool,
+    ) -> Result<Vec<ConfigEntry>, ClientError> {
         self.describe_resource(Resource::of(&resource), documentation).await?
     }
 
-    /// Like [`Admin::configs_of`], but returns `None` on any error or timeout (see [`Admin::within`]).
-    pub async fn try_configs_of(&self, resource: ConfigResource, documentation: bool) -> Option<Vec<ConfigEntry>> {
-        tokio::time::timeout(self.timeout, self.configs_of(resource, documentation)).await.ok()?.ok()
+    /// Like [`Admin::configs_of`], but returns `None` on any error or timeout (see
+    /// [`Admin::within`]).
+    pub async fn try_configs_of(
+        &self,
+        resource: ConfigResource,
+        documentation: bool,
+    ) -> Option<Vec<ConfigEntry>> {
+        tokio::time::timeout(self.timeout, self.configs_of(resource, documentation))
+            .await
+            .ok()?
+            .ok()
     }
 
     /// Returns a topic's configs, sorted by name, without descriptions.
@@ -206,8 +247,14 @@ impl Admin {
         self.configs_of(ConfigResource::topic(topic), false).await
     }
 
-    /// Applies incremental changes to a resource's configs atomically. With `validate_only`, nothing is changed.
-    pub async fn alter_configs(&self, resource: &ConfigResource, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
+    /// Applies incremental changes to a resource's configs atomically. With `validate_only`,
+    /// nothing is changed.
+    pub async fn alter_configs(
+        &self,
+        resource: &ConfigResource,
+        changes: &[AlterConfig],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         self.alter_resource(Resource::of(resource), changes, validate_only).await
     }
 
@@ -217,11 +264,21 @@ impl Admin {
     }
 
     /// Like [`Admin::alter_configs`], for a group.
-    pub async fn alter_group_configs(&self, group: &str, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
+    pub async fn alter_group_configs(
+        &self,
+        group: &str,
+        changes: &[AlterConfig],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         self.alter_resource(Resource::group(group), changes, validate_only).await
     }
 
-    async fn alter_resource(&self, resource: Resource<'_>, changes: &[AlterConfig], validate_only: bool) -> Result<(), ClientError> {
+    async fn alter_resource(
+        &self,
+        resource: Resource<'_>,
+        changes: &[AlterConfig],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
         let request = IncrementalAlterConfigsRequest {
             resources: vec![AlterResource {
                 resource_type: resource.kind,
@@ -232,12 +289,17 @@ impl Admin {
         };
         let request = match resource.owner {
             Some(broker) => self.client.request(Target::Broker(broker), &request).retry(|_| 0),
-            None => {
-                self.client.request(Target::Controller, &request).retry(|r| not_controller_in(r.responses.iter().map(|it| it.error_code)))
-            }
+            None => self
+                .client
+                .request(Target::Controller, &request)
+                .retry(|r| not_controller_in(r.responses.iter().map(|it| it.error_code))),
         };
-        let result = request.effect(write_unless(validate_only)).send().await?.responses.into_iter().next();
-        ClientError::check_item(|| resource.subject, result.map(|result| (result.error_code, result.error_message)))
+        let result =
+            request.effect(write_unless(validate_only)).send().await?.responses.into_iter().next();
+        ClientError::check_item(
+            || resource.subject,
+            result.map(|result| (result.error_code, result.error_message)),
+        )
     }
 }
 
@@ -249,7 +311,13 @@ fn entry(config: ResponseConfig) -> ConfigEntry {
         source: ConfigSource::from_wire(config.config_source),
         read_only: config.read_only,
         sensitive: config.is_sensitive,
-        synonyms: synonyms.map(|s| ConfigSynonym { name: s.name, value: s.value, source: ConfigSource::from_wire(s.source) }).collect(),
+        synonyms: synonyms
+            .map(|s| ConfigSynonym {
+                name: s.name,
+                value: s.value,
+                source: ConfigSource::from_wire(s.source),
+            })
+            .collect(),
         documentation: config.documentation,
     }
 }

@@ -3,24 +3,34 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Admin, BrokerErrors, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition};
+use super::{
+    Admin, BrokerErrors, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition,
+};
 use crate::client::consumer::protocol::{Subscription, decode_assignment};
 use crate::client::coordinator::is_coordinator_error;
 use crate::client::internal_topics::GROUPS_TOPIC;
 use crate::client::{Client, CoordinatorKey, Effect, Outcome, Target, concurrently};
-use crate::types::{BrokerId, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName, TopicPartition};
+use crate::types::{
+    BrokerId, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName, TopicPartition,
+};
 use crate::wire::api::k08_offset_commit::{
-    OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition, RequestTopic as CommitTopic,
+    OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition,
+    RequestTopic as CommitTopic,
 };
 use crate::wire::api::k09_offset_fetch::{
-    OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic, RequestTopic as FetchTopic,
+    OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic,
+    RequestTopic as FetchTopic,
 };
 use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
 use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
 use crate::wire::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
 use crate::wire::api::k42_delete_groups::DeleteGroupsRequest;
-use crate::wire::api::k47_offset_delete::{OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic};
-use crate::wire::api::k69_consumer_group_describe::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseTopicPartition};
+use crate::wire::api::k47_offset_delete::{
+    OffsetDeleteRequest, RequestPartition as ForgetPartition, RequestTopic as ForgetTopic,
+};
+use crate::wire::api::k69_consumer_group_describe::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseTopicPartition,
+};
 use crate::wire::error::ErrorCode;
 
 /// The state of a group that may have members, if the broker cannot describe them.
@@ -31,7 +41,8 @@ const RETENTION_VERSION_MAX: i16 = 4;
 /// The last version of OffsetCommit that identifies topics by name.
 const TOPIC_NAME_VERSION_MAX: i16 = 9;
 
-/// The id of each partition's topic, which distinguishes it from a recreated topic of the same name.
+/// The id of each partition's topic, which distinguishes it from a recreated topic of the same
+/// name.
 pub(crate) type TopicIds = BTreeMap<TopicPartition, TopicId>;
 
 /// An entry of [`Admin::list_groups`].
@@ -62,20 +73,24 @@ pub struct GroupInfo {
     pub kind: GroupKind,
     /// The group's coordinator.
     pub coordinator: BrokerId,
-    /// The members, sorted by id. Empty for [`GroupKind::Other`], whose members cannot be described.
+    /// The members, sorted by id. Empty for [`GroupKind::Other`], whose members cannot be
+    /// described.
     pub members: Vec<GroupMember>,
 }
 
 impl GroupInfo {
-    /// Returns whether the members are consumers. Other groups, such as those of Kafka Connect, do not assign partitions.
+    /// Returns whether the members are consumers. Other groups, such as those of Kafka Connect, do
+    /// not assign partitions.
     pub fn is_of_consumers(&self) -> bool {
         is_of_consumers(&self.protocol_type)
     }
 
     /// Returns the number of members, or `None` if they could not be described.
     pub fn members_count(&self) -> Option<usize> {
-        ((self.kind.is_describable() && self.state != UNKNOWN_STATE) || self.state == "Empty" || !self.members.is_empty())
-            .then_some(self.members.len())
+        ((self.kind.is_describable() && self.state != UNKNOWN_STATE)
+            || self.state == "Empty"
+            || !self.members.is_empty())
+        .then_some(self.members.len())
     }
 }
 
@@ -136,7 +151,8 @@ pub struct GroupMember {
     pub pattern: Option<String>,
     /// The assigned partitions.
     pub assigned: Vec<TopicPartition>,
-    /// The target assignment, which applies once other members have released its partitions. Only known for [`GroupKind::Consumer`].
+    /// The target assignment, which applies once other members have released its partitions. Only
+    /// known for [`GroupKind::Consumer`].
     pub target: Option<Vec<TopicPartition>>,
 }
 
@@ -158,7 +174,8 @@ impl CommittedOffset {
     }
 }
 
-/// The member that commits offsets. The default is a non-member, whose commits only an empty group accepts.
+/// The member that commits offsets. The default is a non-member, whose commits only an empty group
+/// accepts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Membership {
     pub(crate) generation: Option<i32>,
@@ -166,7 +183,8 @@ pub(crate) struct Membership {
     pub(crate) instance_id: Option<String>,
 }
 
-/// A group id with a member's id and generation, for [`Producer::send_offsets`](crate::client::Producer::send_offsets).
+/// A group id with a member's id and generation, for
+/// [`Producer::send_offsets`](crate::client::Producer::send_offsets).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
     pub(crate) group: String,
@@ -181,7 +199,8 @@ impl GroupMetadata {
 }
 
 impl Client {
-    /// Returns a group's committed offsets, after waiting for open transactions that would change them (KIP-447).
+    /// Returns a group's committed offsets, after waiting for open transactions that would change
+    /// them (KIP-447).
     pub(crate) async fn stable_offsets(
         &self,
         group: &str,
@@ -198,24 +217,38 @@ impl Client {
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
         // Version 8 moved the topics into `groups`.
         let old = |(name, partition_indexes)| FetchTopic { name, partition_indexes };
-        let new = |(name, partition_indexes)| RequestGroupTopic { name, partition_indexes, ..RequestGroupTopic::default() };
+        let new = |(name, partition_indexes)| RequestGroupTopic {
+            name,
+            partition_indexes,
+            ..RequestGroupTopic::default()
+        };
         let topics = partitions.map(|partitions| indexes_by_topic(partitions).map(new).collect());
         let request = OffsetFetchRequest {
             group_id: group.to_owned(),
             topics: partitions.map(|partitions| indexes_by_topic(partitions).map(old).collect()),
-            groups: vec![RequestGroup { group_id: group.to_owned(), topics, ..RequestGroup::default() }],
+            groups: vec![RequestGroup {
+                group_id: group.to_owned(),
+                topics,
+                ..RequestGroup::default()
+            }],
             require_stable,
         };
-        let code = |r: &OffsetFetchResponse| r.groups.first().map_or(r.error_code, |group| group.error_code);
-        let response = self.request(Target::Coordinator(&CoordinatorKey::group(group)), &request).retry(code).send().await?;
+        let code = |r: &OffsetFetchResponse| {
+            r.groups.first().map_or(r.error_code, |group| group.error_code)
+        };
+        let response = self
+            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
+            .retry(code)
+            .send()
+            .await?;
         ClientError::check(|| subject(group), code(&response), None)?;
         committed(group, response)
     }
 
     /// Commits offsets on behalf of `membership`.
     ///
-    /// If `ids` covers all partitions and the broker has OffsetCommit 10, topics are identified by id. The broker then rejects an offset
-    /// for a topic that has been recreated.
+    /// If `ids` covers all partitions and the broker has OffsetCommit 10, topics are identified by
+    /// id. The broker then rejects an offset for a topic that has been recreated.
     pub(crate) async fn commit_offsets(
         &self,
         group: &str,
@@ -227,19 +260,31 @@ impl Client {
         let id_of = |tp: &TopicPartition| ids.get(tp).copied().unwrap_or(TopicId::ZERO);
         let mut topics: BTreeMap<(&str, TopicId), Vec<CommitPartition>> = BTreeMap::new();
         for (tp, committed) in offsets {
-            topics.entry((tp.topic.as_str(), id_of(tp))).or_default().push(commit_partition(tp.partition.get(), committed.clone()));
+            topics
+                .entry((tp.topic.as_str(), id_of(tp)))
+                .or_default()
+                .push(commit_partition(tp.partition.get(), committed.clone()));
         }
-        let topic = |((name, topic_id), partitions): ((&str, _), _)| CommitTopic { name: name.to_owned(), topic_id, partitions };
+        let topic = |((name, topic_id), partitions): ((&str, _), _)| CommitTopic {
+            name: name.to_owned(),
+            topic_id,
+            partitions,
+        };
         let request = OffsetCommitRequest {
             group_id: group.to_owned(),
             generation_id_or_member_epoch: membership.generation.unwrap_or(-1),
             member_id: membership.member_id.clone(),
             group_instance_id: membership.instance_id.clone(),
-            retention_time_ms: retention.map_or(-1, |retention| i64::try_from(retention.as_millis()).unwrap_or(i64::MAX)),
+            retention_time_ms: retention
+                .map_or(-1, |retention| i64::try_from(retention.as_millis()).unwrap_or(i64::MAX)),
             topics: topics.into_iter().map(topic).collect(),
         };
         let code = |r: &OffsetCommitResponse| {
-            let mut codes = r.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+            let mut codes = r
+                .topics
+                .iter()
+                .flat_map(|topic| &topic.partitions)
+                .map(|partition| partition.error_code);
             codes.find(|code| is_coordinator_error(ErrorCode::from(*code))).unwrap_or(0)
         };
         let version_max = match retention {
@@ -248,17 +293,27 @@ impl Client {
             None => TOPIC_NAME_VERSION_MAX,
         };
         let key = CoordinatorKey::group(group);
-        let response =
-            self.request(Target::Coordinator(&key), &request).max_version(version_max).retry(code).effect(Effect::Write).send().await?;
+        let response = self
+            .request(Target::Coordinator(&key), &request)
+            .max_version(version_max)
+            .retry(code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
         let mut results = BTreeMap::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
-                results.insert((topic.name.as_str(), topic.topic_id, partition.partition_index), partition.error_code);
+                results.insert(
+                    (topic.name.as_str(), topic.topic_id, partition.partition_index),
+                    partition.error_code,
+                );
             }
         }
         let checked = |tp: &TopicPartition| {
             let index = tp.partition.get();
-            let code = results.get(&(tp.topic.as_str(), TopicId::ZERO, index)).or_else(|| results.get(&("", id_of(tp), index)));
+            let code = results
+                .get(&(tp.topic.as_str(), TopicId::ZERO, index))
+                .or_else(|| results.get(&("", id_of(tp), index)));
             ClientError::check_item(|| format!("{key}, {tp}"), code.map(|code| (*code, None)))
         };
         Ok(offsets.iter().map(|(tp, _)| (tp.clone(), checked(tp))).collect())
@@ -266,33 +321,57 @@ impl Client {
 }
 
 impl Admin {
-    /// Returns the groups of all available coordinators, sorted by name, and an error for each coordinator that failed.
+    /// Returns the groups of all available coordinators, sorted by name, and an error for each
+    /// coordinator that failed.
     pub async fn list_groups(&self) -> Result<(Vec<GroupListing>, BrokerErrors), ClientError> {
-        let (parts, failed) = self.list_at_coordinators(GROUPS_TOPIC, &ListGroupsRequest::default(), |part| part.error_code).await?;
+        let (parts, failed) = self
+            .list_at_coordinators(GROUPS_TOPIC, &ListGroupsRequest::default(), |part| {
+                part.error_code
+            })
+            .await?;
         let listing = |group: ListedGroup| GroupListing {
             group: group.group_id,
             protocol_type: group.protocol_type,
             state: Some(group.group_state).filter(|state| !state.is_empty()),
             kind: GroupKind::from_wire(&group.group_type),
         };
-        let mut groups: Vec<GroupListing> = parts.into_iter().flat_map(|(_, part)| part.groups).map(listing).collect();
+        let mut groups: Vec<GroupListing> =
+            parts.into_iter().flat_map(|(_, part)| part.groups).map(listing).collect();
         groups.sort();
         groups.dedup();
         Ok((groups, failed))
     }
 
     /// Describes groups and their members. A group that does not exist has the state `Dead`.
-    pub async fn describe_groups(&self, groups: &[String]) -> Result<ItemResults<String, GroupInfo>, ClientError> {
-        // Iterates over indexes, because the compiler cannot prove that the future is `Send` with a closure over references.
-        let described = concurrently((0..groups.len()).map(|at| self.describe_group(&groups[at]))).await;
+    pub async fn describe_groups(
+        &self,
+        groups: &[String],
+    ) -> Result<ItemResults<String, GroupInfo>, ClientError> {
+        // Iterates over indexes, because the compiler cannot prove that the future is `Send` with a
+        // closure over references.
+        let described =
+            concurrently((0..groups.len()).map(|at| self.describe_group(&groups[at]))).await;
         Ok(groups.iter().cloned().zip(described).collect())
     }
 
     pub(crate) async fn describe_group(&self, group: &str) -> Result<GroupInfo, ClientError> {
-        let request = DescribeGroupsRequest { groups: vec![group.to_owned()], ..DescribeGroupsRequest::default() };
-        let code = |r: &crate::wire::api::k15_describe_groups::DescribeGroupsResponse| r.groups.first().map_or(0, |g| g.error_code);
-        let response = match self.client.request(Target::Coordinator(&CoordinatorKey::group(group)), &request).retry(code).send().await {
-            Err(error) if error.is_unsupported() => return self.describe_without_members(group).await.ok_or(error),
+        let request = DescribeGroupsRequest {
+            groups: vec![group.to_owned()],
+            ..DescribeGroupsRequest::default()
+        };
+        let code = |r: &crate::wire::api::k15_describe_groups::DescribeGroupsResponse| {
+            r.groups.first().map_or(0, |g| g.error_code)
+        };
+        let response = match self
+            .client
+            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
+            .retry(code)
+            .send()
+            .await
+        {
+            Err(error) if error.is_unsupported() => {
+                return self.describe_without_members(group).await.ok_or(error);
+            }
             response => response?,
         };
         let coordinator = self.client.coordinator(group).await?;
@@ -313,38 +392,78 @@ impl Admin {
             }
         }
         if unknown {
-            let dead = ResponseGroup { group_state: "Dead".to_owned(), group_id: group.to_owned(), ..ResponseGroup::default() };
+            let dead = ResponseGroup {
+                group_state: "Dead".to_owned(),
+                group_id: group.to_owned(),
+                ..ResponseGroup::default()
+            };
             return Ok(group_info(dead, coordinator));
         }
-        ClientError::check(|| subject(group), described.error_code, described.error_message.clone())?;
+        ClientError::check(
+            || subject(group),
+            described.error_code,
+            described.error_message.clone(),
+        )?;
         Ok(group_info(described, coordinator))
     }
 
-    /// Describes a KIP-848 group. Returns `None` if the group has another type, or the broker lacks the protocol.
-    async fn describe_consumer_group(&self, group: &str, coordinator: BrokerId) -> Result<Option<GroupInfo>, ClientError> {
-        let request = ConsumerGroupDescribeRequest { group_ids: vec![group.to_owned()], ..ConsumerGroupDescribeRequest::default() };
+    /// Describes a KIP-848 group. Returns `None` if the group has another type, or the broker lacks
+    /// the protocol.
+    async fn describe_consumer_group(
+        &self,
+        group: &str,
+        coordinator: BrokerId,
+    ) -> Result<Option<GroupInfo>, ClientError> {
+        let request = ConsumerGroupDescribeRequest {
+            group_ids: vec![group.to_owned()],
+            ..ConsumerGroupDescribeRequest::default()
+        };
         let code = |r: &ConsumerGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
-        let response = match self.client.request(Target::Coordinator(&CoordinatorKey::group(group)), &request).retry(code).send().await {
+        let response = match self
+            .client
+            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
+            .retry(code)
+            .send()
+            .await
+        {
             Ok(response) => response,
             Err(ClientError::Unsupported { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let is_missing = |code| matches!(ErrorCode::from(code), ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion);
-        let Some(described) = response.groups.into_iter().find(|g| !is_missing(g.error_code)) else { return Ok(None) };
-        ClientError::check(|| subject(group), described.error_code, described.error_message.clone())?;
+        let is_missing = |code| {
+            matches!(
+                ErrorCode::from(code),
+                ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion
+            )
+        };
+        let Some(described) = response.groups.into_iter().find(|g| !is_missing(g.error_code))
+        else {
+            return Ok(None);
+        };
+        ClientError::check(
+            || subject(group),
+            described.error_code,
+            described.error_message.clone(),
+        )?;
         let partitions = |topics: Vec<ResponseTopicPartition>| -> Vec<TopicPartition> {
-            topics.into_iter().flat_map(|t| t.partitions.into_iter().filter_map(move |p| parse_partition(&t.topic_name, p))).collect()
+            topics
+                .into_iter()
+                .flat_map(|t| {
+                    t.partitions.into_iter().filter_map(move |p| parse_partition(&t.topic_name, p))
+                })
+                .collect()
         };
-        let member = |m: crate::wire::api::k69_consumer_group_describe::ResponseMember| GroupMember {
-            id: m.member_id,
-            instance_id: m.instance_id,
-            client_id: m.client_id,
-            host: m.client_host,
-            topics: m.subscribed_topic_names,
-            pattern: m.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
-            assigned: partitions(m.assignment.topic_partitions),
-            target: Some(partitions(m.target_assignment.topic_partitions)),
-        };
+        let member =
+            |m: crate::wire::api::k69_consumer_group_describe::ResponseMember| GroupMember {
+                id: m.member_id,
+                instance_id: m.instance_id,
+                client_id: m.client_id,
+                host: m.client_host,
+                topics: m.subscribed_topic_names,
+                pattern: m.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
+                assigned: partitions(m.assignment.topic_partitions),
+                target: Some(partitions(m.target_assignment.topic_partitions)),
+            };
         let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();
         members.order_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
@@ -358,29 +477,50 @@ impl Admin {
         }))
     }
 
-    /// Describes a group from the listing of a coordinator that lacks DescribeGroups. Returns `None` if that fails too.
+    /// Describes a group from the listing of a coordinator that lacks DescribeGroups. Returns
+    /// `None` if that fails too.
     async fn describe_without_members(&self, group: &str) -> Option<GroupInfo> {
         let coordinator = self.client.coordinator(group).await.ok()?;
-        let response = self.client.request(Target::Broker(coordinator), &ListGroupsRequest::default()).send().await;
+        let response = self
+            .client
+            .request(Target::Broker(coordinator), &ListGroupsRequest::default())
+            .send()
+            .await;
         let response = response.ok().filter(|response| response.error_code == 0)?;
-        let (state, protocol_type, kind) = match response.groups.into_iter().find(|listed| listed.group_id == group) {
-            None => ("Dead", String::new(), GroupKind::Classic),
-            Some(listed) => {
-                let state = if listed.group_state == "Empty" { "Empty" } else { UNKNOWN_STATE };
-                (state, listed.protocol_type, GroupKind::from_wire(&listed.group_type))
-            }
-        };
+        let (state, protocol_type, kind) =
+            match response.groups.into_iter().find(|listed| listed.group_id == group) {
+                None => ("Dead", String::new(), GroupKind::Classic),
+                Some(listed) => {
+                    let state = if listed.group_state == "Empty" { "Empty" } else { UNKNOWN_STATE };
+                    (state, listed.protocol_type, GroupKind::from_wire(&listed.group_type))
+                }
+            };
         let group = group.to_owned();
         let state = state.to_owned();
-        Some(GroupInfo { group, state, protocol_type, protocol: String::new(), kind, coordinator, members: Vec::new() })
+        Some(GroupInfo {
+            group,
+            state,
+            protocol_type,
+            protocol: String::new(),
+            kind,
+            coordinator,
+            members: Vec::new(),
+        })
     }
 
-    /// Describes a group of an unsupported type from its coordinator's listing. Returns `None` if it is not listed.
+    /// Describes a group of an unsupported type from its coordinator's listing. Returns `None` if
+    /// it is not listed.
     async fn describe_other_group(&self, group: &str, coordinator: BrokerId) -> Option<GroupInfo> {
-        let listed = self.client.request(Target::Broker(coordinator), &ListGroupsRequest::default()).send().await.ok()?;
+        let listed = self
+            .client
+            .request(Target::Broker(coordinator), &ListGroupsRequest::default())
+            .send()
+            .await
+            .ok()?;
         let listed = listed.groups.into_iter().find(|listed| listed.group_id == group)?;
         // A listed group of a supported type was created after it was described.
-        let kind = Some(GroupKind::from_wire(&listed.group_type)).filter(|kind| !kind.is_describable())?;
+        let kind =
+            Some(GroupKind::from_wire(&listed.group_type)).filter(|kind| !kind.is_describable())?;
         Some(GroupInfo {
             group: listed.group_id,
             state: listed.group_state,
@@ -392,7 +532,8 @@ impl Admin {
         })
     }
 
-    /// Returns a group's committed offsets for `partitions`, or for all partitions if it is `None`. Partitions without one are omitted.
+    /// Returns a group's committed offsets for `partitions`, or for all partitions if it is `None`.
+    /// Partitions without one are omitted.
     pub async fn group_offsets(
         &self,
         group: &str,
@@ -401,18 +542,21 @@ impl Admin {
         self.client.fetch_offsets(group, partitions, false).await
     }
 
-    /// Sets the committed offsets of a group, which must have no active members. `retention` overrides `offsets.retention.minutes`.
+    /// Sets the committed offsets of a group, which must have no active members. `retention`
+    /// overrides `offsets.retention.minutes`.
     pub async fn commit_group_offsets(
         &self,
         group: &str,
         offsets: &[(TopicPartition, CommittedOffset)],
         retention: Option<Duration>,
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
-        self.client.commit_offsets(group, &Membership::default(), offsets, &TopicIds::new(), retention).await
+        self.client
+            .commit_offsets(group, &Membership::default(), offsets, &TopicIds::new(), retention)
+            .await
     }
 
-    /// Like [`Admin::commit_group_offsets`], but leaves out `retention` if the broker offers only versions that cannot carry it. Also
-    /// returns whether it was left out.
+    /// Like [`Admin::commit_group_offsets`], but leaves out `retention` if the broker offers only
+    /// versions that cannot carry it. Also returns whether it was left out.
     #[cfg(feature = "console")]
     pub(crate) async fn commit_group_offsets_preferring(
         &self,
@@ -428,8 +572,8 @@ impl Admin {
         }
     }
 
-    /// Like [`Admin::commit_group_offsets`], for offsets that belong to the topics `ids`. Brokers with OffsetCommit v10 reject those of a
-    /// topic that was recreated.
+    /// Like [`Admin::commit_group_offsets`], for offsets that belong to the topics `ids`. Brokers
+    /// with OffsetCommit v10 reject those of a topic that was recreated.
     #[cfg(feature = "console")]
     pub(crate) async fn commit_group_offsets_by_id(
         &self,
@@ -441,22 +585,36 @@ impl Admin {
     }
 
     /// Deletes groups that have no members.
-    pub async fn delete_groups(&self, groups: &[String]) -> Result<ItemResults<String, ()>, ClientError> {
+    pub async fn delete_groups(
+        &self,
+        groups: &[String],
+    ) -> Result<ItemResults<String, ()>, ClientError> {
         let delete = async |group: &String| {
             let request = DeleteGroupsRequest { groups_names: vec![group.clone()] };
             let code = |r: &crate::wire::api::k42_delete_groups::DeleteGroupsResponse| {
                 r.results.first().map_or(ErrorCode::UnknownServerError.code(), |g| g.error_code)
             };
             let key = CoordinatorKey::group(group);
-            let Outcome { result, in_doubt } =
-                self.client.request(Target::Coordinator(&key), &request).retry(code).effect(Effect::Write).send_tracked().await;
+            let Outcome { result, in_doubt } = self
+                .client
+                .request(Target::Coordinator(&key), &request)
+                .retry(code)
+                .effect(Effect::Write)
+                .send_tracked()
+                .await;
             let check = |response| ClientError::check(|| subject(group), code(&response), None);
-            (group.clone(), result.and_then(|response| accept_repeat(check(response), in_doubt, ErrorCode::GroupIdNotFound)))
+            (
+                group.clone(),
+                result.and_then(|response| {
+                    accept_repeat(check(response), in_doubt, ErrorCode::GroupIdNotFound)
+                }),
+            )
         };
         Ok(concurrently(groups.iter().map(delete)).await)
     }
 
-    /// Deletes a group's committed offsets. The group must not be subscribed to the partitions' topics.
+    /// Deletes a group's committed offsets. The group must not be subscribed to the partitions'
+    /// topics.
     pub async fn delete_group_offsets(
         &self,
         group: &str,
@@ -464,26 +622,49 @@ impl Admin {
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
         let topic = |(name, indexes): (String, Vec<i32>)| ForgetTopic {
             name,
-            partitions: indexes.into_iter().map(|partition_index| ForgetPartition { partition_index }).collect(),
+            partitions: indexes
+                .into_iter()
+                .map(|partition_index| ForgetPartition { partition_index })
+                .collect(),
         };
-        let request = OffsetDeleteRequest { group_id: group.to_owned(), topics: indexes_by_topic(partitions).map(topic).collect() };
+        let request = OffsetDeleteRequest {
+            group_id: group.to_owned(),
+            topics: indexes_by_topic(partitions).map(topic).collect(),
+        };
         let key = CoordinatorKey::group(group);
-        let response =
-            self.client.request(Target::Coordinator(&key), &request).retry(|r| r.error_code).effect(Effect::Write).send().await?;
+        let response = self
+            .client
+            .request(Target::Coordinator(&key), &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
         ClientError::check(|| subject(group), response.error_code, None)?;
         let mut results = BTreeMap::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
-                let Some(tp) = parse_partition(&topic.name, partition.partition_index) else { continue };
+                let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
+                    continue;
+                };
                 results.insert(tp, partition.error_code);
             }
         }
-        let checked = |tp: &TopicPartition| ClientError::check_item(|| format!("{key}, {tp}"), results.get(tp).map(|code| (*code, None)));
+        let checked = |tp: &TopicPartition| {
+            ClientError::check_item(
+                || format!("{key}, {tp}"),
+                results.get(tp).map(|code| (*code, None)),
+            )
+        };
         Ok(partitions.iter().map(|tp| (tp.clone(), checked(tp))).collect())
     }
 
     /// Removes members from a group, which reassigns their partitions. The members can rejoin.
-    pub async fn remove_members(&self, group: &str, members: &[GroupMember], reason: &str) -> Result<ItemResults<String, ()>, ClientError> {
+    pub async fn remove_members(
+        &self,
+        group: &str,
+        members: &[GroupMember],
+        reason: &str,
+    ) -> Result<ItemResults<String, ()>, ClientError> {
         let key = CoordinatorKey::group(group);
         let mut results = Vec::new();
         for member in members {
@@ -492,15 +673,34 @@ impl Admin {
                 group_instance_id: member.instance_id.clone(),
                 reason: Some(reason.to_owned()),
             };
-            let request = LeaveGroupRequest { group_id: group.to_owned(), member_id: member.id.clone(), members: vec![leaving] };
-            let code = |r: &crate::wire::api::k13_leave_group::LeaveGroupResponse| match r.members.first() {
-                Some(member) if r.error_code == 0 => member.error_code,
-                Some(_) | None => r.error_code,
+            let request = LeaveGroupRequest {
+                group_id: group.to_owned(),
+                member_id: member.id.clone(),
+                members: vec![leaving],
             };
-            let Outcome { result, in_doubt } =
-                self.client.request(Target::Coordinator(&key), &request).retry(code).effect(Effect::Write).send_tracked().await;
-            let check = |response| ClientError::check(|| format!("{key}, member '{}'", member.id), code(&response), None);
-            let removed = result.and_then(|response| accept_repeat(check(response), in_doubt, ErrorCode::UnknownMemberId));
+            let code =
+                |r: &crate::wire::api::k13_leave_group::LeaveGroupResponse| match r.members.first()
+                {
+                    Some(member) if r.error_code == 0 => member.error_code,
+                    Some(_) | None => r.error_code,
+                };
+            let Outcome { result, in_doubt } = self
+                .client
+                .request(Target::Coordinator(&key), &request)
+                .retry(code)
+                .effect(Effect::Write)
+                .send_tracked()
+                .await;
+            let check = |response| {
+                ClientError::check(
+                    || format!("{key}, member '{}'", member.id),
+                    code(&response),
+                    None,
+                )
+            };
+            let removed = result.and_then(|response| {
+                accept_repeat(check(response), in_doubt, ErrorCode::UnknownMemberId)
+            });
             results.push((member.id.clone(), removed));
         }
         Ok(results)
@@ -529,7 +729,8 @@ fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
     let consumers = is_of_consumers(&described.protocol_type);
     let member = |m: crate::wire::api::k15_describe_groups::ResponseMember| {
         // Other protocol types have their own formats for these bytes.
-        let subscribed = if consumers { Subscription::decode(m.member_metadata).ok() } else { None };
+        let subscribed =
+            if consumers { Subscription::decode(m.member_metadata).ok() } else { None };
         let assigned = if consumers { decode_assignment(m.member_assignment).ok() } else { None };
         GroupMember {
             id: m.member_id,
@@ -555,19 +756,36 @@ fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
     }
 }
 
-fn committed(group: &str, response: OffsetFetchResponse) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
+fn committed(
+    group: &str,
+    response: OffsetFetchResponse,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
     let mut all: Vec<(String, i32, i64, i32, Option<String>, i16)> = Vec::new();
     for topic in response.topics {
         let rows = topic.partitions.into_iter();
-        all.extend(
-            rows.map(|p| (topic.name.clone(), p.partition_index, p.committed_offset, p.committed_leader_epoch, p.metadata, p.error_code)),
-        );
+        all.extend(rows.map(|p| {
+            (
+                topic.name.clone(),
+                p.partition_index,
+                p.committed_offset,
+                p.committed_leader_epoch,
+                p.metadata,
+                p.error_code,
+            )
+        }));
     }
     for topic in response.groups.into_iter().flat_map(|group| group.topics) {
         let rows = topic.partitions.into_iter();
-        all.extend(
-            rows.map(|p| (topic.name.clone(), p.partition_index, p.committed_offset, p.committed_leader_epoch, p.metadata, p.error_code)),
-        );
+        all.extend(rows.map(|p| {
+            (
+                topic.name.clone(),
+                p.partition_index,
+                p.committed_offset,
+                p.committed_leader_epoch,
+                p.metadata,
+                p.error_code,
+            )
+        }));
     }
     let mut offsets = BTreeMap::new();
     for (topic, partition, offset, epoch, metadata, code) in all {
@@ -577,9 +795,13 @@ fn committed(group: &str, response: OffsetFetchResponse) -> Result<BTreeMap<Topi
             continue;
         }
         ClientError::check(|| format!("{}, {name}-{partition}", subject(group)), code, None)?;
-        let (Some(tp), Some(offset)) = (parse_partition(&topic, partition), Offset::new(offset)) else { continue };
+        let (Some(tp), Some(offset)) = (parse_partition(&topic, partition), Offset::new(offset))
+        else {
+            continue;
+        };
         let epoch = LeaderEpoch::new(epoch);
-        offsets.insert(tp, CommittedOffset { offset, epoch, metadata: metadata.unwrap_or_default() });
+        offsets
+            .insert(tp, CommittedOffset { offset, epoch, metadata: metadata.unwrap_or_default() });
     }
     Ok(offsets)
 }

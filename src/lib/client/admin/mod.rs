@@ -17,7 +17,9 @@ mod transactions;
 
 pub use access::{CredentialChange, QuotaOwner, ScramCredential};
 pub use cluster::{ClusterInfo, LogDirInfo, PartitionSize};
-pub use configs::{AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym};
+pub use configs::{
+    AlterConfig, AlterOp, ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym,
+};
 pub use groups::{CommittedOffset, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata};
 pub(crate) use groups::{Membership, TopicIds};
 pub use listing::BrokerErrors;
@@ -35,10 +37,11 @@ use super::{Client, ClientError, Effect};
 use crate::types::{PartitionIndex, TopicName, TopicPartition};
 use crate::wire::error::ErrorCode;
 
-/// Manages topics, configs, consumer groups, transactions, ACLs, users and quotas. Get one from [`Client::admin`].
+/// Manages topics, configs, consumer groups, transactions, ACLs, users and quotas. Get one from
+/// [`Client::admin`].
 ///
-/// Methods that take several items return a result for each, so one failure does not affect the others. Check both the outer result and
-/// the per-item results.
+/// Methods that take several items return a result for each, so one failure does not affect the
+/// others. Check both the outer result and the per-item results.
 ///
 /// # Examples
 ///
@@ -72,7 +75,8 @@ use crate::wire::error::ErrorCode;
 #[derive(Clone, Debug)]
 pub struct Admin {
     client: Client,
-    /// How long a call retries a partition leader or a specific broker that is missing or unresponsive.
+    /// How long a call retries a partition leader or a specific broker that is missing or
+    /// unresponsive.
     timeout: Duration,
 }
 
@@ -84,11 +88,16 @@ impl Admin {
         Admin { client, timeout }
     }
 
-    /// Shortens the time that calls wait for unresponsive partition leaders or brokers. Results from the others are still returned.
+    /// Shortens the time that calls wait for unresponsive partition leaders or brokers. Results
+    /// from the others are still returned.
     ///
-    /// Use it when a partial result is acceptable. The timeout is extended on high-latency networks.
+    /// Use it when a partial result is acceptable. The timeout is extended on high-latency
+    /// networks.
     pub fn within(self, timeout: Duration) -> Admin {
-        Admin { timeout: timeout.saturating_add(self.client.latency_allowance()).min(self.timeout), ..self }
+        Admin {
+            timeout: timeout.saturating_add(self.client.latency_allowance()).min(self.timeout),
+            ..self
+        }
     }
 
     fn timeout_ms(&self) -> i32 {
@@ -101,25 +110,40 @@ fn write_unless(validate_only: bool) -> Effect {
     if validate_only { Effect::Read } else { Effect::Write }
 }
 
-/// Returns NOT_CONTROLLER if any item of a response has that code, so that the whole request is retried.
+/// Returns NOT_CONTROLLER if any item of a response has that code, so that the whole request is
+/// retried.
 fn not_controller_in(mut codes: impl Iterator<Item = i16>) -> i16 {
     codes.find(|code| *code == ErrorCode::NotController.code()).unwrap_or(0)
 }
 
-/// Treats `already_done` as success if an earlier attempt is in doubt, because that attempt may have made the change.
-fn accept_repeat(result: Result<(), ClientError>, in_doubt: bool, already_done: ErrorCode) -> Result<(), ClientError> {
-    result.or_else(|error| if in_doubt && error.code() == Some(already_done) { Ok(()) } else { Err(error) })
+/// Treats `already_done` as success if an earlier attempt is in doubt, because that attempt may
+/// have made the change.
+fn accept_repeat(
+    result: Result<(), ClientError>,
+    in_doubt: bool,
+    already_done: ErrorCode,
+) -> Result<(), ClientError> {
+    result.or_else(
+        |error| if in_doubt && error.code() == Some(already_done) { Ok(()) } else { Err(error) },
+    )
 }
 
 /// Returns `None` if a response has an invalid topic name or partition index.
 fn parse_partition(topic: &str, partition: i32) -> Option<TopicPartition> {
-    Some(TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex::new(partition)? })
+    Some(TopicPartition {
+        topic: TopicName::new(topic).ok()?,
+        partition: PartitionIndex::new(partition)?,
+    })
 }
 
 /// Like [`by_topic`], for partitions without parameters.
-fn indexes_by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> impl Iterator<Item = (String, Vec<i32>)> {
+fn indexes_by_topic<'a>(
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+) -> impl Iterator<Item = (String, Vec<i32>)> {
     let topics = by_topic(&Vec::from_iter(partitions.into_iter().map(|tp| (tp.clone(), ()))));
-    topics.into_iter().map(|(topic, partitions)| (topic, partitions.into_iter().map(|(index, ())| index).collect()))
+    topics.into_iter().map(|(topic, partitions)| {
+        (topic, partitions.into_iter().map(|(index, ())| index).collect())
+    })
 }
 
 /// Groups partitions and their parameters by topic, sorted and without duplicates.

@@ -7,13 +7,16 @@ use crate::client::{ConnectionClass, Effect, Isolation, Target};
 use crate::types::{BrokerId, LeaderEpoch, Offset, TopicPartition, WallMs};
 use crate::wire::api::ApiKey;
 use crate::wire::api::k02_list_offsets::{
-    ListOffsetsRequest, ListOffsetsResponse, RequestPartition as ListPartition, RequestTopic as ListTopic,
+    ListOffsetsRequest, ListOffsetsResponse, RequestPartition as ListPartition,
+    RequestTopic as ListTopic,
 };
 use crate::wire::api::k21_delete_records::{
-    DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition as DeletePartition, RequestTopic as DeleteTopic,
+    DeleteRecordsRequest, DeleteRecordsResponse, RequestPartition as DeletePartition,
+    RequestTopic as DeleteTopic,
 };
 use crate::wire::api::k23_offset_for_leader_epoch::{
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, RequestPartition as EpochPartition, RequestTopic as EpochTopic,
+    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, RequestPartition as EpochPartition,
+    RequestTopic as EpochTopic,
 };
 use crate::wire::error::ErrorCode;
 
@@ -67,7 +70,11 @@ impl Admin {
                 name,
                 partitions: partitions
                     .into_iter()
-                    .map(|(partition_index, spec)| ListPartition { partition_index, current_leader_epoch: -1, timestamp: spec.wire() })
+                    .map(|(partition_index, spec)| ListPartition {
+                        partition_index,
+                        current_leader_epoch: -1,
+                        timestamp: spec.wire(),
+                    })
                     .collect(),
             };
             ListOffsetsRequest {
@@ -77,84 +84,149 @@ impl Admin {
                 timeout_ms: self.timeout_ms(),
             }
         };
-        let bounds: BTreeSet<&TopicPartition> =
-            requested.iter().filter(|(_, spec)| matches!(spec, OffsetSpec::Earliest | OffsetSpec::Latest)).map(|(tp, _)| tp).collect();
+        let bounds: BTreeSet<&TopicPartition> = requested
+            .iter()
+            .filter(|(_, spec)| matches!(spec, OffsetSpec::Earliest | OffsetSpec::Latest))
+            .map(|(tp, _)| tp)
+            .collect();
         let parse = |response: ListOffsetsResponse| {
             let mut answers = Vec::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else { continue };
+                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
+                        continue;
+                    };
                     let listed = ListedOffset {
                         offset: Offset::new(partition.offset),
                         timestamp: Some(partition.timestamp).filter(|ms| *ms >= 0).map(WallMs),
                         epoch: LeaderEpoch::new(partition.leader_epoch),
                     };
-                    // Every log has a start and an end. Treating a missing one as 0 would make the log look empty.
-                    let is_missing = partition.error_code == 0 && listed.offset.is_none() && bounds.contains(&tp);
-                    let code = if is_missing { ErrorCode::OffsetNotAvailable.code() } else { partition.error_code };
-                    let checked = ClientError::check(|| tp.to_string(), code, None).map(|()| listed);
+                    // Every log has a start and an end. Treating a missing one as 0 would make the
+                    // log look empty.
+                    let is_missing = partition.error_code == 0
+                        && listed.offset.is_none()
+                        && bounds.contains(&tp);
+                    let code = if is_missing {
+                        ErrorCode::OffsetNotAvailable.code()
+                    } else {
+                        partition.error_code
+                    };
+                    let checked =
+                        ClientError::check(|| tp.to_string(), code, None).map(|()| listed);
                     answers.push((tp, checked));
                 }
             }
             answers
         };
-        let mut results = self.client.send_to_leaders(requested, Effect::Read, self.timeout, build, parse).await?;
-        let max_timestamp = requested.iter().filter(|(_, spec)| *spec == OffsetSpec::MaxTimestamp).map(|(tp, _)| tp).collect();
+        let mut results = self
+            .client
+            .send_to_leaders(requested, Effect::Read, self.timeout, build, parse)
+            .await?;
+        let max_timestamp = requested
+            .iter()
+            .filter(|(_, spec)| *spec == OffsetSpec::MaxTimestamp)
+            .map(|(tp, _)| tp)
+            .collect();
         self.reject_unsupported_max_timestamp(&max_timestamp, &mut results).await;
         Ok(results)
     }
 
-    /// Returns the log end offsets of one broker's replicas, whether they lead or follow. They include uncommitted records.
+    /// Returns the log end offsets of one broker's replicas, whether they lead or follow. They
+    /// include uncommitted records.
     ///
-    /// Partitions that the broker does not host or reports an error for are omitted. The request is not retried.
+    /// Partitions that the broker does not host or reports an error for are omitted. The request is
+    /// not retried.
     pub async fn replica_log_ends(
         &self,
         broker: BrokerId,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         const DEBUGGING_REPLICA_ID: i32 = -2;
-        let latest = |partition_index| ListPartition { partition_index, current_leader_epoch: -1, timestamp: OffsetSpec::Latest.wire() };
-        let mut request = ListOffsetsRequest { replica_id: DEBUGGING_REPLICA_ID, timeout_ms: self.timeout_ms(), ..Default::default() };
+        let latest = |partition_index| ListPartition {
+            partition_index,
+            current_leader_epoch: -1,
+            timestamp: OffsetSpec::Latest.wire(),
+        };
+        let mut request = ListOffsetsRequest {
+            replica_id: DEBUGGING_REPLICA_ID,
+            timeout_ms: self.timeout_ms(),
+            ..Default::default()
+        };
         for (name, indexes) in indexes_by_topic(partitions) {
-            request.topics.push(ListTopic { name, partitions: indexes.into_iter().map(latest).collect() });
+            request
+                .topics
+                .push(ListTopic { name, partitions: indexes.into_iter().map(latest).collect() });
         }
         let mut ends = BTreeMap::new();
-        for topic in self.client.request(Target::Broker(broker), &request).total_timeout(self.timeout).send().await?.topics {
+        for topic in self
+            .client
+            .request(Target::Broker(broker), &request)
+            .total_timeout(self.timeout)
+            .send()
+            .await?
+            .topics
+        {
             for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
-                ends.extend(parse_partition(&topic.name, partition.partition_index).zip(Offset::new(partition.offset)));
+                ends.extend(
+                    parse_partition(&topic.name, partition.partition_index)
+                        .zip(Offset::new(partition.offset)),
+                );
             }
         }
         Ok(ends)
     }
 
-    /// Replaces the [`OffsetSpec::MaxTimestamp`] results of leaders that lack ListOffsets 7 with [`ClientError::Unsupported`].
+    /// Replaces the [`OffsetSpec::MaxTimestamp`] results of leaders that lack ListOffsets 7 with
+    /// [`ClientError::Unsupported`].
     ///
-    /// Such a broker either treats the sentinel as a timestamp and returns the oldest record, or fails with UNSUPPORTED_VERSION.
+    /// Such a broker either treats the sentinel as a timestamp and returns the oldest record, or
+    /// fails with UNSUPPORTED_VERSION.
     async fn reject_unsupported_max_timestamp(
         &self,
         items: &BTreeSet<&TopicPartition>,
         results: &mut ItemResults<TopicPartition, ListedOffset>,
     ) {
         let cluster = self.client.cluster();
-        let leader_of = |tp: &TopicPartition| cluster.partition(tp).and_then(|partition| partition.leader);
+        let leader_of =
+            |tp: &TopicPartition| cluster.partition(tp).and_then(|partition| partition.leader);
         let leaders: BTreeSet<BrokerId> = items.iter().filter_map(|tp| leader_of(tp)).collect();
         let mut too_old = BTreeMap::new();
         for leader in leaders {
             // The connection is normally still open.
-            let Ok(connection) = self.client.connection_to(leader, ConnectionClass::General).await else { continue };
-            if connection.ranges().get(&ApiKey::ListOffsets).is_some_and(|(_, max)| *max < MAX_TIMESTAMP_VERSION) {
+            let Ok(connection) = self.client.connection_to(leader, ConnectionClass::General).await
+            else {
+                continue;
+            };
+            if connection
+                .ranges()
+                .get(&ApiKey::ListOffsets)
+                .is_some_and(|(_, max)| *max < MAX_TIMESTAMP_VERSION)
+            {
                 too_old.insert(leader, connection.address().to_owned());
             }
         }
-        let has_response =
-            |listed: &Result<_, ClientError>| listed.as_ref().err().is_none_or(|error| error.code() == Some(ErrorCode::UnsupportedVersion));
-        for (tp, listed) in results.iter_mut().filter(|(tp, listed)| has_response(listed) && items.contains(tp)) {
-            let Some(address) = leader_of(tp).and_then(|leader| too_old.get(&leader)).cloned() else { continue };
-            *listed = Err(ClientError::Unsupported { address, feature: "listing the offset of the largest timestamp".to_owned() });
+        let has_response = |listed: &Result<_, ClientError>| {
+            listed
+                .as_ref()
+                .err()
+                .is_none_or(|error| error.code() == Some(ErrorCode::UnsupportedVersion))
+        };
+        for (tp, listed) in
+            results.iter_mut().filter(|(tp, listed)| has_response(listed) && items.contains(tp))
+        {
+            let Some(address) = leader_of(tp).and_then(|leader| too_old.get(&leader)).cloned()
+            else {
+                continue;
+            };
+            *listed = Err(ClientError::Unsupported {
+                address,
+                feature: "listing the offset of the largest timestamp".to_owned(),
+            });
         }
     }
 
-    /// Deletes the records before each offset; `None` means the high watermark. Returns the new log start offsets.
+    /// Deletes the records before each offset; `None` means the high watermark. Returns the new log
+    /// start offsets.
     pub async fn delete_records(
         &self,
         requested: &[(TopicPartition, Option<Offset>)],
@@ -164,28 +236,39 @@ impl Admin {
                 name,
                 partitions: partitions
                     .into_iter()
-                    .map(|(partition_index, offset)| DeletePartition { partition_index, offset: offset.map_or(-1, Offset::get) })
+                    .map(|(partition_index, offset)| DeletePartition {
+                        partition_index,
+                        offset: offset.map_or(-1, Offset::get),
+                    })
                     .collect(),
             };
-            DeleteRecordsRequest { topics: by_topic(items).into_iter().map(topic).collect(), timeout_ms: self.timeout_ms() }
+            DeleteRecordsRequest {
+                topics: by_topic(items).into_iter().map(topic).collect(),
+                timeout_ms: self.timeout_ms(),
+            }
         };
         let parse = |response: DeleteRecordsResponse| {
             let mut results = Vec::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else { continue };
+                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
+                        continue;
+                    };
                     let start = Offset::new(partition.low_watermark).unwrap_or_default();
-                    let checked = ClientError::check(|| tp.to_string(), partition.error_code, None).map(|()| start);
+                    let checked = ClientError::check(|| tp.to_string(), partition.error_code, None)
+                        .map(|()| start);
                     results.push((tp, checked));
                 }
             }
             results
         };
-        // Even after an error, a leader may have advanced its own log start offset, and it may become the leader again.
+        // Even after an error, a leader may have advanced its own log start offset, and it may
+        // become the leader again.
         self.client.send_to_leaders(requested, Effect::Write, self.timeout, build, parse).await
     }
 
-    /// Returns, for each partition, the latest leader epoch at or before the given one and its end offset; `None` if there is none.
+    /// Returns, for each partition, the latest leader epoch at or before the given one and its end
+    /// offset; `None` if there is none.
     pub async fn ends_of_epochs(
         &self,
         requested: &[(TopicPartition, LeaderEpoch)],
@@ -195,18 +278,29 @@ impl Admin {
                 topic,
                 partitions: partitions
                     .into_iter()
-                    .map(|(partition, epoch)| EpochPartition { partition, current_leader_epoch: -1, leader_epoch: epoch.get() })
+                    .map(|(partition, epoch)| EpochPartition {
+                        partition,
+                        current_leader_epoch: -1,
+                        leader_epoch: epoch.get(),
+                    })
                     .collect(),
             };
-            OffsetForLeaderEpochRequest { replica_id: -1, topics: by_topic(items).into_iter().map(topic).collect() }
+            OffsetForLeaderEpochRequest {
+                replica_id: -1,
+                topics: by_topic(items).into_iter().map(topic).collect(),
+            }
         };
         let parse = |response: OffsetForLeaderEpochResponse| {
             let mut results = Vec::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    let Some(tp) = parse_partition(&topic.topic, partition.partition) else { continue };
-                    let end = LeaderEpoch::new(partition.leader_epoch).zip(Offset::new(partition.end_offset));
-                    let checked = ClientError::check(|| tp.to_string(), partition.error_code, None).map(|()| end);
+                    let Some(tp) = parse_partition(&topic.topic, partition.partition) else {
+                        continue;
+                    };
+                    let end = LeaderEpoch::new(partition.leader_epoch)
+                        .zip(Offset::new(partition.end_offset));
+                    let checked = ClientError::check(|| tp.to_string(), partition.error_code, None)
+                        .map(|()| end);
                     results.push((tp, checked));
                 }
             }
@@ -224,13 +318,21 @@ mod tests {
     #[tokio::test]
     async fn max_timestamp_is_unsupported_before_version_7() {
         let tp = parse_partition("t", 0).expect("a partition");
-        let old: Versions = |api| Some(if api == ApiKey::ListOffsets { (1, 6) } else { api.versions() });
-        let newer: Versions = |api| Some(if api == ApiKey::ListOffsets { (1, 7) } else { api.versions() });
+        let old: Versions =
+            |api| Some(if api == ApiKey::ListOffsets { (1, 6) } else { api.versions() });
+        let newer: Versions =
+            |api| Some(if api == ApiKey::ListOffsets { (1, 7) } else { api.versions() });
         for (versions, is_supported) in [(old, false), (newer, true)] {
-            let broker = FakeBroker::start_with_versions(versions, |_, _| Some(ErrorCode::None)).await;
+            let broker =
+                FakeBroker::start_with_versions(versions, |_, _| Some(ErrorCode::None)).await;
             let admin = broker.client(|_| ()).admin();
-            for (spec, is_supported) in [(OffsetSpec::MaxTimestamp, is_supported), (OffsetSpec::Latest, true)] {
-                let mut results = admin.list_offsets(&[(tp.clone(), spec)], Isolation::ReadUncommitted).await.expect("responds");
+            for (spec, is_supported) in
+                [(OffsetSpec::MaxTimestamp, is_supported), (OffsetSpec::Latest, true)]
+            {
+                let mut results = admin
+                    .list_offsets(&[(tp.clone(), spec)], Isolation::ReadUncommitted)
+                    .await
+                    .expect("responds");
                 let (_, listed) = results.remove(0);
                 assert_eq!(listed.is_ok(), is_supported, "{spec:?}: {listed:?}");
             }

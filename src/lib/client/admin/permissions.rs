@@ -8,28 +8,55 @@ use crate::wire::api::k03_metadata::{MetadataRequest, RequestTopic};
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
 impl Admin {
-    /// Returns the allowed operations for each topic, whether or not it exists. Without `Describe`, there are none.
-    pub(crate) async fn topic_operations(&self, topics: &[TopicName]) -> Result<Vec<(String, Vec<AclOperation>)>, ClientError> {
+    /// Returns the allowed operations for each topic, whether or not it exists. Without `Describe`,
+    /// there are none.
+    pub(crate) async fn topic_operations(
+        &self,
+        topics: &[TopicName],
+    ) -> Result<Vec<(String, Vec<AclOperation>)>, ClientError> {
         let request = MetadataRequest {
-            topics: Some(topics.iter().map(|name| RequestTopic { name: Some(name.to_string()), ..RequestTopic::default() }).collect()),
+            topics: Some(
+                topics
+                    .iter()
+                    .map(|name| RequestTopic {
+                        name: Some(name.to_string()),
+                        ..RequestTopic::default()
+                    })
+                    .collect(),
+            ),
             allow_auto_topic_creation: false,
             include_topic_authorized_operations: true,
             ..MetadataRequest::default()
         };
         let topics = self.client.request(Target::Any, &request).send().await?.topics.into_iter();
-        Ok(topics.filter_map(|topic| Some((topic.name?, decode(ResourceKind::Topic, topic.topic_authorized_operations)))).collect())
+        Ok(topics
+            .filter_map(|topic| {
+                Some((topic.name?, decode(ResourceKind::Topic, topic.topic_authorized_operations)))
+            })
+            .collect())
     }
 
     /// Like [`Admin::topic_operations`], for the cluster.
     pub(crate) async fn cluster_operations(&self) -> Result<Vec<AclOperation>, ClientError> {
-        let request = DescribeClusterRequest { include_cluster_authorized_operations: true, ..DescribeClusterRequest::default() };
+        let request = DescribeClusterRequest {
+            include_cluster_authorized_operations: true,
+            ..DescribeClusterRequest::default()
+        };
         let response = self.client.request(Target::Any, &request).send().await?;
-        ClientError::check(|| "DescribeCluster".to_owned(), response.error_code, response.error_message)?;
+        ClientError::check(
+            || "DescribeCluster".to_owned(),
+            response.error_code,
+            response.error_message,
+        )?;
         Ok(decode(ResourceKind::Cluster, response.cluster_authorized_operations))
     }
 }
 
 /// A broker that reports nothing sets only the sign bit.
 fn decode(kind: ResourceKind, bits: i32) -> Vec<AclOperation> {
-    kind.operations().iter().copied().filter(|operation| bits & (1 << operation.number()) != 0).collect()
+    kind.operations()
+        .iter()
+        .copied()
+        .filter(|operation| bits & (1 << operation.number()) != 0)
+        .collect()
 }

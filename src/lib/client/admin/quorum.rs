@@ -44,7 +44,8 @@ pub struct QuorumMember {
     pub log_end: Option<i64>,
     /// The time of the last fetch, in milliseconds since the Unix epoch, if the leader reported it.
     pub last_fetch_ms: Option<i64>,
-    /// When the node was last caught up, in milliseconds since the Unix epoch, if the leader reported it.
+    /// When the node was last caught up, in milliseconds since the Unix epoch, if the leader
+    /// reported it.
     pub last_caught_up_ms: Option<i64>,
 }
 
@@ -59,7 +60,13 @@ pub struct Feature {
     pub finalized: Option<i16>,
 }
 
-fn member(id: i32, directory: Uuid, log_end: i64, last_fetch_ms: i64, last_caught_up_ms: i64) -> Option<QuorumMember> {
+fn member(
+    id: i32,
+    directory: Uuid,
+    log_end: i64,
+    last_fetch_ms: i64,
+    last_caught_up_ms: i64,
+) -> Option<QuorumMember> {
     let non_negative = |number: i64| Some(number).filter(|number| *number >= 0);
     Some(QuorumMember {
         id: BrokerId::new(id)?,
@@ -76,35 +83,71 @@ impl Admin {
         self.client.retry("DescribeQuorum", || self.describe_quorum_once()).await
     }
 
-    /// Switches to a broker that can reach the controller, and refreshes the metadata. An isolated broker returns stale metadata without
-    /// any error.
+    /// Switches to a broker that can reach the controller, and refreshes the metadata. An isolated
+    /// broker returns stale metadata without any error.
     ///
-    /// The probe is DescribeQuorum, which brokers forward to the controller. It has no effect if it is unsupported or unauthorized. Fails
-    /// if no broker reaches a controller within `default.api.timeout.ms`.
+    /// The probe is DescribeQuorum, which brokers forward to the controller. It has no effect if it
+    /// is unsupported or unauthorized. Fails if no broker reaches a controller within
+    /// `default.api.timeout.ms`.
     pub async fn catch_up(&self) -> Result<(), ClientError> {
         let lacks_controller = |error: &ClientError| {
             matches!(error, ClientError::Timeout { .. })
-                || matches!(error.code(), Some(ErrorCode::NotLeaderOrFollower | ErrorCode::NotController | ErrorCode::RequestTimedOut))
+                || matches!(
+                    error.code(),
+                    Some(
+                        ErrorCode::NotLeaderOrFollower
+                            | ErrorCode::NotController
+                            | ErrorCode::RequestTimedOut
+                    )
+                )
         };
         self.client
-            .retry("DescribeQuorum", async || self.describe_quorum_once().await.err().filter(lacks_controller).map_or(Ok(()), Err))
+            .retry("DescribeQuorum", async || {
+                self.describe_quorum_once().await.err().filter(lacks_controller).map_or(Ok(()), Err)
+            })
             .await?;
         self.client.metadata(Topics::None).await.map(drop)
     }
 
     async fn describe_quorum_once(&self) -> Result<QuorumInfo, ClientError> {
-        let topic = RequestTopic { topic_name: METADATA_TOPIC.to_owned(), partitions: vec![RequestPartition { partition_index: 0 }] };
+        let topic = RequestTopic {
+            topic_name: METADATA_TOPIC.to_owned(),
+            partitions: vec![RequestPartition { partition_index: 0 }],
+        };
         let what = || "DescribeQuorum".to_owned();
-        let response = self.client.request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] }).hedged().send().await?;
+        let response = self
+            .client
+            .request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] })
+            .hedged()
+            .send()
+            .await?;
         ClientError::check(what, response.error_code, response.error_message)?;
-        let partition = response.topics.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
-        let Some(p) = partition else { return Err(ClientError::broker(what(), ErrorCode::UnknownServerError, None)) };
+        let partition = response
+            .topics
+            .into_iter()
+            .next()
+            .and_then(|topic| topic.partitions.into_iter().next());
+        let Some(p) = partition else {
+            return Err(ClientError::broker(what(), ErrorCode::UnknownServerError, None));
+        };
         ClientError::check(what, p.error_code, p.error_message)?;
         let voter = |v: ResponseCurrentVoter| {
-            member(v.replica_id, v.replica_directory_id, v.log_end_offset, v.last_fetch_timestamp, v.last_caught_up_timestamp)
+            member(
+                v.replica_id,
+                v.replica_directory_id,
+                v.log_end_offset,
+                v.last_fetch_timestamp,
+                v.last_caught_up_timestamp,
+            )
         };
         let observer = |o: ResponseObserver| {
-            member(o.replica_id, o.replica_directory_id, o.log_end_offset, o.last_fetch_timestamp, o.last_caught_up_timestamp)
+            member(
+                o.replica_id,
+                o.replica_directory_id,
+                o.log_end_offset,
+                o.last_fetch_timestamp,
+                o.last_caught_up_timestamp,
+            )
         };
         let mut quorum = QuorumInfo {
             leader: BrokerId::new(p.leader_id),
@@ -120,16 +163,20 @@ impl Admin {
 
     /// Returns the features that a broker supports, and their finalized levels in the cluster.
     pub async fn features(&self, broker: BrokerId) -> Result<Vec<Feature>, ClientError> {
-        let response = self.client.request(Target::Broker(broker), &api_versions_request()).send().await?;
+        let response =
+            self.client.request(Target::Broker(broker), &api_versions_request()).send().await?;
         ClientError::check(|| "ApiVersions".to_owned(), response.error_code, None)?;
         let mut features: BTreeMap<String, Feature> = BTreeMap::new();
-        let empty = |name: &String| Feature { name: name.clone(), supported: None, finalized: None };
+        let empty =
+            |name: &String| Feature { name: name.clone(), supported: None, finalized: None };
         for supported in &response.supported_features {
-            let feature = features.entry(supported.name.clone()).or_insert_with(|| empty(&supported.name));
+            let feature =
+                features.entry(supported.name.clone()).or_insert_with(|| empty(&supported.name));
             feature.supported = Some((supported.min_version, supported.max_version));
         }
         for finalized in &response.finalized_features {
-            let feature = features.entry(finalized.name.clone()).or_insert_with(|| empty(&finalized.name));
+            let feature =
+                features.entry(finalized.name.clone()).or_insert_with(|| empty(&finalized.name));
             feature.finalized = Some(finalized.max_version_level);
         }
         Ok(features.into_values().collect())
@@ -137,8 +184,8 @@ impl Admin {
 
     /// Runs a preferred leader election for `partitions`, or for all partitions if it is `None`.
     ///
-    /// With `unclean`, elects any live replica if no in-sync replica is available, which can lose records. A partition that needs no
-    /// election reports `ElectionNotNeeded`.
+    /// With `unclean`, elects any live replica if no in-sync replica is available, which can lose
+    /// records. A partition that needs no election reports `ElectionNotNeeded`.
     pub async fn elect_leaders(
         &self,
         partitions: Option<&[TopicPartition]>,
@@ -146,14 +193,30 @@ impl Admin {
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
         let topic = |(topic, partitions)| RequestTopicPartition { topic, partitions };
         let topics = partitions.map(|partitions| indexes_by_topic(partitions).map(topic).collect());
-        let request = ElectLeadersRequest { election_type: i8::from(unclean), topic_partitions: topics, timeout_ms: self.timeout_ms() };
-        let response = self.client.request(Target::Controller, &request).retry(|r| r.error_code).effect(Effect::Write).send().await?;
+        let request = ElectLeadersRequest {
+            election_type: i8::from(unclean),
+            topic_partitions: topics,
+            timeout_ms: self.timeout_ms(),
+        };
+        let response = self
+            .client
+            .request(Target::Controller, &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
         ClientError::check(|| "ElectLeaders".to_owned(), response.error_code, None)?;
         let mut results = Vec::new();
         for topic in response.replica_election_results {
             for partition in topic.partition_result {
-                let Some(tp) = parse_partition(&topic.topic, partition.partition_id) else { continue };
-                let checked = ClientError::check(|| tp.to_string(), partition.error_code, partition.error_message);
+                let Some(tp) = parse_partition(&topic.topic, partition.partition_id) else {
+                    continue;
+                };
+                let checked = ClientError::check(
+                    || tp.to_string(),
+                    partition.error_code,
+                    partition.error_message,
+                );
                 results.push((tp, checked));
             }
         }
@@ -161,35 +224,70 @@ impl Admin {
         Ok(results)
     }
 
-    /// Promotes an observer of a klog cluster's metadata quorum to a voter, and returns when that is committed.
+    /// Promotes an observer of a klog cluster's metadata quorum to a voter, and returns when that
+    /// is committed.
     ///
-    /// Fails if the node has not caught up, or if a majority of the new voters is not online. Apache Kafka rejects this request, because
-    /// it has no directory id and no listeners.
+    /// Fails if the node has not caught up, or if a majority of the new voters is not online.
+    /// Apache Kafka rejects this request, because it has no directory id and no listeners.
     pub async fn add_voter(&self, node: BrokerId) -> Result<(), ClientError> {
-        let request = AddRaftVoterRequest { voter_id: node.get(), timeout_ms: self.timeout_ms(), ..AddRaftVoterRequest::default() };
-        let Outcome { result, in_doubt } =
-            self.client.request(Target::Controller, &request).retry(|r| r.error_code).effect(Effect::Write).send_tracked().await;
+        let request = AddRaftVoterRequest {
+            voter_id: node.get(),
+            timeout_ms: self.timeout_ms(),
+            ..AddRaftVoterRequest::default()
+        };
+        let Outcome { result, in_doubt } = self
+            .client
+            .request(Target::Controller, &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send_tracked()
+            .await;
         let response = result?;
-        let added = ClientError::check(|| format!("node {node}"), response.error_code, response.error_message);
+        let added = ClientError::check(
+            || format!("node {node}"),
+            response.error_code,
+            response.error_message,
+        );
         accept_repeat(added, in_doubt, ErrorCode::DuplicateVoter)
     }
 
-    /// Makes a voter of a klog cluster's metadata quorum an observer, and returns when that is committed.
+    /// Makes a voter of a klog cluster's metadata quorum an observer, and returns when that is
+    /// committed.
     ///
     /// Fails if a majority of the remaining voters is not online.
     pub async fn remove_voter(&self, node: BrokerId) -> Result<(), ClientError> {
-        let request = RemoveRaftVoterRequest { voter_id: node.get(), ..RemoveRaftVoterRequest::default() };
-        let Outcome { result, in_doubt } =
-            self.client.request(Target::Controller, &request).retry(|r| r.error_code).effect(Effect::Write).send_tracked().await;
+        let request =
+            RemoveRaftVoterRequest { voter_id: node.get(), ..RemoveRaftVoterRequest::default() };
+        let Outcome { result, in_doubt } = self
+            .client
+            .request(Target::Controller, &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send_tracked()
+            .await;
         let response = result?;
-        let removed = ClientError::check(|| format!("node {node}"), response.error_code, response.error_message);
+        let removed = ClientError::check(
+            || format!("node {node}"),
+            response.error_code,
+            response.error_message,
+        );
         accept_repeat(removed, in_doubt, ErrorCode::VoterNotFound)
     }
 
     /// Unregisters a broker that has been permanently removed.
     pub async fn unregister_broker(&self, broker: BrokerId) -> Result<(), ClientError> {
         let request = UnregisterBrokerRequest { broker_id: broker.get() };
-        let response = self.client.request(Target::Controller, &request).retry(|r| r.error_code).effect(Effect::Write).send().await?;
-        ClientError::check(|| format!("broker {broker}"), response.error_code, response.error_message)
+        let response = self
+            .client
+            .request(Target::Controller, &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
+        ClientError::check(
+            || format!("broker {broker}"),
+            response.error_code,
+            response.error_message,
+        )
     }
 }

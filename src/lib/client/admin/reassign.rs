@@ -6,9 +6,12 @@ use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic};
 use crate::client::{Cluster, Effect, Target, Topics};
 use crate::types::{BrokerId, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
 use crate::wire::api::k45_alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, RequestPartition as MovePartition, RequestTopic as MoveTopic,
+    AlterPartitionReassignmentsRequest, RequestPartition as MovePartition,
+    RequestTopic as MoveTopic,
 };
-use crate::wire::api::k46_list_partition_reassignments::{ListPartitionReassignmentsRequest, RequestTopic as ListTopic, ResponsePartition};
+use crate::wire::api::k46_list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, RequestTopic as ListTopic, ResponsePartition,
+};
 use crate::wire::error::ErrorCode;
 
 /// An ongoing partition reassignment.
@@ -37,26 +40,40 @@ impl Reassignment {
 }
 
 impl Admin {
-    /// Returns the metadata of all topics as it will be after the ongoing reassignments, and those reassignments.
+    /// Returns the metadata of all topics as it will be after the ongoing reassignments, and those
+    /// reassignments.
     ///
-    /// Use it for planning: plain metadata lists old and new replicas together. Only live brokers are included. A client that is not
-    /// authorized to list reassignments sees none, and so does a client of a broker without that API.
+    /// Use it for planning: plain metadata lists old and new replicas together. Only live brokers
+    /// are included. A client that is not authorized to list reassignments sees none, and so does a
+    /// client of a broker without that API.
     pub async fn after_reassignments(&self) -> Result<(Cluster, Vec<Reassignment>), ClientError> {
         let ongoing = match self.list_reassignments(None).await {
-            Err(error) if error.is_unsupported() || error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => Vec::new(),
+            Err(error)
+                if error.is_unsupported()
+                    || error.code() == Some(ErrorCode::ClusterAuthorizationFailed) =>
+            {
+                Vec::new()
+            }
             ongoing => ongoing?,
         };
         let mut cluster = self.live_metadata(Topics::All).await?;
         for ongoing in &ongoing {
-            let mut partitions = cluster.topics.get_mut(&ongoing.tp.topic).into_iter().flat_map(|topic| &mut topic.partitions);
-            if let Some(partition) = partitions.find(|partition| partition.index == ongoing.tp.partition) {
+            let mut partitions = cluster
+                .topics
+                .get_mut(&ongoing.tp.topic)
+                .into_iter()
+                .flat_map(|topic| &mut topic.partitions);
+            if let Some(partition) =
+                partitions.find(|partition| partition.index == ongoing.tp.partition)
+            {
                 partition.replicas = ongoing.target();
             }
         }
         Ok((cluster, ongoing))
     }
 
-    /// Starts reassigning each partition to these replicas, preferred leader first. `None` cancels an ongoing reassignment.
+    /// Starts reassigning each partition to these replicas, preferred leader first. `None` cancels
+    /// an ongoing reassignment.
     ///
     /// Does not wait for completion; poll [`Admin::list_reassignments`] for that.
     pub async fn reassign(
@@ -64,22 +81,40 @@ impl Admin {
         targets: &[(TopicPartition, Option<Vec<BrokerId>>)],
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
         let ids = |brokers: Vec<BrokerId>| brokers.iter().map(|id| id.get()).collect();
-        let partition =
-            |(partition_index, brokers): (i32, Option<Vec<BrokerId>>)| MovePartition { partition_index, replicas: brokers.map(ids) };
+        let partition = |(partition_index, brokers): (i32, Option<Vec<BrokerId>>)| MovePartition {
+            partition_index,
+            replicas: brokers.map(ids),
+        };
         let topics = by_topic(targets).into_iter();
         let request = AlterPartitionReassignmentsRequest {
             timeout_ms: self.timeout_ms(),
             topics: topics
-                .map(|(name, partitions)| MoveTopic { name, partitions: partitions.into_iter().map(partition).collect() })
+                .map(|(name, partitions)| MoveTopic {
+                    name,
+                    partitions: partitions.into_iter().map(partition).collect(),
+                })
                 .collect(),
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let response = self.client.request(Target::Controller, &request).retry(|r| r.error_code).effect(Effect::Write).send().await?;
-        ClientError::check(|| "AlterPartitionReassignments".to_owned(), response.error_code, response.error_message)?;
+        let response = self
+            .client
+            .request(Target::Controller, &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
+        ClientError::check(
+            || "AlterPartitionReassignments".to_owned(),
+            response.error_code,
+            response.error_message,
+        )?;
         let mut results = BTreeMap::new();
         for topic in response.responses {
             for partition in topic.partitions {
-                results.insert((topic.name.clone(), partition.partition_index), (partition.error_code, partition.error_message));
+                results.insert(
+                    (topic.name.clone(), partition.partition_index),
+                    (partition.error_code, partition.error_message),
+                );
             }
         }
         let each = targets.iter().map(|(tp, _)| {
@@ -90,16 +125,30 @@ impl Admin {
     }
 
     /// Lists the ongoing reassignments of `partitions`, or of all partitions if it is `None`.
-    pub async fn list_reassignments(&self, partitions: Option<&[TopicPartition]>) -> Result<Vec<Reassignment>, ClientError> {
+    pub async fn list_reassignments(
+        &self,
+        partitions: Option<&[TopicPartition]>,
+    ) -> Result<Vec<Reassignment>, ClientError> {
         let topic = |(name, partition_indexes)| ListTopic { name, partition_indexes };
         let topics = partitions.map(|partitions| indexes_by_topic(partitions).map(topic).collect());
         let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms(), topics };
-        let response = self.client.request(Target::Controller, &request).retry(|r| r.error_code).send().await?;
-        ClientError::check(|| "ListPartitionReassignments".to_owned(), response.error_code, response.error_message)?;
+        let response = self
+            .client
+            .request(Target::Controller, &request)
+            .retry(|r| r.error_code)
+            .send()
+            .await?;
+        ClientError::check(
+            || "ListPartitionReassignments".to_owned(),
+            response.error_code,
+            response.error_message,
+        )?;
         let mut ongoing = Vec::new();
         for topic in response.topics {
             let Ok(name) = TopicName::new(&topic.name) else { continue };
-            ongoing.extend(topic.partitions.into_iter().filter_map(|partition| reassignment(&name, partition)));
+            ongoing.extend(
+                topic.partitions.into_iter().filter_map(|partition| reassignment(&name, partition)),
+            );
         }
         ongoing.order_by(|a, b| a.tp.cmp(&b.tp));
         Ok(ongoing)
@@ -109,7 +158,10 @@ impl Admin {
 fn reassignment(topic: &TopicName, partition: ResponsePartition) -> Option<Reassignment> {
     let brokers = |ids: Vec<i32>| ids.into_iter().filter_map(BrokerId::new).collect();
     Some(Reassignment {
-        tp: TopicPartition { topic: topic.clone(), partition: PartitionIndex::new(partition.partition_index)? },
+        tp: TopicPartition {
+            topic: topic.clone(),
+            partition: PartitionIndex::new(partition.partition_index)?,
+        },
         replicas: brokers(partition.replicas),
         adding: brokers(partition.adding_replicas),
         removing: brokers(partition.removing_replicas),

@@ -3,36 +3,54 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::groups::subject;
-use super::{Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition};
+use super::{
+    Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition,
+};
 use crate::client::{CoordinatorKey, Effect, Target};
 use crate::types::{BrokerId, Offset, OrderBy as _, TopicName, TopicPartition};
-use crate::wire::api::k77_share_group_describe::{ResponseMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
+use crate::wire::api::k77_share_group_describe::{
+    ResponseMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+};
 use crate::wire::api::k90_describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse, RequestGroup,
 };
-use crate::wire::api::k91_alter_share_group_offsets::{self as alter, AlterShareGroupOffsetsRequest};
-use crate::wire::api::k92_delete_share_group_offsets::{self as delete, DeleteShareGroupOffsetsRequest};
+use crate::wire::api::k91_alter_share_group_offsets::{
+    self as alter, AlterShareGroupOffsetsRequest,
+};
+use crate::wire::api::k92_delete_share_group_offsets::{
+    self as delete, DeleteShareGroupOffsetsRequest,
+};
 use crate::wire::error::ErrorCode;
 
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ShareOffset {
-    /// All records before this offset are complete. `None` if the broker has not stored a start offset yet.
+    /// All records before this offset are complete. `None` if the broker has not stored a start
+    /// offset yet.
     pub start: Option<Offset>,
     /// The number of offsets that are not complete, if the broker reported it.
     pub lag: Option<i64>,
 }
 
 impl Admin {
-    /// Returns the start offset and lag of each partition of a share group. The result is empty if the group does not exist.
-    pub async fn share_group_offsets(&self, group: &str) -> Result<BTreeMap<TopicPartition, ShareOffset>, ClientError> {
-        let request = DescribeShareGroupOffsetsRequest { groups: vec![RequestGroup { group_id: group.to_owned(), topics: None }] };
+    /// Returns the start offset and lag of each partition of a share group. The result is empty if
+    /// the group does not exist.
+    pub async fn share_group_offsets(
+        &self,
+        group: &str,
+    ) -> Result<BTreeMap<TopicPartition, ShareOffset>, ClientError> {
+        let request = DescribeShareGroupOffsetsRequest {
+            groups: vec![RequestGroup { group_id: group.to_owned(), topics: None }],
+        };
         let key = CoordinatorKey::group(group);
-        // The coordinator queries other brokers for each partition, so a failover can also fail single partitions.
+        // The coordinator queries other brokers for each partition, so a failover can also fail
+        // single partitions.
         let attempt = || async {
             let request = self.client.request(Target::Coordinator(&key), &request);
-            share_offsets(request.retry(|r| r.groups.first().map_or(0, |g| g.error_code)).send().await?)
+            share_offsets(
+                request.retry(|r| r.groups.first().map_or(0, |g| g.error_code)).send().await?,
+            )
         };
         self.client.retry("DescribeShareGroupOffsets", attempt).await
     }
@@ -45,29 +63,43 @@ impl Admin {
         group: &str,
         offsets: &[(TopicPartition, Offset)],
     ) -> Result<ItemResults<TopicPartition, ()>, ClientError> {
-        let partition = |(partition_index, start): (i32, Offset)| alter::RequestPartition { partition_index, start_offset: start.get() };
-        let topics = by_topic(offsets).into_iter().map(|(topic_name, partitions)| alter::RequestTopic {
-            topic_name,
-            partitions: partitions.into_iter().map(partition).collect(),
-        });
-        let request = AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.collect() };
+        let partition = |(partition_index, start): (i32, Offset)| alter::RequestPartition {
+            partition_index,
+            start_offset: start.get(),
+        };
+        let topics =
+            by_topic(offsets).into_iter().map(|(topic_name, partitions)| alter::RequestTopic {
+                topic_name,
+                partitions: partitions.into_iter().map(partition).collect(),
+            });
+        let request =
+            AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.collect() };
         let key = CoordinatorKey::group(group);
-        let response =
-            self.client.request(Target::Coordinator(&key), &request).retry(|r| r.error_code).effect(Effect::Write).send().await?;
+        let response = self
+            .client
+            .request(Target::Coordinator(&key), &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
         ClientError::check(|| subject(group), response.error_code, response.error_message)?;
         let mut results = BTreeMap::new();
         for topic in &response.responses {
-            results.extend(topic.partitions.iter().map(|partition| ((topic.topic_name.as_str(), partition.partition_index), partition)));
+            results.extend(topic.partitions.iter().map(|partition| {
+                ((topic.topic_name.as_str(), partition.partition_index), partition)
+            }));
         }
         let result = |tp: &TopicPartition| {
             let found = results.get(&(tp.topic.as_str(), tp.partition.get()));
-            let found = found.map(|partition| (partition.error_code, partition.error_message.clone()));
+            let found =
+                found.map(|partition| (partition.error_code, partition.error_message.clone()));
             ClientError::check_item(|| format!("{key}, {tp}"), found)
         };
         Ok(offsets.iter().map(|(tp, _)| (tp.clone(), result(tp))).collect())
     }
 
-    /// Deletes a share group's state for the whole topics of `partitions`. The group must have no members.
+    /// Deletes a share group's state for the whole topics of `partitions`. The group must have no
+    /// members.
     pub async fn delete_share_group_offsets(
         &self,
         group: &str,
@@ -76,29 +108,61 @@ impl Admin {
         let topics = BTreeSet::from_iter(partitions.iter().map(|tp| &tp.topic));
         let request = DeleteShareGroupOffsetsRequest {
             group_id: group.to_owned(),
-            topics: topics.iter().map(|name| delete::RequestTopic { topic_name: name.to_string() }).collect(),
+            topics: topics
+                .iter()
+                .map(|name| delete::RequestTopic { topic_name: name.to_string() })
+                .collect(),
         };
         let key = CoordinatorKey::group(group);
-        let response =
-            self.client.request(Target::Coordinator(&key), &request).retry(|r| r.error_code).effect(Effect::Write).send().await?;
+        let response = self
+            .client
+            .request(Target::Coordinator(&key), &request)
+            .retry(|r| r.error_code)
+            .effect(Effect::Write)
+            .send()
+            .await?;
         ClientError::check(|| subject(group), response.error_code, response.error_message)?;
         let result = |name: &TopicName| {
             let found = response.responses.iter().find(|topic| topic.topic_name == name.as_str());
-            ClientError::check_item(|| format!("{key}, topic '{name}'"), found.map(|topic| (topic.error_code, topic.error_message.clone())))
+            ClientError::check_item(
+                || format!("{key}, topic '{name}'"),
+                found.map(|topic| (topic.error_code, topic.error_message.clone())),
+            )
         };
         Ok(partitions.iter().map(|tp| (tp.clone(), result(&tp.topic))).collect())
     }
 
     /// Returns `None` if the group is not a share group or the broker does not support them.
-    pub(super) async fn describe_share_group(&self, group: &str, coordinator: BrokerId) -> Result<Option<GroupInfo>, ClientError> {
-        let request = ShareGroupDescribeRequest { group_ids: vec![group.to_owned()], include_authorized_operations: false };
+    pub(super) async fn describe_share_group(
+        &self,
+        group: &str,
+        coordinator: BrokerId,
+    ) -> Result<Option<GroupInfo>, ClientError> {
+        let request = ShareGroupDescribeRequest {
+            group_ids: vec![group.to_owned()],
+            include_authorized_operations: false,
+        };
         let code = |r: &ShareGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
-        let response = match self.client.request(Target::Coordinator(&CoordinatorKey::group(group)), &request).retry(code).send().await {
+        let response = match self
+            .client
+            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
+            .retry(code)
+            .send()
+            .await
+        {
             Err(ClientError::Unsupported { .. }) => return Ok(None),
             result => result?,
         };
-        let is_missing = |code| matches!(ErrorCode::from(code), ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion);
-        let Some(found) = response.groups.into_iter().find(|found| !is_missing(found.error_code)) else { return Ok(None) };
+        let is_missing = |code| {
+            matches!(
+                ErrorCode::from(code),
+                ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion
+            )
+        };
+        let Some(found) = response.groups.into_iter().find(|found| !is_missing(found.error_code))
+        else {
+            return Ok(None);
+        };
         ClientError::check(|| subject(group), found.error_code, found.error_message)?;
         let mut members: Vec<GroupMember> = found.members.into_iter().map(member).collect();
         members.order_by(|a, b| a.id.cmp(&b.id));
@@ -114,15 +178,26 @@ impl Admin {
     }
 }
 
-fn share_offsets(response: DescribeShareGroupOffsetsResponse) -> Result<BTreeMap<TopicPartition, ShareOffset>, ClientError> {
+fn share_offsets(
+    response: DescribeShareGroupOffsetsResponse,
+) -> Result<BTreeMap<TopicPartition, ShareOffset>, ClientError> {
     let mut offsets = BTreeMap::new();
     for group in response.groups {
         ClientError::check(|| subject(&group.group_id), group.error_code, group.error_message)?;
         for topic in group.topics {
             for partition in topic.partitions {
-                let is_deleted = ErrorCode::from(partition.error_code) == ErrorCode::UnknownTopicOrPartition;
-                let Some(tp) = parse_partition(&topic.topic_name, partition.partition_index).filter(|_| !is_deleted) else { continue };
-                ClientError::check(|| format!("{}, {tp}", subject(&group.group_id)), partition.error_code, partition.error_message)?;
+                let is_deleted =
+                    ErrorCode::from(partition.error_code) == ErrorCode::UnknownTopicOrPartition;
+                let Some(tp) = parse_partition(&topic.topic_name, partition.partition_index)
+                    .filter(|_| !is_deleted)
+                else {
+                    continue;
+                };
+                ClientError::check(
+                    || format!("{}, {tp}", subject(&group.group_id)),
+                    partition.error_code,
+                    partition.error_message,
+                )?;
                 let lag = Some(partition.lag).filter(|lag| *lag >= 0);
                 offsets.insert(tp, ShareOffset { start: Offset::new(partition.start_offset), lag });
             }
@@ -134,7 +209,14 @@ fn share_offsets(response: DescribeShareGroupOffsetsResponse) -> Result<BTreeMap
 fn member(member: ResponseMember) -> GroupMember {
     let topics = member.assignment.topic_partitions.iter();
     GroupMember {
-        assigned: topics.flat_map(|topic| topic.partitions.iter().filter_map(|index| parse_partition(&topic.topic_name, *index))).collect(),
+        assigned: topics
+            .flat_map(|topic| {
+                topic
+                    .partitions
+                    .iter()
+                    .filter_map(|index| parse_partition(&topic.topic_name, *index))
+            })
+            .collect(),
         id: member.member_id,
         instance_id: None,
         client_id: member.client_id,

@@ -6,10 +6,13 @@ use super::{Admin, ClientError, ItemResults, accept_repeat, not_controller_in, w
 use crate::client::{Effect, Outcome, Target};
 use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, Uuid};
 use crate::wire::api::k19_create_topics::{
-    CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic as CreateTopic, ResponseTopic as CreatedOnWire,
+    CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic as CreateTopic,
+    ResponseTopic as CreatedOnWire,
 };
 use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeleteTopic};
-use crate::wire::api::k37_create_partitions::{CreatePartitionsRequest, RequestAssignment as GrowAssignment, RequestTopic as GrowTopic};
+use crate::wire::api::k37_create_partitions::{
+    CreatePartitionsRequest, RequestAssignment as GrowAssignment, RequestTopic as GrowTopic,
+};
 use crate::wire::error::ErrorCode;
 
 /// A topic to create.
@@ -21,7 +24,8 @@ pub struct NewTopic {
     pub partitions: Option<i32>,
     /// The replication factor; `None` uses the broker's default.
     pub replicas: Option<i16>,
-    /// The replicas of partition 0, 1, and so on; empty to let the cluster choose. If set, leave `partitions` and `replicas` as `None`.
+    /// The replicas of partition 0, 1, and so on; empty to let the cluster choose. If set, leave
+    /// `partitions` and `replicas` as `None`.
     pub assignment: Vec<Vec<BrokerId>>,
     /// Topic-level config overrides.
     pub configs: BTreeMap<String, String>,
@@ -40,29 +44,52 @@ pub struct CreatedTopic {
 
 impl Admin {
     /// Creates topics. With `validate_only`, only checks that they could be created.
-    pub async fn create_topics(&self, topics: &[NewTopic], validate_only: bool) -> Result<ItemResults<String, CreatedTopic>, ClientError> {
+    pub async fn create_topics(
+        &self,
+        topics: &[NewTopic],
+        validate_only: bool,
+    ) -> Result<ItemResults<String, CreatedTopic>, ClientError> {
+        let request = CreateTopicsRequest {
+            topics: topics.iter().map(topic_to_wire).collect(),
+            timeout_ms: self.timeout_ms(),
+            validate_only,
+        };
         let request =
-            CreateTopicsRequest { topics: topics.iter().map(topic_to_wire).collect(), timeout_ms: self.timeout_ms(), validate_only };
-        let request = self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
-        let Outcome { result, in_doubt } =
-            request.retry(|r| not_controller_in(r.topics.iter().map(|topic| topic.error_code))).send_tracked().await;
+            self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
+        let Outcome { result, in_doubt } = request
+            .retry(|r| not_controller_in(r.topics.iter().map(|topic| topic.error_code)))
+            .send_tracked()
+            .await;
         let mut response = result?;
         // This stays an error, because the existing topic may be an older one with other settings.
         let may_be_ours = in_doubt && !validate_only;
-        for topic in response.topics.iter_mut().filter(|topic| may_be_ours && topic.error_code == ErrorCode::TopicAlreadyExists.code()) {
-            topic.error_message =
-                Some("the topic already exists; an earlier attempt that got no final response may have created it".to_owned());
+        for topic in response
+            .topics
+            .iter_mut()
+            .filter(|topic| may_be_ours && topic.error_code == ErrorCode::TopicAlreadyExists.code())
+        {
+            topic.error_message = Some(
+                "the topic already exists; an earlier attempt that got no final response may have \
+                 created it"
+                    .to_owned(),
+            );
         }
-        let mut results: BTreeMap<String, CreatedOnWire> = response.topics.into_iter().map(|t| (t.name.clone(), t)).collect_map();
-        let each = topics.iter().map(|topic| (topic.name.clone(), created(&topic.name, results.remove(&topic.name))));
+        let mut results: BTreeMap<String, CreatedOnWire> =
+            response.topics.into_iter().map(|t| (t.name.clone(), t)).collect_map();
+        let each = topics
+            .iter()
+            .map(|topic| (topic.name.clone(), created(&topic.name, results.remove(&topic.name))));
         Ok(each.collect())
     }
 
     /// Deletes topics.
     ///
-    /// If a topic's id is cached and the broker supports DeleteTopics v6 (KIP-516), deletes by id, so a newer topic with the same name is
-    /// not deleted.
-    pub async fn delete_topics(&self, topics: &[TopicName]) -> Result<ItemResults<TopicName, ()>, ClientError> {
+    /// If a topic's id is cached and the broker supports DeleteTopics v6 (KIP-516), deletes by id,
+    /// so a newer topic with the same name is not deleted.
+    pub async fn delete_topics(
+        &self,
+        topics: &[TopicName],
+    ) -> Result<ItemResults<TopicName, ()>, ClientError> {
         let known = self.client.cluster();
         let to_wire = |name: &TopicName| match known.topic_id(name) {
             Some(topic_id) => DeleteTopic { name: None, topic_id },
@@ -74,30 +101,49 @@ impl Admin {
             timeout_ms: self.timeout_ms(),
         };
         let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
-        let Outcome { result, in_doubt } =
-            request.retry(|r| not_controller_in(r.responses.iter().map(|topic| topic.error_code))).send_tracked().await;
+        let Outcome { result, in_doubt } = request
+            .retry(|r| not_controller_in(r.responses.iter().map(|topic| topic.error_code)))
+            .send_tracked()
+            .await;
         let response = result?;
         let mut results = Vec::new();
         for name in topics {
             let id = known.topic_id(name);
-            let response_topic =
-                response.responses.iter().find(|topic| topic.name.as_deref() == Some(name.as_str()) || Some(topic.topic_id) == id);
+            let response_topic = response.responses.iter().find(|topic| {
+                topic.name.as_deref() == Some(name.as_str()) || Some(topic.topic_id) == id
+            });
             let checked = match response_topic {
                 Some(topic) if topic.error_code == ErrorCode::UnknownTopicId.code() => {
-                    let message = "the topic was already deleted; any topic that now has this name is a different one".to_owned();
-                    Err(ClientError::broker(subject(name.as_str()), ErrorCode::UnknownTopicOrPartition, Some(message)))
+                    let message =
+                        "the topic was already deleted; any topic that now has this name is a \
+                         different one"
+                            .to_owned();
+                    Err(ClientError::broker(
+                        subject(name.as_str()),
+                        ErrorCode::UnknownTopicOrPartition,
+                        Some(message),
+                    ))
                 }
-                Some(topic) => ClientError::check(|| subject(name.as_str()), topic.error_code, topic.error_message.clone()),
+                Some(topic) => ClientError::check(
+                    || subject(name.as_str()),
+                    topic.error_code,
+                    topic.error_message.clone(),
+                ),
                 None => Err(omitted(name.as_str())),
             };
-            results.push((name.clone(), accept_repeat(checked, in_doubt, ErrorCode::UnknownTopicOrPartition)));
+            results.push((
+                name.clone(),
+                accept_repeat(checked, in_doubt, ErrorCode::UnknownTopicOrPartition),
+            ));
         }
-        self.client.update_cluster(|cluster| cluster.topics.retain(|name, _| !topics.contains(name)));
+        self.client
+            .update_cluster(|cluster| cluster.topics.retain(|name, _| !topics.contains(name)));
         Ok(results)
     }
 
-    /// Increases a topic's partition count to `count`. `assignment` lists the replicas of each new partition; leave it empty to let the
-    /// cluster choose. With `validate_only`, nothing is changed.
+    /// Increases a topic's partition count to `count`. `assignment` lists the replicas of each new
+    /// partition; leave it empty to let the cluster choose. With `validate_only`, nothing is
+    /// changed.
     pub async fn create_partitions(
         &self,
         topic: &TopicName,
@@ -106,22 +152,43 @@ impl Admin {
         validate_only: bool,
     ) -> Result<(), ClientError> {
         let ids = |brokers: &Vec<BrokerId>| brokers.iter().map(|id| id.get()).collect();
-        let assignments: Vec<GrowAssignment> = assignment.iter().map(|brokers| GrowAssignment { broker_ids: ids(brokers) }).collect();
-        let grown = GrowTopic { name: topic.as_str().to_owned(), count, assignments: (!assignments.is_empty()).then_some(assignments) };
-        let request = CreatePartitionsRequest { topics: vec![grown], timeout_ms: self.timeout_ms(), validate_only };
-        let request = self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
-        let Outcome { result, in_doubt } =
-            request.retry(|r| not_controller_in(r.results.iter().map(|topic| topic.error_code))).send_tracked().await;
+        let assignments: Vec<GrowAssignment> =
+            assignment.iter().map(|brokers| GrowAssignment { broker_ids: ids(brokers) }).collect();
+        let grown = GrowTopic {
+            name: topic.as_str().to_owned(),
+            count,
+            assignments: (!assignments.is_empty()).then_some(assignments),
+        };
+        let request = CreatePartitionsRequest {
+            topics: vec![grown],
+            timeout_ms: self.timeout_ms(),
+            validate_only,
+        };
+        let request =
+            self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
+        let Outcome { result, in_doubt } = request
+            .retry(|r| not_controller_in(r.results.iter().map(|topic| topic.error_code)))
+            .send_tracked()
+            .await;
         let response = result?;
-        let response_topic = response.results.into_iter().next().ok_or_else(|| omitted(topic.as_str()))?;
-        if in_doubt && !validate_only && response_topic.error_code == ErrorCode::InvalidPartitions.code() {
-            // The topic has at least `count` partitions. If it has exactly that many, the earlier attempt added them.
+        let response_topic =
+            response.results.into_iter().next().ok_or_else(|| omitted(topic.as_str()))?;
+        if in_doubt
+            && !validate_only
+            && response_topic.error_code == ErrorCode::InvalidPartitions.code()
+        {
+            // The topic has at least `count` partitions. If it has exactly that many, the earlier
+            // attempt added them.
             let count = usize::try_from(count).unwrap_or_default();
             if self.client.wait_for_topic(topic, count).await?.partitions.len() == count {
                 return Ok(());
             }
         }
-        ClientError::check(|| subject(topic.as_str()), response_topic.error_code, response_topic.error_message)
+        ClientError::check(
+            || subject(topic.as_str()),
+            response_topic.error_code,
+            response_topic.error_message,
+        )
     }
 }
 
@@ -130,7 +197,11 @@ fn subject(topic: &str) -> String {
 }
 
 fn omitted(topic: &str) -> ClientError {
-    ClientError::broker(subject(topic), ErrorCode::UnknownServerError, Some("missing from the broker's response".to_owned()))
+    ClientError::broker(
+        subject(topic),
+        ErrorCode::UnknownServerError,
+        Some("missing from the broker's response".to_owned()),
+    )
 }
 
 fn topic_to_wire(topic: &NewTopic) -> CreateTopic {
@@ -143,7 +214,11 @@ fn topic_to_wire(topic: &NewTopic) -> CreateTopic {
         num_partitions: topic.partitions.unwrap_or(-1),
         replication_factor: topic.replicas.unwrap_or(-1),
         assignments: (0..).zip(&topic.assignment).map(assignment).collect(),
-        configs: topic.configs.iter().map(|(name, value)| RequestConfig { name: name.clone(), value: Some(value.clone()) }).collect(),
+        configs: topic
+            .configs
+            .iter()
+            .map(|(name, value)| RequestConfig { name: name.clone(), value: Some(value.clone()) })
+            .collect(),
     }
 }
 

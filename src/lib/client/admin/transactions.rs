@@ -14,10 +14,15 @@ use crate::wire::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic as MarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use crate::wire::api::k61_describe_producers::{
-    DescribeProducersRequest, DescribeProducersResponse, RequestTopic as ProducersTopic, ResponseActiveProducer,
+    DescribeProducersRequest, DescribeProducersResponse, RequestTopic as ProducersTopic,
+    ResponseActiveProducer,
 };
-use crate::wire::api::k65_describe_transactions::{DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState};
-use crate::wire::api::k66_list_transactions::{ListTransactionsRequest, ResponseTransactionState as ListedState};
+use crate::wire::api::k65_describe_transactions::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse, ResponseTransactionState,
+};
+use crate::wire::api::k66_list_transactions::{
+    ListTransactionsRequest, ResponseTransactionState as ListedState,
+};
 use crate::wire::error::ErrorCode;
 
 /// An entry of [`Admin::list_transactions`].
@@ -33,7 +38,8 @@ pub struct TransactionListing {
     pub coordinator: BrokerId,
 }
 
-/// Filters for [`Admin::list_transactions`]. All of them must match. The default matches everything.
+/// Filters for [`Admin::list_transactions`]. All of them must match. The default matches
+/// everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransactionFilter {
     /// The states to match; empty matches any.
@@ -74,7 +80,8 @@ pub struct ActiveProducer {
     pub last_sequence: Option<i32>,
     /// The timestamp of the producer's last record.
     pub last_written: Option<WallMs>,
-    /// The epoch of the coordinator that wrote the producer's last transaction marker in this partition.
+    /// The epoch of the coordinator that wrote the producer's last transaction marker in this
+    /// partition.
     pub coordinator_epoch: Option<i32>,
     /// The first offset of the producer's open transaction in this partition.
     pub open_from: Option<Offset>,
@@ -86,17 +93,23 @@ impl TransactionInfo {
         self.state == "Ongoing"
     }
 
-    /// Returns whether no transaction is open or still completing. Until then, `read_committed` consumers wait.
+    /// Returns whether no transaction is open or still completing. Until then, `read_committed`
+    /// consumers wait.
     pub fn is_ended(&self) -> bool {
         is_ended(&self.state)
     }
 }
 
 impl Admin {
-    /// Returns the matching transactional ids, sorted, and an error for each coordinator that failed.
+    /// Returns the matching transactional ids, sorted, and an error for each coordinator that
+    /// failed.
     ///
-    /// Fails with [`ClientError::Unsupported`] if the filter has a duration and a broker does not support that.
-    pub async fn list_transactions(&self, filter: &TransactionFilter) -> Result<(Vec<TransactionListing>, BrokerErrors), ClientError> {
+    /// Fails with [`ClientError::Unsupported`] if the filter has a duration and a broker does not
+    /// support that.
+    pub async fn list_transactions(
+        &self,
+        filter: &TransactionFilter,
+    ) -> Result<(Vec<TransactionListing>, BrokerErrors), ClientError> {
         let duration = |longest: Duration| i64::try_from(longest.as_millis()).unwrap_or(i64::MAX);
         let request = ListTransactionsRequest {
             state_filters: filter.states.clone(),
@@ -104,19 +117,28 @@ impl Admin {
             duration_filter: filter.open_longer_than.map_or(-1, duration),
             ..ListTransactionsRequest::default()
         };
-        let (parts, mut failed) = self.list_at_coordinators(TRANSACTIONS_TOPIC, &request, |part| part.error_code).await?;
-        if let Some((_, error)) = failed.extract_if(.., |_, error| matches!(error, ClientError::Unsupported { .. })).next() {
+        let (parts, mut failed) =
+            self.list_at_coordinators(TRANSACTIONS_TOPIC, &request, |part| part.error_code).await?;
+        if let Some((_, error)) = failed
+            .extract_if(.., |_, error| matches!(error, ClientError::Unsupported { .. }))
+            .next()
+        {
             return Err(error);
         }
         let mut listed = Vec::new();
         for (broker, response) in parts {
-            // Brokers apply the duration filter to an id's last transaction even if it has completed.
-            let is_match = |state: &ListedState| filter.open_longer_than.is_none() || !is_ended(&state.transaction_state);
-            listed.extend(response.transaction_states.into_iter().filter(is_match).map(|state| TransactionListing {
-                id: state.transactional_id,
-                state: state.transaction_state,
-                producer_id: state.producer_id,
-                coordinator: broker,
+            // Brokers apply the duration filter to an id's last transaction even if it has
+            // completed.
+            let is_match = |state: &ListedState| {
+                filter.open_longer_than.is_none() || !is_ended(&state.transaction_state)
+            };
+            listed.extend(response.transaction_states.into_iter().filter(is_match).map(|state| {
+                TransactionListing {
+                    id: state.transactional_id,
+                    state: state.transaction_state,
+                    producer_id: state.producer_id,
+                    coordinator: broker,
+                }
             }));
         }
         listed.sort();
@@ -124,20 +146,40 @@ impl Admin {
     }
 
     /// Describes the current transaction of each transactional id.
-    pub async fn describe_transactions(&self, ids: &[String]) -> Result<ItemResults<String, TransactionInfo>, ClientError> {
-        Ok(crate::client::concurrently(ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await))).await)
+    pub async fn describe_transactions(
+        &self,
+        ids: &[String],
+    ) -> Result<ItemResults<String, TransactionInfo>, ClientError> {
+        Ok(crate::client::concurrently(
+            ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await)),
+        )
+        .await)
     }
 
     /// Like [`Admin::describe_transactions`], for a single id.
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionInfo, ClientError> {
         let key = CoordinatorKey::Transaction(id.to_owned());
         let request = DescribeTransactionsRequest { transactional_ids: vec![id.to_owned()] };
-        let code = |r: &DescribeTransactionsResponse| r.transaction_states.first().map_or(0, |state| state.error_code);
-        let response = self.client.request(Target::Coordinator(&key), &request).retry(code).retry_codes(is_retriable).send().await?;
+        let code = |r: &DescribeTransactionsResponse| {
+            r.transaction_states.first().map_or(0, |state| state.error_code)
+        };
+        let response = self
+            .client
+            .request(Target::Coordinator(&key), &request)
+            .retry(code)
+            .retry_codes(is_retriable)
+            .send()
+            .await?;
         ClientError::check(|| key.to_string(), code(&response), None)?;
         let coordinator = self.client.coordinator_of(&key).await?;
-        let missing = || ClientError::broker(key.to_string(), ErrorCode::TransactionalIdNotFound, None);
-        response.transaction_states.into_iter().next().map(|state| transaction_info(state, coordinator)).ok_or_else(missing)
+        let missing =
+            || ClientError::broker(key.to_string(), ErrorCode::TransactionalIdNotFound, None);
+        response
+            .transaction_states
+            .into_iter()
+            .next()
+            .map(|state| transaction_info(state, coordinator))
+            .ok_or_else(missing)
     }
 
     /// Returns each partition's active producers and their open transactions.
@@ -145,18 +187,31 @@ impl Admin {
         &self,
         partitions: &[TopicPartition],
     ) -> Result<ItemResults<TopicPartition, Vec<ActiveProducer>>, ClientError> {
-        let requested: Vec<(TopicPartition, ())> = partitions.iter().map(|tp| (tp.clone(), ())).collect();
+        let requested: Vec<(TopicPartition, ())> =
+            partitions.iter().map(|tp| (tp.clone(), ())).collect();
         let build = |items: &[(TopicPartition, ())]| {
             let topic = |(name, partition_indexes)| ProducersTopic { name, partition_indexes };
-            DescribeProducersRequest { topics: indexes_by_topic(items.iter().map(|(tp, ())| tp)).map(topic).collect() }
+            DescribeProducersRequest {
+                topics: indexes_by_topic(items.iter().map(|(tp, ())| tp)).map(topic).collect(),
+            }
         };
         let parse = |response: DescribeProducersResponse| {
             let mut results = Vec::new();
             for topic in response.topics {
                 for partition in topic.partitions {
-                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else { continue };
-                    let checked = ClientError::check(|| tp.to_string(), partition.error_code, partition.error_message);
-                    let producers = partition.active_producers.into_iter().filter_map(active_producer).collect();
+                    let Some(tp) = parse_partition(&topic.name, partition.partition_index) else {
+                        continue;
+                    };
+                    let checked = ClientError::check(
+                        || tp.to_string(),
+                        partition.error_code,
+                        partition.error_message,
+                    );
+                    let producers = partition
+                        .active_producers
+                        .into_iter()
+                        .filter_map(active_producer)
+                        .collect();
                     results.push((tp, checked.map(|()| producers)));
                 }
             }
@@ -169,20 +224,34 @@ impl Admin {
     pub async fn fence_producer(&self, id: &str) -> Result<(), ClientError> {
         let key = CoordinatorKey::Transaction(id.to_owned());
         // The timeout is never used, because the next producer sets its own.
+        let request = InitProducerIdRequest {
+            transactional_id: Some(id.to_owned()),
+            transaction_timeout_ms: 1,
+            ..InitProducerIdRequest::default()
+        };
         let request =
-            InitProducerIdRequest { transactional_id: Some(id.to_owned()), transaction_timeout_ms: 1, ..InitProducerIdRequest::default() };
-        let request = self.client.request(Target::Coordinator(&key), &request).effect(Effect::Write);
+            self.client.request(Target::Coordinator(&key), &request).effect(Effect::Write);
         let response = request.retry(|r| r.error_code).retry_codes(is_retriable).send().await?;
         ClientError::check(|| key.to_string(), response.error_code, None)
     }
 
     /// Aborts a hanging transaction by writing an abort marker directly to one partition (KIP-664).
     ///
-    /// Use it only for a transaction that no coordinator knows, which would otherwise block `read_committed` consumers forever.
+    /// Use it only for a transaction that no coordinator knows, which would otherwise block
+    /// `read_committed` consumers forever.
     ///
-    /// The marker would also abort the producer's next transaction, so it is retried only while this one is still open.
-    pub async fn abort_in_partition(&self, tp: &TopicPartition, producer: &ActiveProducer) -> Result<(), ClientError> {
-        let topic = MarkerTopic { name: tp.topic.to_string(), partition_indexes: vec![tp.partition.get()], ..MarkerTopic::default() };
+    /// The marker would also abort the producer's next transaction, so it is retried only while
+    /// this one is still open.
+    pub async fn abort_in_partition(
+        &self,
+        tp: &TopicPartition,
+        producer: &ActiveProducer,
+    ) -> Result<(), ClientError> {
+        let topic = MarkerTopic {
+            name: tp.topic.to_string(),
+            partition_indexes: vec![tp.partition.get()],
+            ..MarkerTopic::default()
+        };
         let marker = RequestMarker {
             producer_id: producer.id.get(),
             producer_epoch: producer.epoch.get(),
@@ -199,15 +268,28 @@ impl Admin {
             }
             let leader = self.current_leader(tp).await?;
             was_sent.store(true, Ordering::Relaxed);
-            let response = self.client.request(Target::Broker(leader), &request).total_timeout(self.timeout).send().await?;
-            ClientError::check_item(|| tp.to_string(), marker_error(&response).map(|code| (code, None)))
+            let response = self
+                .client
+                .request(Target::Broker(leader), &request)
+                .total_timeout(self.timeout)
+                .send()
+                .await?;
+            ClientError::check_item(
+                || tp.to_string(),
+                marker_error(&response).map(|code| (code, None)),
+            )
         };
         let aborted = self.client.retry("WriteTxnMarkers", attempt).await;
         aborted.map_err(|error| error.in_doubt_if(was_sent.into_inner()))
     }
 
-    /// Returns whether the transaction that `producer` had open when it was described is still open.
-    async fn is_still_open(&self, tp: &TopicPartition, producer: &ActiveProducer) -> Result<bool, ClientError> {
+    /// Returns whether the transaction that `producer` had open when it was described is still
+    /// open.
+    async fn is_still_open(
+        &self,
+        tp: &TopicPartition,
+        producer: &ActiveProducer,
+    ) -> Result<bool, ClientError> {
         let mut active = Vec::new();
         for (_, found) in self.describe_producers(std::slice::from_ref(tp)).await? {
             active.extend(found?);
@@ -218,7 +300,10 @@ impl Admin {
     async fn current_leader(&self, tp: &TopicPartition) -> Result<BrokerId, ClientError> {
         let topic = self.client.refresh_topic(&tp.topic, false).await?;
         let Some(partition) = topic.partition(tp.partition) else {
-            return Err(ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() });
+            return Err(ClientError::UnknownPartition {
+                tp: tp.clone(),
+                partitions_count: topic.partitions.len(),
+            });
         };
         partition.leader.ok_or_else(|| ClientError::NoLeader { tp: tp.clone() })
     }
@@ -235,14 +320,22 @@ fn is_ended(state: &str) -> bool {
 
 fn transaction_info(state: ResponseTransactionState, coordinator: BrokerId) -> TransactionInfo {
     let topics = state.topics.into_iter();
-    let partitions: BTreeSet<TopicPartition> =
-        topics.flat_map(|topic| topic.partitions.into_iter().filter_map(move |number| parse_partition(&topic.topic, number))).collect();
+    let partitions: BTreeSet<TopicPartition> = topics
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .into_iter()
+                .filter_map(move |number| parse_partition(&topic.topic, number))
+        })
+        .collect();
     TransactionInfo {
         id: state.transactional_id,
         state: state.transaction_state,
         coordinator,
         producer: ProducerId::new(state.producer_id).zip(ProducerEpoch::new(state.producer_epoch)),
-        timeout: Duration::from_millis(u64::try_from(state.transaction_timeout_ms).unwrap_or_default()),
+        timeout: Duration::from_millis(
+            u64::try_from(state.transaction_timeout_ms).unwrap_or_default(),
+        ),
         started: Some(state.transaction_start_time_ms).filter(|ms| *ms >= 0).map(WallMs),
         partitions: partitions.into_iter().collect(),
     }

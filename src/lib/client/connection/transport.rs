@@ -1,4 +1,5 @@
-//! The task that owns a connection's socket. It writes queued requests, and passes each response frame to the caller that awaits it.
+//! The task that owns a connection's socket. It writes queued requests, and passes each response
+//! frame to the caller that awaits it.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -33,9 +34,11 @@ pub(super) struct TransportState {
     /// The requests that await a response, by correlation id.
     in_flight: Mutex<BTreeMap<i32, oneshot::Sender<Bytes>>>,
     pub closed: OnceLock<Closed>,
-    /// Whether a request without a response was written. Its caller considers it sent, so it must not be discarded.
+    /// Whether a request without a response was written. Its caller considers it sent, so it must
+    /// not be discarded.
     has_unacknowledged: AtomicBool,
-    /// When bytes last arrived. While the broker throttles the client, this is the end of the throttle time.
+    /// When bytes last arrived. While the broker throttles the client, this is the end of the
+    /// throttle time.
     pub last_read: AtomicInstant,
     last_write: AtomicInstant,
 }
@@ -53,7 +56,8 @@ pub(super) struct Closed {
 pub(super) struct Outgoing {
     pub correlation_id: i32,
     pub parts: Vec<Bytes>,
-    /// Receives the response. If none is expected, it receives an empty frame once the request is written.
+    /// Receives the response. If none is expected, it receives an empty frame once the request is
+    /// written.
     pub response: oneshot::Sender<Bytes>,
     pub expects_response: bool,
     pub written_at: Arc<OnceLock<Instant>>,
@@ -94,13 +98,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Transport<S> {
 }
 
 impl<S> Drop for Transport<S> {
-    /// Resets the connection if requests were abandoned. After a normal close, the kernel retransmits for minutes, so on a lossy network
-    /// an abandoned commit or deletion could arrive after the caller's later requests.
+    /// Resets the connection if requests were abandoned. After a normal close, the kernel
+    /// retransmits for minutes, so on a lossy network an abandoned commit or deletion could arrive
+    /// after the caller's later requests.
     fn drop(&mut self) {
         // The writer may have taken another request since the connection was closed.
         let has_late_request = !lock(&self.state.in_flight).is_empty();
         self.state.close("closed".to_owned(), None);
-        let has_abandoned = has_late_request || self.state.closed.get().is_some_and(|closed| closed.had_requests_in_flight);
+        let has_abandoned = has_late_request
+            || self.state.closed.get().is_some_and(|closed| closed.had_requests_in_flight);
         if has_abandoned && !self.state.has_unacknowledged.load(Ordering::Relaxed) {
             let _ = (self.reset_on_close)(&self.socket);
         }
@@ -108,25 +114,41 @@ impl<S> Drop for Transport<S> {
 }
 
 impl TransportState {
-    /// Returns when a request last saw progress. Writes count only until the request itself is written, because the kernel accepts data
-    /// for a stalled broker for a while.
+    /// Returns when a request last saw progress. Writes count only until the request itself is
+    /// written, because the kernel accepts data for a stalled broker for a while.
     pub fn last_progress(&self, written_at: Option<Instant>) -> Instant {
         written_at.unwrap_or_else(|| self.last_write.get()).max(self.last_read.get())
     }
 
-    /// Marks the connection as closed, and fails the requests in flight by dropping their senders. The first reason is kept.
+    /// Marks the connection as closed, and fails the requests in flight by dropping their senders.
+    /// The first reason is kept.
     pub fn close(&self, reason: String, cause: Option<ConnectFailure>) {
         let mut in_flight = lock(&self.in_flight);
-        let _ = self.closed.set(Closed { reason, cause, had_requests_in_flight: !in_flight.is_empty() });
+        let _ = self.closed.set(Closed {
+            reason,
+            cause,
+            had_requests_in_flight: !in_flight.is_empty(),
+        });
         in_flight.clear();
     }
 
     fn fail(&self, error: &io::Error) {
         if error.kind() == io::ErrorKind::UnexpectedEof {
-            return self.close("the broker closed the connection".to_owned(), Some(ConnectFailure::Closed));
+            return self.close(
+                "the broker closed the connection".to_owned(),
+                Some(ConnectFailure::Closed),
+            );
         }
-        let is_tls = matches!(error.get_ref().and_then(|inner| inner.downcast_ref()), Some(BadFrame::Tls));
-        self.close(error.to_string(), if is_tls { Some(ConnectFailure::UnexpectedTls) } else { ConnectFailure::from_io(error) });
+        let is_tls =
+            matches!(error.get_ref().and_then(|inner| inner.downcast_ref()), Some(BadFrame::Tls));
+        self.close(
+            error.to_string(),
+            if is_tls {
+                Some(ConnectFailure::UnexpectedTls)
+            } else {
+                ConnectFailure::from_io(error)
+            },
+        );
     }
 }
 
@@ -153,7 +175,9 @@ async fn write_requests(
     queue: &mut mpsc::Receiver<Outgoing>,
     state: &TransportState,
 ) -> io::Result<()> {
-    while let Some(Outgoing { correlation_id, parts, response, expects_response, written_at }) = queue.recv().await {
+    while let Some(Outgoing { correlation_id, parts, response, expects_response, written_at }) =
+        queue.recv().await
+    {
         let mut on_written = None;
         if expects_response {
             lock(&state.in_flight).insert(correlation_id, response);
@@ -171,8 +195,13 @@ async fn write_requests(
     Ok(())
 }
 
-async fn write_parts(socket: &mut (impl AsyncWrite + Unpin), parts: &[Bytes], last_write: &AtomicInstant) -> io::Result<()> {
-    let mut slices: Vec<IoSlice<'_>> = parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
+async fn write_parts(
+    socket: &mut (impl AsyncWrite + Unpin),
+    parts: &[Bytes],
+    last_write: &AtomicInstant,
+) -> io::Result<()> {
+    let mut slices: Vec<IoSlice<'_>> =
+        parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
     let mut remaining = slices.as_mut_slice();
     while !remaining.is_empty() {
         let written = socket.write_vectored(remaining).await?;
@@ -186,22 +215,35 @@ async fn write_parts(socket: &mut (impl AsyncWrite + Unpin), parts: &[Bytes], la
     socket.flush().await
 }
 
-async fn read_responses(socket: impl AsyncRead + Unpin, state: &TransportState) -> io::Result<Infallible> {
+async fn read_responses(
+    socket: impl AsyncRead + Unpin,
+    state: &TransportState,
+) -> io::Result<Infallible> {
     let mut input = BufReader::with_capacity(16 << 10, socket);
-    // The first response, ApiVersions, is short. A low limit for it detects servers of other protocols.
+    // The first response, ApiVersions, is short. A low limit for it detects servers of other
+    // protocols.
     let mut bytes_max = limits::VERSIONS_ANSWER_BYTES_MAX;
     loop {
         let frame = read_frame(&mut input, bytes_max, &state.last_read).await?;
         bytes_max = limits::ANSWER_BYTES_MAX;
-        let correlation_id = i32::get(ApiKey::ApiVersions.version(0), &mut Reader::new(frame.clone())).unwrap_or(-1);
-        let unexpected = || io::Error::other(format!("received a response with unexpected correlation id {correlation_id}"));
+        let correlation_id =
+            i32::get(ApiKey::ApiVersions.version(0), &mut Reader::new(frame.clone())).unwrap_or(-1);
+        let unexpected = || {
+            io::Error::other(format!(
+                "received a response with unexpected correlation id {correlation_id}"
+            ))
+        };
         let sender = lock(&state.in_flight).remove(&correlation_id).ok_or_else(unexpected)?;
         // The caller may have stopped waiting.
         drop(sender.send(frame));
     }
 }
 
-async fn read_frame(input: &mut BufReader<impl AsyncRead + Unpin>, bytes_max: usize, last_read: &AtomicInstant) -> io::Result<Bytes> {
+async fn read_frame(
+    input: &mut BufReader<impl AsyncRead + Unpin>,
+    bytes_max: usize,
+    last_read: &AtomicInstant,
+) -> io::Result<Bytes> {
     let len = input.read_i32().await?;
     last_read.advance(Duration::ZERO);
     let bad_frame = || {
@@ -213,7 +255,10 @@ async fn read_frame(input: &mut BufReader<impl AsyncRead + Unpin>, bytes_max: us
         };
         io::Error::new(io::ErrorKind::InvalidData, error)
     };
-    let len = usize::try_from(len).ok().filter(|len| (4..=bytes_max).contains(len)).ok_or_else(bad_frame)?;
+    let len = usize::try_from(len)
+        .ok()
+        .filter(|len| (4..=bytes_max).contains(len))
+        .ok_or_else(bad_frame)?;
     // The length is untrusted, so the buffer grows only as bytes arrive.
     let mut frame = BytesMut::with_capacity(len.min(limits::ANSWER_BYTES_AT_ONCE));
     while frame.len() < len {

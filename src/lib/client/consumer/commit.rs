@@ -1,7 +1,8 @@
 //! Commits a consumer's offsets, as long as it keeps their partitions.
 //!
-//! The coordinator rejects a commit whose generation or epoch is out of date. That protects the group only if old offsets are never sent
-//! under a newer identity. A member can be removed while its commit is retried, and get the partition back after another has read on.
+//! The coordinator rejects a commit whose generation or epoch is out of date. That protects the
+//! group only if old offsets are never sent under a newer identity. A member can be removed while
+//! its commit is retried, and get the partition back after another has read on.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +36,12 @@ struct PendingOffset {
 }
 
 impl Commit {
-    pub fn new(client: &Client, shared: &Arc<Shared>, is_subscribed: bool, offsets: &[(TopicPartition, CommittedOffset)]) -> Commit {
+    pub fn new(
+        client: &Client,
+        shared: &Arc<Shared>,
+        is_subscribed: bool,
+        offsets: &[(TopicPartition, CommittedOffset)],
+    ) -> Commit {
         let cluster = client.cluster();
         let state = shared.state();
         let topic_ids = state.topic_ids(offsets.iter().map(|(tp, _)| tp), &cluster);
@@ -51,7 +57,15 @@ impl Commit {
             }
         }
         let membership = state.membership.clone();
-        Commit { client: client.clone(), shared: Arc::clone(shared), is_subscribed, membership, topic_ids, pending, ended }
+        Commit {
+            client: client.clone(),
+            shared: Arc::clone(shared),
+            is_subscribed,
+            membership,
+            topic_ids,
+            pending,
+            ended,
+        }
     }
 
     pub async fn send(mut self) -> Result<CommitResults, ClientError> {
@@ -62,11 +76,19 @@ impl Commit {
             if self.pending.is_empty() {
                 break;
             }
-            let offsets: Vec<_> = self.pending.iter().map(|pending| (pending.tp.clone(), pending.offset.clone())).collect();
-            let mut results = self.client.commit_offsets(group_id(&shared)?, &membership, &offsets, &self.topic_ids, None).await?;
+            let offsets: Vec<_> = self
+                .pending
+                .iter()
+                .map(|pending| (pending.tp.clone(), pending.offset.clone()))
+                .collect();
+            let mut results = self
+                .client
+                .commit_offsets(group_id(&shared)?, &membership, &offsets, &self.topic_ids, None)
+                .await?;
             let mut errors = results.iter().filter_map(|(_, result)| result.as_ref().err());
             let is_stale = errors.any(|error| error.code() == Some(ErrorCode::StaleMemberEpoch));
-            // The coordinator has bumped the member epoch, and its heartbeat response is in flight (KIP-848).
+            // The coordinator has bumped the member epoch, and its heartbeat response is in flight
+            // (KIP-848).
             if !is_stale || tokio::time::timeout(NEW_EPOCH_TIMEOUT, epoch_changed).await.is_err() {
                 results.append(&mut self.ended);
                 return Ok(results);
@@ -75,7 +97,8 @@ impl Commit {
         Ok(self.ended)
     }
 
-    /// Returns the identity for the next attempt, and ends the partitions that must not be sent under it.
+    /// Returns the identity for the next attempt, and ends the partitions that must not be sent
+    /// under it.
     fn next_identity(&mut self, state: &State) -> Result<Membership, ClientError> {
         let membership = commit_identity(&self.shared, &state.membership, self.is_subscribed)?;
         if !self.is_subscribed {
@@ -90,7 +113,8 @@ impl Commit {
             GroupProtocol::Consumer => ErrorCode::StaleMemberEpoch,
         };
         for PendingOffset { tp, .. } in self.pending.extract_if(.., is_lost) {
-            let message = "the consumer lost the partition before its offset was committed".to_owned();
+            let message =
+                "the consumer lost the partition before its offset was committed".to_owned();
             let error = ClientError::broker(tp.to_string(), code, Some(message));
             self.ended.push((tp, Err(error)));
         }
@@ -112,16 +136,25 @@ mod tests {
     async fn stale_commit_is_retried_only_for_a_partition_that_was_kept() {
         for (is_kept, requests_count) in [(true, 2), (false, 1)] {
             let broker = FakeBroker::start(|api, received| {
-                let is_first = api == ApiKey::OffsetCommit && received.iter().filter(|other| **other == api).count() == 1;
+                let is_first = api == ApiKey::OffsetCommit
+                    && received.iter().filter(|other| **other == api).count() == 1;
                 Some(if is_first { ErrorCode::StaleMemberEpoch } else { ErrorCode::None })
             })
             .await;
             let client = broker.client(|config| config.consumer.group_id = Some("g".to_owned()));
             let shared = Arc::new(Shared::new(client.config().consumer.clone()));
-            let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+            let tp = TopicPartition {
+                topic: TopicName::new("t").expect("valid"),
+                partition: PartitionIndex::new(0).expect("valid"),
+            };
             shared.state().membership.generation = Some(1);
             shared.state().add(&tp, Position::Committed);
-            let commit = Commit::new(&client, &shared, true, &[(tp.clone(), CommittedOffset::at(Offset::ZERO))]);
+            let commit = Commit::new(
+                &client,
+                &shared,
+                true,
+                &[(tp.clone(), CommittedOffset::at(Offset::ZERO))],
+            );
             let rebalance = async {
                 broker.wait_for(ApiKey::OffsetCommit, 1).await;
                 if !is_kept {

@@ -1,5 +1,5 @@
-//! Remembers the leader epochs of recently consumed records. An offset that is committed with its epoch lets a later consumer detect a
-//! truncation below it (KIP-320).
+//! Remembers the leader epochs of recently consumed records. An offset that is committed with its
+//! epoch lets a later consumer detect a truncation below it (KIP-320).
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -8,7 +8,8 @@ use super::{Fetched, Position};
 use crate::types::{LeaderEpoch, Offset};
 use crate::wire::records::split_batches;
 
-/// The number of epochs kept. An offset from before that many leader changes is committed without an epoch.
+/// The number of epochs kept. An offset from before that many leader changes is committed without
+/// an epoch.
 const RUNS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Default)]
@@ -53,9 +54,13 @@ impl EpochHistory {
         self.runs.back().map(|(_, epoch)| *epoch)
     }
 
-    /// Returns the epoch of the record before `position`. In a compacted gap between two epochs, it is unknown.
+    /// Returns the epoch of the record before `position`. In a compacted gap between two epochs, it
+    /// is unknown.
     pub(super) fn before(&self, position: Offset) -> Option<LeaderEpoch> {
-        self.runs.iter().rfind(|(run, _)| run.contains(&(position.get() - 1))).map(|(_, epoch)| *epoch)
+        self.runs
+            .iter()
+            .rfind(|(run, _)| run.contains(&(position.get() - 1)))
+            .map(|(_, epoch)| *epoch)
     }
 }
 
@@ -71,9 +76,13 @@ mod tests {
         let mut epochs = EpochHistory::starting_at(Position::AfterEpoch(offset(5), epoch(1)));
         epochs.push(7..9, epoch(1));
         epochs.push(12..14, epoch(3));
-        let before = [4, 5, 7, 9, 10, 12, 13, 14, 15].map(|at| epochs.before(offset(at)).map_or(-1, LeaderEpoch::get));
+        let before = [4, 5, 7, 9, 10, 12, 13, 14, 15]
+            .map(|at| epochs.before(offset(at)).map_or(-1, LeaderEpoch::get));
         assert_eq!(before, [-1, 1, 1, 1, -1, -1, 3, 3, -1]);
-        let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+        let tp = TopicPartition {
+            topic: TopicName::new("t").expect("valid"),
+            partition: PartitionIndex::new(0).expect("valid"),
+        };
         epochs.record(&Fetched::jump(tp, offset(14), offset(8)));
         assert_eq!([8, 9, 14].map(|at| epochs.before(offset(at))), [Some(epoch(1)), None, None]);
     }

@@ -1,4 +1,5 @@
-//! Iterates over fetched records without copying them. Skips control records, aborted transactions and records before the position.
+//! Iterates over fetched records without copying them. Skips control records, aborted transactions
+//! and records before the position.
 
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
@@ -6,9 +7,12 @@ use std::ops::{ControlFlow, Range};
 use bytes::Bytes;
 
 use crate::client::{ClientError, Isolation};
-use crate::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs, limits};
+use crate::types::{
+    LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs, limits,
+};
 use crate::wire::records::{
-    BatchHeader, BatchView, Compression, ControlType, DecompressedBatch, Headers, Record, RecordError, TimestampType, split_batches,
+    BatchHeader, BatchView, Compression, ControlType, DecompressedBatch, Headers, Record,
+    RecordError, TimestampType, split_batches,
 };
 
 /// The records fetched from one partition. It keeps the whole response buffer in memory.
@@ -43,7 +47,8 @@ impl PartitionOffsets {
     }
 }
 
-/// An aborted transaction. It covers the producer's transactional records from `first_offset` to its next abort marker.
+/// An aborted transaction. It covers the producer's transactional records from `first_offset` to
+/// its next abort marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AbortedRange {
     pub(super) first_offset: i64,
@@ -102,7 +107,8 @@ pub struct StoredBatch<'a> {
 }
 
 impl Fetched {
-    /// Creates a result without records that moves the position, after an offset reset or a truncation.
+    /// Creates a result without records that moves the position, after an offset reset or a
+    /// truncation.
     pub(super) fn jump(tp: TopicPartition, from: Offset, next: Offset) -> Fetched {
         Fetched {
             tp,
@@ -126,17 +132,20 @@ impl Fetched {
         self.from
     }
 
-    /// Returns the position after these records, which is the offset to commit. It also advances past markers and aborted records.
+    /// Returns the position after these records, which is the offset to commit. It also advances
+    /// past markers and aborted records.
     pub fn next_offset(&self) -> Offset {
         self.next
     }
 
-    /// Returns the offsets skipped because the position was out of range and `auto.offset.reset` chose a later one.
+    /// Returns the offsets skipped because the position was out of range and `auto.offset.reset`
+    /// chose a later one.
     pub fn skipped(&self) -> Option<Range<Offset>> {
         (self.records.is_empty() && self.from < self.next).then_some(self.from..self.next)
     }
 
-    /// Returns the offsets that may be delivered again, because the log was truncated or `auto.offset.reset` chose an earlier position.
+    /// Returns the offsets that may be delivered again, because the log was truncated or
+    /// `auto.offset.reset` chose an earlier position.
     pub fn rewound(&self) -> Option<Range<Offset>> {
         (self.next < self.from).then_some(self.next..self.from)
     }
@@ -146,7 +155,8 @@ impl Fetched {
         &self.partition_offsets
     }
 
-    /// Returns the partition's end offset at this consumer's isolation level, if the broker reported it.
+    /// Returns the partition's end offset at this consumer's isolation level, if the broker
+    /// reported it.
     pub fn end(&self) -> Option<Offset> {
         self.partition_offsets.end(self.isolation)
     }
@@ -156,8 +166,8 @@ impl Fetched {
         self.records.len()
     }
 
-    /// Iterates over the batches, skipping those with no record to deliver. A batch that cannot be decompressed yields
-    /// [`ClientError::CorruptRecords`].
+    /// Iterates over the batches, skipping those with no record to deliver. A batch that cannot be
+    /// decompressed yields [`ClientError::CorruptRecords`].
     pub fn batches(&self) -> impl Iterator<Item = Result<FetchedBatch<'_>, ClientError>> {
         self.stored_batches().map(|batch| batch?.decompress())
     }
@@ -176,8 +186,12 @@ impl Fetched {
     ///
     /// # Errors
     ///
-    /// Returns [`ClientError::CorruptRecords`] at the first corrupt batch, after visiting the records before it.
-    pub fn for_each<B>(&self, mut visit: impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
+    /// Returns [`ClientError::CorruptRecords`] at the first corrupt batch, after visiting the
+    /// records before it.
+    pub fn for_each<B>(
+        &self,
+        mut visit: impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, ClientError> {
         for batch in self.batches() {
             if let ControlFlow::Break(value) = batch?.for_each(&mut visit)? {
                 return Ok(ControlFlow::Break(value));
@@ -186,7 +200,11 @@ impl Fetched {
         Ok(ControlFlow::Continue(()))
     }
 
-    fn visible<'a>(&'a self, batch: BatchView<'a>, filter: &mut AbortFilter) -> Result<Option<StoredBatch<'a>>, ClientError> {
+    fn visible<'a>(
+        &'a self,
+        batch: BatchView<'a>,
+        filter: &mut AbortFilter,
+    ) -> Result<Option<StoredBatch<'a>>, ClientError> {
         let header = batch.header();
         let stored = StoredBatch { fetched: self, batch };
         let is_aborted = filter.is_aborted(&batch).map_err(|error| stored.corrupt(error))?;
@@ -202,25 +220,41 @@ impl Fetched {
 impl<'a> StoredBatch<'a> {
     /// Returns whether decompressing the batch costs more than passing it to another thread.
     pub fn is_worth_a_thread(&self) -> bool {
-        self.batch.bytes().len() >= 2 << 10 && self.batch.header().attributes.compression() != Ok(Compression::None)
+        self.batch.bytes().len() >= 2 << 10
+            && self.batch.header().attributes.compression() != Ok(Compression::None)
     }
 
     /// Decompresses the records.
     pub fn decompress(self) -> Result<FetchedBatch<'a>, ClientError> {
         let header = self.batch.header();
-        let unpacked = self.batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).map_err(|error| self.corrupt(error))?;
+        let unpacked = self
+            .batch
+            .unpack(limits::UNCOMPRESSED_BYTES_MAX)
+            .map_err(|error| self.corrupt(error))?;
         let compression = header.attributes.compression().map_err(|error| self.corrupt(error))?;
-        Ok(FetchedBatch { info: info(header, compression), unpacked, from: self.fetched.from, tp: &self.fetched.tp })
+        Ok(FetchedBatch {
+            info: info(header, compression),
+            unpacked,
+            from: self.fetched.from,
+            tp: &self.fetched.tp,
+        })
     }
 
     fn corrupt(&self, error: RecordError) -> ClientError {
-        self.fetched.corrupt(Offset::new(self.batch.header().base_offset).unwrap_or(self.fetched.from), error)
+        self.fetched.corrupt(
+            Offset::new(self.batch.header().base_offset).unwrap_or(self.fetched.from),
+            error,
+        )
     }
 }
 
 impl FetchedBatch<'_> {
-    /// Calls `visit` with each record of the batch in order, until it returns `Break`. Fails if a record is malformed.
-    pub fn for_each<B>(&self, visit: &mut impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>) -> Result<ControlFlow<B>, ClientError> {
+    /// Calls `visit` with each record of the batch in order, until it returns `Break`. Fails if a
+    /// record is malformed.
+    pub fn for_each<B>(
+        &self,
+        visit: &mut impl FnMut(&ConsumerRecord<'_>) -> ControlFlow<B>,
+    ) -> Result<ControlFlow<B>, ClientError> {
         for record in self.unpacked.records() {
             if let Some(record) = self.delivered(record.map_err(|error| self.corrupt(error))?)
                 && let ControlFlow::Break(value) = visit(&record)
@@ -234,9 +268,12 @@ impl FetchedBatch<'_> {
     /// Iterates over the records. A malformed one ends the iteration with an error.
     #[doc(hidden)]
     pub fn records(&self) -> impl Iterator<Item = Result<ConsumerRecord<'_>, ClientError>> {
-        self.unpacked
-            .records()
-            .filter_map(|record| record.map(|record| self.delivered(record)).map_err(|error| self.corrupt(error)).transpose())
+        self.unpacked.records().filter_map(|record| {
+            record
+                .map(|record| self.delivered(record))
+                .map_err(|error| self.corrupt(error))
+                .transpose()
+        })
     }
 
     /// Returns the size of the decompressed records in bytes.
@@ -249,14 +286,28 @@ impl FetchedBatch<'_> {
     #[inline(always)]
     fn delivered<'r>(&'r self, record: Record<'r>) -> Option<ConsumerRecord<'r>> {
         // A corrupt offset beyond the batch would make a bounded read stop early, so it is clamped.
-        let offset = Offset::new(self.unpacked.offset_of(&record).min(self.unpacked.header().last_offset())).unwrap_or(self.from);
-        let timestamp = Some(self.unpacked.timestamp_of(&record)).filter(|ms| *ms != -1).map(WallMs);
+        let offset =
+            Offset::new(self.unpacked.offset_of(&record).min(self.unpacked.header().last_offset()))
+                .unwrap_or(self.from);
+        let timestamp =
+            Some(self.unpacked.timestamp_of(&record)).filter(|ms| *ms != -1).map(WallMs);
         let Record { key, value, headers, .. } = record;
-        (offset >= self.from).then_some(ConsumerRecord { offset, timestamp, key, value, headers, batch: &self.info })
+        (offset >= self.from).then_some(ConsumerRecord {
+            offset,
+            timestamp,
+            key,
+            value,
+            headers,
+            batch: &self.info,
+        })
     }
 
     fn corrupt(&self, error: RecordError) -> ClientError {
-        corrupt(self.tp, Offset::new(self.unpacked.header().base_offset).unwrap_or(self.from), error)
+        corrupt(
+            self.tp,
+            Offset::new(self.unpacked.header().base_offset).unwrap_or(self.from),
+            error,
+        )
     }
 }
 
@@ -271,12 +322,13 @@ fn info(header: &BatchHeader, compression: Compression) -> BatchInfo {
         compression,
         transactional: header.attributes.is_transactional(),
         control: header.attributes.is_control(),
-        producer: ProducerId::new(header.producer_id).zip(ProducerEpoch::new(header.producer_epoch)),
+        producer: ProducerId::new(header.producer_id)
+            .zip(ProducerEpoch::new(header.producer_epoch)),
     }
 }
 
-/// Identifies the batches of aborted transactions, as the Java consumer does. Such a transaction extends from its first offset in the
-/// broker's list to its abort marker.
+/// Identifies the batches of aborted transactions, as the Java consumer does. Such a transaction
+/// extends from its first offset in the broker's list to its abort marker.
 struct AbortFilter {
     upcoming: BTreeSet<AbortedRange>,
     open: BTreeSet<i64>,
@@ -294,7 +346,8 @@ impl AbortFilter {
         if !self.active || header.producer_id < 0 {
             return Ok(false);
         }
-        while self.upcoming.first().is_some_and(|range| range.first_offset <= header.last_offset()) {
+        while self.upcoming.first().is_some_and(|range| range.first_offset <= header.last_offset())
+        {
             self.open.extend(self.upcoming.pop_first().map(|range| range.producer_id));
         }
         if header.attributes.is_control() {
@@ -317,10 +370,13 @@ fn control_type(batch: &BatchView<'_>) -> Result<Option<ControlType>, RecordErro
 mod tests {
     use super::*;
     use crate::types::{PartitionIndex, TopicName};
-    use crate::wire::records::{Attributes, BatchBuilder, BatchMut, BatchOptions, ProducerStamp, control_batch};
+    use crate::wire::records::{
+        Attributes, BatchBuilder, BatchMut, BatchOptions, ProducerStamp, control_batch,
+    };
 
     fn batch(at: i64, values: &[&str], compression: Compression, producer: Option<i64>) -> Vec<u8> {
-        let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
+        let mut builder =
+            BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
         if let Some(id) = producer {
             builder.set_attributes(Attributes::default().transactional());
             builder.set_producer(ProducerStamp { id, epoch: 0, base_sequence: 0 });
@@ -337,11 +393,28 @@ mod tests {
     }
 
     fn marker(at: i64, control: ControlType, producer: i64) -> Vec<u8> {
-        with_base_offset(control_batch(control, 0, ProducerStamp { id: producer, epoch: 0, base_sequence: -1 }, 1000), at)
+        with_base_offset(
+            control_batch(
+                control,
+                0,
+                ProducerStamp { id: producer, epoch: 0, base_sequence: -1 },
+                1000,
+            ),
+            at,
+        )
     }
 
-    fn check(batches: &[Vec<u8>], from: i64, aborted: &[(i64, i64)], isolation: Isolation, expected: &[(i64, &str)]) {
-        let tp = TopicPartition { topic: TopicName::new("t").expect("name"), partition: PartitionIndex::new(0).expect("valid") };
+    fn check(
+        batches: &[Vec<u8>],
+        from: i64,
+        aborted: &[(i64, i64)],
+        isolation: Isolation,
+        expected: &[(i64, &str)],
+    ) {
+        let tp = TopicPartition {
+            topic: TopicName::new("t").expect("name"),
+            partition: PartitionIndex::new(0).expect("valid"),
+        };
         let fetched = Fetched {
             tp,
             records: Bytes::from(batches.concat()),
@@ -349,7 +422,10 @@ mod tests {
             next: Offset::ZERO,
             aborted: aborted
                 .iter()
-                .map(|(producer_id, first_offset)| AbortedRange { first_offset: *first_offset, producer_id: *producer_id })
+                .map(|(producer_id, first_offset)| AbortedRange {
+                    first_offset: *first_offset,
+                    producer_id: *producer_id,
+                })
                 .collect(),
             isolation,
             includes_control: false,
@@ -362,7 +438,8 @@ mod tests {
             ControlFlow::<()>::Continue(())
         });
         assert!(end.expect("readable").is_continue());
-        let expected: Vec<(i64, String)> = expected.iter().map(|(offset, value)| (*offset, (*value).to_owned())).collect();
+        let expected: Vec<(i64, String)> =
+            expected.iter().map(|(offset, value)| (*offset, (*value).to_owned())).collect();
         assert_eq!(visited, expected);
     }
 
@@ -378,7 +455,10 @@ mod tests {
     #[test]
     fn records_before_the_position_are_skipped_in_every_codec() {
         for compression in Compression::ALL {
-            let batches = [batch(5, &["a", "b"], compression, None), batch(7, &["c", "d"], compression, None)];
+            let batches = [
+                batch(5, &["a", "b"], compression, None),
+                batch(7, &["c", "d"], compression, None),
+            ];
             check(&batches, 8, &[], Isolation::ReadCommitted, &[(8, "d")]);
         }
     }
@@ -387,7 +467,13 @@ mod tests {
     fn incomplete_last_batch_is_ignored() {
         let mut partial = batch(2, &["c"], Compression::None, None);
         partial.truncate(partial.len() - 1);
-        check(&[batch(0, &["a", "b"], Compression::None, None), partial], 0, &[], Isolation::ReadCommitted, &[(0, "a"), (1, "b")]);
+        check(
+            &[batch(0, &["a", "b"], Compression::None, None), partial],
+            0,
+            &[],
+            Isolation::ReadCommitted,
+            &[(0, "a"), (1, "b")],
+        );
     }
 
     #[test]
@@ -403,7 +489,19 @@ mod tests {
             marker(6, ControlType::Commit, 7),
         ];
         let aborted = [(7, 1)];
-        check(&batches, 0, &aborted, Isolation::ReadCommitted, &[(0, "plain"), (2, "kept"), (4, "later")]);
-        check(&batches, 0, &aborted, Isolation::ReadUncommitted, &[(0, "plain"), (1, "void"), (2, "kept"), (4, "later")]);
+        check(
+            &batches,
+            0,
+            &aborted,
+            Isolation::ReadCommitted,
+            &[(0, "plain"), (2, "kept"), (4, "later")],
+        );
+        check(
+            &batches,
+            0,
+            &aborted,
+            Isolation::ReadUncommitted,
+            &[(0, "plain"), (1, "void"), (2, "kept"), (4, "later")],
+        );
     }
 }

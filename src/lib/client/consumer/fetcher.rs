@@ -1,7 +1,8 @@
-//! The consumer's background task, which resolves positions and prefetches records from leaders and preferred replicas.
+//! The consumer's background task, which resolves positions and prefetches records from leaders and
+//! preferred replicas.
 //!
-//! Each broker has at most one fetch in flight. The next one is sent while the caller processes the last response, unless the prefetch
-//! queue has reached `queued.max.messages.kbytes`.
+//! Each broker has at most one fetch in flight. The next one is sent while the caller processes the
+//! last response, unless the prefetch queue has reached `queued.max.messages.kbytes`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,13 +21,19 @@ use super::state::{PartitionState, Shared};
 use super::{Event, Fetched, Position, millis};
 use crate::client::error::is_retriable;
 use crate::client::metadata::address;
-use crate::client::{Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics, backoff, exponential};
-use crate::types::{BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, limits};
+use crate::client::{
+    Client, ClientError, ConnectionClass, ConsumerConfig, OffsetReset, Topics, backoff, exponential,
+};
+use crate::types::{
+    BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
+    Uuid, limits,
+};
 use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchView, split_batches};
 
-/// How long a partition waits for newer metadata if its leader's epoch is older than that of its position.
+/// How long a partition waits for newer metadata if its leader's epoch is older than that of its
+/// position.
 const STALE_LEADER_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a partition waits for a topic that is missing from the metadata.
 const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,11 +41,13 @@ const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 /// Caps the retry timeout while no broker is reachable.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long fetches to other brokers avoid waiting while a leader's first response, which names the preferred replicas, is outstanding.
+/// How long fetches to other brokers avoid waiting while a leader's first response, which names the
+/// preferred replicas, is outstanding.
 const REDIRECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The timeout of the first attempt to resolve positions. Partitions whose leader responded can then start. The others are retried with a
-/// doubled timeout, because a leader may be distant or have a large log to search.
+/// The timeout of the first attempt to resolve positions. Partitions whose leader responded can
+/// then start. The others are retried with a doubled timeout, because a leader may be distant or
+/// have a large log to search.
 const FIRST_RESOLVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Fetcher {
@@ -134,18 +143,27 @@ impl Fetcher {
         if state.is_rebalancing() {
             return;
         }
-        // Partitions are grouped by their number of failures, so that a new one does not share the long timeout of a failing one.
+        // Partitions are grouped by their number of failures, so that a new one does not share the
+        // long timeout of a failing one.
         let mut seeks: BTreeMap<u32, Vec<(TopicPartition, u64, Position)>> = BTreeMap::new();
         for (tp, assigned) in &mut state.partitions {
             let is_due = assigned.backoff_until.is_none_or(|at| now >= at);
-            if let Some(position) = assigned.pending_seek.filter(|_| is_due && !assigned.is_resolving && !assigned.failed) {
+            if let Some(position) = assigned
+                .pending_seek
+                .filter(|_| is_due && !assigned.is_resolving && !assigned.failed)
+            {
                 assigned.is_resolving = true;
-                seeks.entry(assigned.resolve_failures).or_default().push((tp.clone(), assigned.token, position));
+                seeks.entry(assigned.resolve_failures).or_default().push((
+                    tp.clone(),
+                    assigned.token,
+                    position,
+                ));
             }
         }
         drop(state);
         for (failures, seeks) in seeks {
-            let timeout = exponential(FIRST_RESOLVE_TIMEOUT, self.client.config().request_timeout, failures);
+            let timeout =
+                exponential(FIRST_RESOLVE_TIMEOUT, self.client.config().request_timeout, failures);
             let client = self.client.clone();
             let shared = Arc::clone(&self.shared);
             self.tasks.spawn(async move { TaskResult::Resolved(resolve(&client, &shared, timeout, seeks).await) }.boxed());
@@ -156,11 +174,16 @@ impl Fetcher {
     fn send_fetches(&mut self, now: Instant) -> Instant {
         let mut wake_at = now + Duration::from_secs(1);
         let (fetches, FetchMode { is_full, may_wait }) = self.plan_fetches(now, &mut wake_at);
-        // A leader may be about to redirect partitions to another broker, where they would queue behind a waiting fetch.
+        // A leader may be about to redirect partitions to another broker, where they would queue
+        // behind a waiting fetch.
         let is_new = |broker| self.brokers.get(broker).is_none_or(|node| !node.has_responded);
-        let may_redirect = |node: &BrokerState| !node.has_responded && node.in_flight_since.is_some_and(|at| now < at + REDIRECT_TIMEOUT);
-        let may_wait =
-            may_wait && (self.client.config().rack.is_empty() || !fetches.keys().any(is_new) && !self.brokers.values().any(may_redirect));
+        let may_redirect = |node: &BrokerState| {
+            !node.has_responded
+                && node.in_flight_since.is_some_and(|at| now < at + REDIRECT_TIMEOUT)
+        };
+        let may_wait = may_wait
+            && (self.client.config().rack.is_empty()
+                || !fetches.keys().any(is_new) && !self.brokers.values().any(may_redirect));
         // The session of a broker with no partitions left stays open until the broker evicts it.
         for (broker, partitions) in fetches {
             let node = self.brokers.entry(broker).or_default();
@@ -172,7 +195,8 @@ impl Fetcher {
                 continue;
             }
             node.in_flight_since = Some(now);
-            let session = node.session.next_request(partitions.iter().map(|(tp, fetch)| (tp, &fetch.params)));
+            let session =
+                node.session.next_request(partitions.iter().map(|(tp, fetch)| (tp, &fetch.params)));
             let max_version = if session.by_id { i16::MAX } else { 12 };
             let mut request = request(&self.shared.config, session);
             request.rack_id = self.replicas.rack(&self.client.config().rack, now).to_owned();
@@ -183,10 +207,16 @@ impl Fetcher {
             self.tasks.spawn(
                 async move {
                     let response = async {
-                        let connection = client.connection_to(broker, ConnectionClass::Fetch).await?;
+                        let connection =
+                            client.connection_to(broker, ConnectionClass::Fetch).await?;
                         let pending = connection.submit(max_version, &request, Vec::new()).await?;
                         // The broker may first wait for `fetch.max.wait.ms`.
-                        connection.receive(pending.timeout(client.config().request_timeout + client.config().consumer.fetch_wait_max)).await
+                        connection
+                            .receive(pending.timeout(
+                                client.config().request_timeout
+                                    + client.config().consumer.fetch_wait_max,
+                            ))
+                            .await
                     };
                     TaskResult::Fetched { broker, response: response.await, fetches: partitions }
                 }
@@ -196,9 +226,13 @@ impl Fetcher {
         wake_at
     }
 
-    /// Returns the fetchable partitions, sorted, for each broker that has no fetch in flight. Also fails partitions that have timed out,
-    /// and restarts those of recreated topics.
-    fn plan_fetches(&mut self, now: Instant, wake_at: &mut Instant) -> (BTreeMap<BrokerId, Fetches>, FetchMode) {
+    /// Returns the fetchable partitions, sorted, for each broker that has no fetch in flight. Also
+    /// fails partitions that have timed out, and restarts those of recreated topics.
+    fn plan_fetches(
+        &mut self,
+        now: Instant,
+        wake_at: &mut Instant,
+    ) -> (BTreeMap<BrokerId, Fetches>, FetchMode) {
         let cluster = self.client.cluster();
         let mut by_broker: BTreeMap<BrokerId, Fetches> = BTreeMap::new();
         let mut failed_partitions = Vec::new();
@@ -207,8 +241,10 @@ impl Fetcher {
         let is_full = self.shared.is_full(&state);
         let merge_fetch_bytes = state.merge_fetch_bytes;
         let response_timeout = self.shared.config.fetch_wait_max + FOLLOWER_TIMEOUT;
-        let may_wait = merge_fetch_bytes.is_none() || !state.partitions.values().any(|assigned| assigned.is_end_stale);
-        // Empty responses for other partitions, including those still in flight, must not delay a resumed partition.
+        let may_wait = merge_fetch_bytes.is_none()
+            || !state.partitions.values().any(|assigned| assigned.is_end_stale);
+        // Empty responses for other partitions, including those still in flight, must not delay a
+        // resumed partition.
         if std::mem::take(&mut state.has_resumed) {
             for node in self.brokers.values_mut().filter(|node| node.failures == 0) {
                 (node.backoff_until, node.limiter) = (None, RateLimiter::default());
@@ -216,14 +252,21 @@ impl Fetcher {
         }
         let unreachable = state.unreachable.clone();
         let is_assigned_by_id = state.is_assigned_by_id;
-        let retry_timeout =
-            state.retry_timeout.map(|limit| if state.unreachable.is_some() { limit.min(UNREACHABLE_TIMEOUT) } else { limit });
+        let retry_timeout = state.retry_timeout.map(|limit| {
+            if state.unreachable.is_some() { limit.min(UNREACHABLE_TIMEOUT) } else { limit }
+        });
         for (tp, assigned) in &mut state.partitions {
-            // Time during which the partition would not be fetched does not count towards the retry timeout.
+            // Time during which the partition would not be fetched does not count towards the retry
+            // timeout.
             assigned.fetch_failure.take_if(|_| is_full || assigned.paused || assigned.failed);
-            let is_expired = |(since, _): &(Instant, _)| retry_timeout.is_some_and(|limit| now.duration_since(*since) >= limit);
-            if let Some((_, cause)) = assigned.fetch_failure.take_if(|failure| is_expired(failure)) {
-                let error = unreachable.as_ref().map_or(cause, |tried| ClientError::NoBroker { tried: tried.clone() });
+            let is_expired = |(since, _): &(Instant, _)| {
+                retry_timeout.is_some_and(|limit| now.duration_since(*since) >= limit)
+            };
+            if let Some((_, cause)) = assigned.fetch_failure.take_if(|failure| is_expired(failure))
+            {
+                let error = unreachable
+                    .as_ref()
+                    .map_or(cause, |tried| ClientError::NoBroker { tried: tried.clone() });
                 failed_partitions.push((tp.clone(), assigned.token, error));
                 continue;
             }
@@ -231,8 +274,9 @@ impl Fetcher {
                 *wake_at = (*wake_at).min(at);
                 continue;
             }
-            let Some(offset) = assigned.fetch_offset.filter(|_| !assigned.paused && !assigned.failed && assigned.pending_seek.is_none())
-            else {
+            let Some(offset) = assigned.fetch_offset.filter(|_| {
+                !assigned.paused && !assigned.failed && assigned.pending_seek.is_none()
+            }) else {
                 continue;
             };
             if assigned.range_end.is_some_and(|end| offset >= end) {
@@ -241,9 +285,14 @@ impl Fetcher {
             let topic = cluster.topics.get(&tp.topic);
             let Some(partition) = topic.and_then(|topic| topic.partition(tp.partition)) else {
                 self.needs_refresh = true;
-                if now.duration_since(*assigned.missing_since.get_or_insert(now)) >= MISSING_TOPIC_TIMEOUT {
+                if now.duration_since(*assigned.missing_since.get_or_insert(now))
+                    >= MISSING_TOPIC_TIMEOUT
+                {
                     let error = match topic {
-                        Some(topic) => ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() },
+                        Some(topic) => ClientError::UnknownPartition {
+                            tp: tp.clone(),
+                            partitions_count: topic.partitions.len(),
+                        },
                         None => ClientError::UnknownTopic { topic: tp.topic.clone() },
                     };
                     failed_partitions.push((tp.clone(), assigned.token, error));
@@ -266,24 +315,33 @@ impl Fetcher {
                 assigned.record_failure(ClientError::NoLeader { tp: tp.clone() });
                 self.needs_refresh = true;
             }
-            let in_flight_since = |follower| self.brokers.get(&follower).and_then(|node| node.in_flight_since);
+            let in_flight_since =
+                |follower| self.brokers.get(&follower).and_then(|node| node.in_flight_since);
             let is_available = |follower| {
-                cluster.brokers.contains_key(&follower) && in_flight_since(follower).is_none_or(|at| now < at + response_timeout)
+                cluster.brokers.contains_key(&follower)
+                    && in_flight_since(follower).is_none_or(|at| now < at + response_timeout)
             };
             let follower = self.replicas.follower(tp, partition, is_available, now);
             let Some(broker) = leader.map(|leader| follower.unwrap_or(leader)) else { continue };
             if self.brokers.get(&broker).is_some_and(|node| node.in_flight_since.is_some()) {
                 continue;
             }
-            // A broker exceeds the partition limit for only one partition per fetch, so each larger batch would need its own fetch.
-            let batch_bytes = self.brokers.get(&broker).map_or(0, |node| node.batch_bytes).next_power_of_two();
-            let merge_limit = merge_fetch_bytes.and_then(|bytes| i32::try_from(bytes.max(batch_bytes)).ok());
+            // A broker exceeds the partition limit for only one partition per fetch, so each larger
+            // batch would need its own fetch.
+            let batch_bytes =
+                self.brokers.get(&broker).map_or(0, |node| node.batch_bytes).next_power_of_two();
+            let merge_limit =
+                merge_fetch_bytes.and_then(|bytes| i32::try_from(bytes.max(batch_bytes)).ok());
             let params = FetchParams {
                 topic_id: id.unwrap_or(Uuid::ZERO),
                 offset,
                 leader_epoch: partition.epoch,
                 last_epoch: assigned.last_epoch,
-                bytes_max: self.shared.config.partition_bytes_max.min(merge_limit.unwrap_or(i32::MAX)),
+                bytes_max: self
+                    .shared
+                    .config
+                    .partition_bytes_max
+                    .min(merge_limit.unwrap_or(i32::MAX)),
             };
             let fetch = PartitionFetch {
                 token: assigned.token,
@@ -314,7 +372,8 @@ impl Fetcher {
         }
         self.needs_refresh = false;
         self.is_refreshing = true;
-        let mut names: Vec<TopicName> = self.shared.state().partitions.keys().map(|tp| tp.topic.clone()).collect();
+        let mut names: Vec<TopicName> =
+            self.shared.state().partitions.keys().map(|tp| tp.topic.clone()).collect();
         names.dedup();
         let client = self.client.clone();
         let wait = client.config().retry_delay();
@@ -343,11 +402,18 @@ impl Fetcher {
                     self.on_resolved(&tp, token, position);
                 }
             }
-            TaskResult::Fetched { broker, fetches, response } => self.on_fetched(broker, fetches, response),
+            TaskResult::Fetched { broker, fetches, response } => {
+                self.on_fetched(broker, fetches, response)
+            }
         }
     }
 
-    fn on_resolved(&mut self, tp: &TopicPartition, token: u64, position: Result<ResolvedOffset, ClientError>) {
+    fn on_resolved(
+        &mut self,
+        tp: &TopicPartition,
+        token: u64,
+        position: Result<ResolvedOffset, ClientError>,
+    ) {
         let now = Instant::now();
         let mut state = self.shared.state();
         let retries_forever = state.retry_timeout.is_none();
@@ -360,17 +426,22 @@ impl Fetcher {
                 // The epoch of the previous position does not apply to the new one.
                 assigned.last_epoch = epoch;
                 match assigned.fetch_offset.replace(offset) {
-                    // The jump is queued behind the prefetched records, and moves the caller's position when it is delivered.
+                    // The jump is queued behind the prefetched records, and moves the caller's
+                    // position when it is delivered.
                     Some(from) => state.queue(token, Fetched::jump(tp.clone(), from, offset)),
                     None => {
-                        (assigned.position, assigned.epochs) = (Some(offset), EpochHistory::starting_at(Position::resumed(offset, epoch)))
+                        (assigned.position, assigned.epochs) = (
+                            Some(offset),
+                            EpochHistory::starting_at(Position::resumed(offset, epoch)),
+                        )
                     }
                 }
                 drop(state);
                 // The caller may be waiting for the position.
                 self.shared.wake_caller.notify_one();
             }
-            // The leader is missing, unresponsive or failing. Other partitions are fetched until the next attempt.
+            // The leader is missing, unresponsive or failing. Other partitions are fetched until
+            // the next attempt.
             Err(error)
                 if (error.is_retriable() || error.code().is_some_and(is_transient))
                     && (retries_forever || !matches!(error, ClientError::NoBroker { .. })) =>
@@ -384,7 +455,8 @@ impl Fetcher {
             }
             // A group can assign new partitions before every broker knows them.
             Err(ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
-                if now.duration_since(*assigned.missing_since.get_or_insert(now)) < MISSING_TOPIC_TIMEOUT =>
+                if now.duration_since(*assigned.missing_since.get_or_insert(now))
+                    < MISSING_TOPIC_TIMEOUT =>
             {
                 assigned.backoff_until = Some(now + self.client.config().retry_delay());
             }
@@ -408,7 +480,8 @@ impl Fetcher {
         let node = self.brokers.entry(broker).or_default();
         node.in_flight_since = None;
         node.has_responded = true;
-        // A first session error is routine and is retried immediately. Any repeated error causes a backoff.
+        // A first session error is routine and is retried immediately. Any repeated error causes a
+        // backoff.
         let mut is_routine = false;
         let response = response.and_then(|response| {
             let code = ErrorCode::from(response.error_code);
@@ -427,18 +500,24 @@ impl Fetcher {
                 if error.code().is_none() {
                     node.session.restart();
                 }
-                node.backoff_until = (!is_routine).then(|| Instant::now() + backoff(first, max, node.failures));
+                node.backoff_until =
+                    (!is_routine).then(|| Instant::now() + backoff(first, max, node.failures));
                 node.failures = node.failures.saturating_add(1);
                 self.needs_refresh |= !is_routine;
-                for (tp, _) in fetches.extract_if(.., |(_, fetch)| fetch.is_follower && !is_routine) {
+                for (tp, _) in fetches.extract_if(.., |(_, fetch)| fetch.is_follower && !is_routine)
+                {
                     self.replicas.fall_back(&tp, Instant::now());
                 }
                 // A retry cannot fix these.
                 if matches!(error, ClientError::Login { .. } | ClientError::Unsupported { .. }) {
-                    fetches.iter().for_each(|(tp, fetch)| self.shared.fail_partition(tp, fetch.token, error.duplicate()));
+                    fetches.iter().for_each(|(tp, fetch)| {
+                        self.shared.fail_partition(tp, fetch.token, error.duplicate())
+                    });
                 } else if !is_routine {
                     let mut state = self.shared.state();
-                    fetches.iter().for_each(|(tp, fetch)| state.on_fetch_result(tp, fetch.token, Err(error.duplicate())));
+                    fetches.iter().for_each(|(tp, fetch)| {
+                        state.on_fetch_result(tp, fetch.token, Err(error.duplicate()))
+                    });
                 }
                 return;
             }
@@ -446,13 +525,23 @@ impl Fetcher {
         node.failures = 0;
         let mut has_advanced = false;
         let mut batch_bytes = 0;
-        let firsts = fetches.chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id).filter_map(<[_]>::first);
-        let names: BTreeMap<Uuid, TopicName> = firsts.map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone())).collect_map();
-        let endpoints: Vec<(i32, String)> =
-            response.node_endpoints.iter().map(|node| (node.node_id, address(&node.host, node.port))).collect();
+        let firsts = fetches
+            .chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id)
+            .filter_map(<[_]>::first);
+        let names: BTreeMap<Uuid, TopicName> =
+            firsts.map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone())).collect_map();
+        let endpoints: Vec<(i32, String)> = response
+            .node_endpoints
+            .iter()
+            .map(|node| (node.node_id, address(&node.host, node.port)))
+            .collect();
         let mut included = BTreeSet::new();
         for topic in response.responses {
-            let name = if topic.topic.is_empty() { names.get(&topic.topic_id).cloned() } else { TopicName::new(&topic.topic).ok() };
+            let name = if topic.topic.is_empty() {
+                names.get(&topic.topic_id).cloned()
+            } else {
+                TopicName::new(&topic.topic).ok()
+            };
             let Some(name) = name else { continue };
             for partition in topic.partitions {
                 let Some(index) = PartitionIndex::new(partition.partition_index) else { continue };
@@ -460,8 +549,11 @@ impl Fetcher {
                 let at = fetches.binary_search_by(|(other, _)| other.cmp(&tp)).ok();
                 if let Some(&(_, fetch)) = at.and_then(|at| fetches.get(at)) {
                     included.extend(at);
-                    if let Some(records) = partition.records.bytes().filter(|records| !records.is_empty()) {
-                        batch_bytes = batch_bytes.max(BatchView::first(records).map_or(0, |batch| batch.bytes().len()));
+                    if let Some(records) =
+                        partition.records.bytes().filter(|records| !records.is_empty())
+                    {
+                        batch_bytes = batch_bytes
+                            .max(BatchView::first(records).map_or(0, |batch| batch.bytes().len()));
                         self.brokers.entry(broker).or_default().session.served(&tp);
                     }
                     has_advanced |= self.on_partition(tp, fetch, partition, &endpoints);
@@ -470,12 +562,20 @@ impl Fetcher {
         }
         // An incremental response omits unchanged partitions.
         let mut state = self.shared.state();
-        // Errors are never omitted, so these partitions are readable, even if the metadata had no leader in between.
-        for (_, (tp, fetch)) in fetches.iter().enumerate().filter(|(at, _)| response.session_id != 0 && !included.contains(at)) {
+        // Errors are never omitted, so these partitions are readable, even if the metadata had no
+        // leader in between.
+        for (_, (tp, fetch)) in fetches
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| response.session_id != 0 && !included.contains(at))
+        {
             state.on_fetch_result(tp, fetch.token, Ok(()));
         }
         for (tp, _) in fetches.iter().filter(|(_, fetch)| fetch.is_first_since_pause) {
-            state.partitions.entry(tp.clone()).and_modify(|assigned| assigned.is_end_stale = assigned.paused);
+            state
+                .partitions
+                .entry(tp.clone())
+                .and_modify(|assigned| assigned.is_end_stale = assigned.paused);
             state.has_resume_response = state.merge_fetch_bytes.is_some();
             self.shared.wake_caller.notify_one();
         }
@@ -486,7 +586,8 @@ impl Fetcher {
             node.batch_bytes = batch_bytes;
         }
         // A response that the broker delayed for `fetch.max.wait.ms` never counts as fast.
-        node.backoff_until = node.limiter.next(Instant::now(), ROUND_MIN.min(self.shared.config.fetch_wait_max / 2));
+        node.backoff_until =
+            node.limiter.next(Instant::now(), ROUND_MIN.min(self.shared.config.fetch_wait_max / 2));
     }
 
     /// Returns whether the partition had new records.
@@ -505,13 +606,18 @@ impl Fetcher {
         let rejection = || ClientError::broker(tp.to_string(), code, None);
         let result = match code {
             ErrorCode::None => Ok(()),
-            ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => Err(ClientError::NoLeader { tp: tp.clone() }),
+            ErrorCode::NotLeaderOrFollower | ErrorCode::LeaderNotAvailable => {
+                Err(ClientError::NoLeader { tp: tp.clone() })
+            }
             _ => Err(rejection()),
         };
         let mut state = self.shared.state();
-        // After a leader change, both leaders may have a fetch for the same offset. The first response wins.
+        // After a leader change, both leaders may have a fetch for the same offset. The first
+        // response wins.
         let is_current = |assigned: &PartitionState| {
-            assigned.token == fetch.token && assigned.pending_seek.is_none() && assigned.fetch_offset == Some(fetch.params.offset)
+            assigned.token == fetch.token
+                && assigned.pending_seek.is_none()
+                && assigned.fetch_offset == Some(fetch.params.offset)
         };
         let Some(assigned) = state.partitions.get_mut(&tp) else { return false };
         let end = partition_offsets(&response).end(self.shared.config.isolation);
@@ -523,16 +629,20 @@ impl Fetcher {
         state.on_fetch_result(&tp, fetch.token, result);
         drop(state);
         match code {
-            ErrorCode::None if response.diverging_epoch.epoch >= 0 => self.on_diverged(&tp, fetch, response.diverging_epoch.end_offset),
+            ErrorCode::None if response.diverging_epoch.epoch >= 0 => {
+                self.on_diverged(&tp, fetch, response.diverging_epoch.end_offset)
+            }
             ErrorCode::None => {
                 if let Some(follower) = BrokerId::new(response.preferred_read_replica) {
                     self.replicas.set(tp.clone(), follower, Instant::now());
                 }
                 return self.on_records(&tp, fetch, response);
             }
-            // The cause may be a corrupt epoch, which no checksum covers. Retry with the offset alone.
+            // The cause may be a corrupt epoch, which no checksum covers. Retry with the offset
+            // alone.
             ErrorCode::OffsetOutOfRange if fetch.params.last_epoch.is_some() => {
-                // The broker may also be a former leader that has not noticed yet, so wait for new metadata first.
+                // The broker may also be a former leader that has not noticed yet, so wait for new
+                // metadata first.
                 let may_be_stale = fetch.params.leader_epoch < fetch.params.last_epoch;
                 self.needs_refresh |= may_be_stale;
                 let backoff_until = may_be_stale.then(|| Instant::now() + STALE_LEADER_BACKOFF);
@@ -542,15 +652,21 @@ impl Fetcher {
                 }
             }
             ErrorCode::OffsetOutOfRange => self.on_out_of_range(&tp, fetch),
-            // For a producer, this code means corruption in transit. For a fetch, the log itself is corrupt, so a retry cannot help.
+            // For a producer, this code means corruption in transit. For a fetch, the log itself is
+            // corrupt, so a retry cannot help.
             ErrorCode::CorruptMessage => {
                 let offset = fetch.params.offset.get();
                 let reason = "they are damaged in the broker's log".to_owned();
-                self.shared.fail_partition(&tp, fetch.token, ClientError::CorruptRecords { tp: tp.clone(), offset, reason });
+                self.shared.fail_partition(
+                    &tp,
+                    fetch.token,
+                    ClientError::CorruptRecords { tp: tp.clone(), offset, reason },
+                );
             }
             _ if is_transient(code) => {
                 let leader = &response.current_leader;
-                if !self.client.update_leader(&tp, leader.leader_id, leader.leader_epoch, endpoints) {
+                if !self.client.update_leader(&tp, leader.leader_id, leader.leader_epoch, endpoints)
+                {
                     self.needs_refresh = true;
                 }
                 let wait = self.client.config().retry_delay();
@@ -564,7 +680,12 @@ impl Fetcher {
     }
 
     /// Validates and queues the batches. Returns whether any of them advanced the fetch offset.
-    fn on_records(&mut self, tp: &TopicPartition, fetch: PartitionFetch, response: ResponsePartition) -> bool {
+    fn on_records(
+        &mut self,
+        tp: &TopicPartition,
+        fetch: PartitionFetch,
+        response: ResponsePartition,
+    ) -> bool {
         let mut records = response.records.bytes().cloned().unwrap_or_default();
         let mut next = fetch.params.offset;
         let mut epoch = fetch.params.last_epoch;
@@ -576,14 +697,18 @@ impl Fetcher {
             let validate = |batch: &BatchView<'_>| {
                 let base = batch.header().base_offset;
                 // The high watermark may have been read before the newest batch was.
-                let is_beyond = next.get() < response.high_watermark && base > response.high_watermark;
+                let is_beyond =
+                    next.get() < response.high_watermark && base > response.high_watermark;
                 if base < valid_end.get() || is_beyond {
                     Err(format!("a batch has unexpected base offset {base}"))
                 } else {
                     self.validated_end(batch)
                 }
             };
-            match batch.map_err(|error| error.to_string()).and_then(|batch| Ok((validate(&batch)?, batch))) {
+            match batch
+                .map_err(|error| error.to_string())
+                .and_then(|batch| Ok((validate(&batch)?, batch)))
+            {
                 Ok((end, batch)) => {
                     next = next.max(end);
                     valid_end = end;
@@ -600,18 +725,24 @@ impl Fetcher {
             if fetch.is_follower {
                 self.replicas.fall_back(tp, Instant::now());
             } else if next == fetch.params.offset {
-                let error = ClientError::CorruptRecords { tp: tp.clone(), offset: next.get(), reason };
+                let error =
+                    ClientError::CorruptRecords { tp: tp.clone(), offset: next.get(), reason };
                 self.shared.fail_partition(tp, fetch.token, error);
             }
-            // The batches before the corruption are valid. The next fetch starts at the corrupt batch, and fails unless the corruption
-            // happened in transit.
+            // The batches before the corruption are valid. The next fetch starts at the corrupt
+            // batch, and fails unless the corruption happened in transit.
             records.truncate(valid_len);
         }
         if next == fetch.params.offset {
             return false;
         }
         let aborted = response.aborted_transactions.iter().flatten();
-        let aborted = aborted.map(|txn| AbortedRange { first_offset: txn.first_offset, producer_id: txn.producer_id }).collect();
+        let aborted = aborted
+            .map(|txn| AbortedRange {
+                first_offset: txn.first_offset,
+                producer_id: txn.producer_id,
+            })
+            .collect();
         let mut state = self.shared.state();
         let includes_control = state.includes_control;
         let Some(assigned) = state.current(tp, fetch.token) else { return false };
@@ -638,7 +769,12 @@ impl Fetcher {
         if self.shared.config.check_crcs {
             batch.check_crc().map_err(|error| error.to_string())?;
         }
-        let end = batch.header().last_offset().checked_add(1).filter(|end| batch.header().base_offset < *end).and_then(Offset::new);
+        let end = batch
+            .header()
+            .last_offset()
+            .checked_add(1)
+            .filter(|end| batch.header().base_offset < *end)
+            .and_then(Offset::new);
         end.ok_or_else(|| "a batch has an invalid offset range".to_owned())
     }
 
@@ -649,7 +785,10 @@ impl Fetcher {
             OffsetReset::Latest => Position::Latest,
             OffsetReset::ByDuration(age) => Position::AtTime(before_now(age)),
             OffsetReset::None => {
-                let error = ClientError::OffsetOutOfRange { tp: tp.clone(), offset: fetch.params.offset.get() };
+                let error = ClientError::OffsetOutOfRange {
+                    tp: tp.clone(),
+                    offset: fetch.params.offset.get(),
+                };
                 return self.shared.fail_partition(tp, fetch.token, error);
             }
         };
@@ -663,16 +802,21 @@ impl Fetcher {
     fn on_diverged(&self, tp: &TopicPartition, fetch: PartitionFetch, end: i64) {
         let end = Offset::new(end).unwrap_or_default();
         if self.shared.config.offset_reset == OffsetReset::None {
-            // `end` belongs to an earlier epoch, which may extend further in the leader's log than in the log that was fetched.
+            // `end` belongs to an earlier epoch, which may extend further in the leader's log than
+            // in the log that was fetched.
             let offset = fetch.params.offset.get();
-            let error = ClientError::Truncated { tp: tp.clone(), offset, end: end.get().min(offset - 1).max(0) };
+            let error = ClientError::Truncated {
+                tp: tp.clone(),
+                offset,
+                end: end.get().min(offset - 1).max(0),
+            };
             return self.shared.fail_partition(tp, fetch.token, error);
         }
         let mut state = self.shared.state();
         let Some(assigned) = state.current(tp, fetch.token) else { return };
         assigned.last_epoch = None;
-        // The same leader, in the same epoch, has returned this batch again and rejected its epoch again. So the batch's epoch, which no
-        // checksum covers, is corrupt.
+        // The same leader, in the same epoch, has returned this batch again and rejected its epoch
+        // again. So the batch's epoch, which no checksum covers, is corrupt.
         if assigned.last_divergence.replace(fetch.params) == Some(fetch.params) {
             return;
         }
@@ -697,7 +841,9 @@ fn request(config: &ConsumerConfig, session: SessionRequest) -> FetchRequest {
     FetchRequest {
         max_wait_ms: millis(config.fetch_wait_max),
         min_bytes: config.fetch_bytes_min,
-        max_bytes: config.fetch_bytes_max.min(i32::try_from(limits::FETCH_BYTES_MAX).unwrap_or(i32::MAX)),
+        max_bytes: config
+            .fetch_bytes_max
+            .min(i32::try_from(limits::FETCH_BYTES_MAX).unwrap_or(i32::MAX)),
         isolation_level: config.isolation.wire(),
         session_id: session.session_id,
         session_epoch: session.session_epoch,
@@ -708,11 +854,16 @@ fn request(config: &ConsumerConfig, session: SessionRequest) -> FetchRequest {
 }
 
 fn is_session_error(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch | ErrorCode::FetchSessionTopicIdError)
+    matches!(
+        code,
+        ErrorCode::FetchSessionIdNotFound
+            | ErrorCode::InvalidFetchSessionEpoch
+            | ErrorCode::FetchSessionTopicIdError
+    )
 }
 
-/// Returns whether a fetch may succeed later. Unlike the producer, the consumer retries UNKNOWN_SERVER_ERROR, which Apache Kafka returns
-/// when a single read from tiered storage fails.
+/// Returns whether a fetch may succeed later. Unlike the producer, the consumer retries
+/// UNKNOWN_SERVER_ERROR, which Apache Kafka returns when a single read from tiered storage fails.
 fn is_transient(code: ErrorCode) -> bool {
     is_retriable(code) || code == ErrorCode::UnknownServerError
 }

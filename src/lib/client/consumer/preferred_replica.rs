@@ -1,8 +1,11 @@
-//! Tracks the preferred read replica of each partition, usually a follower in the consumer's rack (KIP-392).
+//! Tracks the preferred read replica of each partition, usually a follower in the consumer's rack
+//! (KIP-392).
 //!
-//! Only valid records and empty responses are accepted from a follower. After any error or a timeout, the partition returns to its leader,
-//! because only the leader can tell whether a position is out of range or truncated. The consumer then omits its rack for a while, or
-//! leaders would choose the same follower again. A client may be unable to reach a broker that the other brokers can reach.
+//! Only valid records and empty responses are accepted from a follower. After any error or a
+//! timeout, the partition returns to its leader, because only the leader can tell whether a
+//! position is out of range or truncated. The consumer then omits its rack for a while, or leaders
+//! would choose the same follower again. A client may be unable to reach a broker that the other
+//! brokers can reach.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -12,11 +15,14 @@ use crate::types::{BrokerId, TopicPartition};
 
 /// How long the consumer omits its rack after a follower has failed.
 const FOLLOWER_BACKOFF: Duration = Duration::from_secs(10);
-/// How far a follower may exceed `fetch.max.wait.ms` before the consumer also fetches from the leader.
+/// How far a follower may exceed `fetch.max.wait.ms` before the consumer also fetches from the
+/// leader.
 pub(super) const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// After this time the leader chooses a replica again. It is Kafka's default for `metadata.max.age.ms`.
+/// After this time the leader chooses a replica again. It is Kafka's default for
+/// `metadata.max.age.ms`.
 const LEASE: Duration = Duration::from_secs(300);
-/// The maximum metadata age while followers are in use. A follower that has left the ISR reports no error, only no new records.
+/// The maximum metadata age while followers are in use. A follower that has left the ISR reports no
+/// error, only no new records.
 const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
@@ -78,8 +84,14 @@ mod tests {
     use super::*;
     use crate::types::{PartitionIndex, TopicName};
 
-    /// Makes broker 2 the preferred replica. Returns the follower and the rack that a fetch uses after `later`.
-    fn check(leader: i32, in_sync: &[i32], is_available: bool, later: Duration) -> (Option<i32>, &'static str) {
+    /// Makes broker 2 the preferred replica. Returns the follower and the rack that a fetch uses
+    /// after `later`.
+    fn check(
+        leader: i32,
+        in_sync: &[i32],
+        is_available: bool,
+        later: Duration,
+    ) -> (Option<i32>, &'static str) {
         let id = |number: i32| BrokerId::new(number).expect("valid");
         let index = PartitionIndex::new(0).expect("valid");
         let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: index };
@@ -98,14 +110,21 @@ mod tests {
         replicas.set(tp.clone(), id(2), now);
         replicas.follower(&tp, &partition, |_| is_available, now);
         replicas.expire(now + later);
-        (replicas.follower(&tp, &partition, |_| is_available, now + later).map(BrokerId::get), replicas.rack("r", now + later))
+        (
+            replicas.follower(&tp, &partition, |_| is_available, now + later).map(BrokerId::get),
+            replicas.rack("r", now + later),
+        )
     }
 
     #[test]
     fn follower_is_used_while_in_sync_and_within_its_lease() {
         assert_eq!(check(1, &[1, 2], true, FOLLOWER_BACKOFF), (Some(2), "r"));
         assert_eq!(check(1, &[1, 2], true, LEASE), (None, "r"));
-        assert_eq!(check(2, &[1, 2], true, Duration::ZERO), (None, "r"), "the follower became the leader");
+        assert_eq!(
+            check(2, &[1, 2], true, Duration::ZERO),
+            (None, "r"),
+            "the follower became the leader"
+        );
         assert_eq!(check(1, &[1], true, Duration::ZERO), (None, ""));
         assert_eq!(check(1, &[1, 2], false, Duration::ZERO), (None, ""));
         assert_eq!(check(1, &[1], true, FOLLOWER_BACKOFF), (None, "r"));

@@ -2,14 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-/// The number of consecutive fast rounds that are allowed. A member needs three or four to join a group.
+/// The number of consecutive fast rounds that are allowed. A member needs three or four to join a
+/// group.
 const BURST_ROUNDS: u32 = 8;
 
 /// The default minimum duration of a round after such a burst.
 pub(super) const ROUND_MIN: Duration = Duration::from_millis(50);
 
-/// Limits the rate of one loop. Brokers should delay a response until there is something to report. Without a limit, a client would flood
-/// those that respond immediately.
+/// Limits the rate of one loop. Brokers should delay a response until there is something to report.
+/// Without a limit, a client would flood those that respond immediately.
 #[derive(Debug, Default)]
 pub(super) struct RateLimiter {
     /// When the last round started.
@@ -58,6 +59,9 @@ mod tests {
     fn skipped_delays_do_not_accumulate() {
         let mut limiter = RateLimiter::default();
         let now = Instant::now();
-        assert_eq!((0..300).filter_map(|_| limiter.next(now, ROUND_MIN)).max().map(|due| due - now), Some(ROUND_MIN));
+        assert_eq!(
+            (0..300).filter_map(|_| limiter.next(now, ROUND_MIN)).max().map(|due| due - now),
+            Some(ROUND_MIN)
+        );
     }
 }

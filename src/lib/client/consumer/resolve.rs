@@ -26,19 +26,29 @@ pub(super) async fn resolve(
 ) -> Resolutions {
     let mut resolved = Resolutions::new();
     let mut committed = BTreeMap::new();
-    let from_group: Vec<TopicPartition> =
-        seeks.iter().filter(|(_, _, position)| *position == Position::Committed).map(|(tp, ..)| tp.clone()).collect();
+    let from_group: Vec<TopicPartition> = seeks
+        .iter()
+        .filter(|(_, _, position)| *position == Position::Committed)
+        .map(|(tp, ..)| tp.clone())
+        .collect();
     if let (Some(group), false) = (&shared.config.group_id, from_group.is_empty()) {
         match client.stable_offsets(group, &from_group).await {
             Ok(offsets) => committed = offsets,
-            Err(error) => return seeks.into_iter().map(|(tp, token, _)| (tp, token, Err(error.duplicate()))).collect(),
+            Err(error) => {
+                return seeks
+                    .into_iter()
+                    .map(|(tp, token, _)| (tp, token, Err(error.duplicate())))
+                    .collect();
+            }
         }
     }
     let mut tokens = BTreeMap::new();
     let mut request = Vec::new();
     for (tp, token, position) in seeks {
         let spec = match (position, shared.config.offset_reset) {
-            (Position::At(_) | Position::AfterEpoch(..), _) => unreachable!("an offset needs no resolving"),
+            (Position::At(_) | Position::AfterEpoch(..), _) => {
+                unreachable!("an offset needs no resolving")
+            }
             (Position::Committed, reset) => match (committed.remove(&tp), reset) {
                 (Some(committed), _) => {
                     resolved.push((tp, token, Ok((committed.offset, committed.epoch))));
@@ -60,30 +70,54 @@ pub(super) async fn resolve(
         request.push((tp, spec));
     }
     let admin = Admin::new(client.clone(), timeout);
-    let (by_time, others): (Vec<_>, Vec<_>) = request.into_iter().partition(|(_, spec)| matches!(spec, OffsetSpec::AtTime(_)));
-    for (tp, offset) in list_by_time(&admin, by_time).await.into_iter().chain(list(&admin, shared.config.isolation, &others).await) {
-        resolved.extend(tokens.remove(&tp).map(|token| (tp, token, offset.map(|offset| (offset.unwrap_or_default(), None)))));
+    let (by_time, others): (Vec<_>, Vec<_>) =
+        request.into_iter().partition(|(_, spec)| matches!(spec, OffsetSpec::AtTime(_)));
+    for (tp, offset) in list_by_time(&admin, by_time)
+        .await
+        .into_iter()
+        .chain(list(&admin, shared.config.isolation, &others).await)
+    {
+        resolved.extend(
+            tokens
+                .remove(&tp)
+                .map(|token| (tp, token, offset.map(|offset| (offset.unwrap_or_default(), None)))),
+        );
     }
     resolved
 }
 
 /// Looks up offsets by time, falling back to the log end if no record is new enough.
 ///
-/// The end is fetched first, because a record that arrives after the search could be new enough. Both requests are `read_uncommitted`,
-/// because the first match and older records before it may lie beyond an open transaction.
+/// The end is fetched first, because a record that arrives after the search could be new enough.
+/// Both requests are `read_uncommitted`, because the first match and older records before it may
+/// lie beyond an open transaction.
 async fn list_by_time(admin: &Admin, mut request: Vec<(TopicPartition, OffsetSpec)>) -> Listed {
     let ends: Vec<_> = request.iter().map(|(tp, _)| (tp.clone(), OffsetSpec::Latest)).collect();
     let mut listed = list(admin, Isolation::ReadUncommitted, &ends).await;
     // A leader that has timed out is not queried again.
     request.retain(|(tp, _)| listed.get(tp).is_some_and(Result::is_ok));
-    listed.extend(list(admin, Isolation::ReadUncommitted, &request).await.into_iter().filter(|(_, offset)| !matches!(offset, Ok(None))));
+    listed.extend(
+        list(admin, Isolation::ReadUncommitted, &request)
+            .await
+            .into_iter()
+            .filter(|(_, offset)| !matches!(offset, Ok(None))),
+    );
     listed
 }
 
-async fn list(admin: &Admin, isolation: Isolation, request: &[(TopicPartition, OffsetSpec)]) -> Listed {
+async fn list(
+    admin: &Admin,
+    isolation: Isolation,
+    request: &[(TopicPartition, OffsetSpec)],
+) -> Listed {
     match admin.list_offsets(request, isolation).await {
-        Ok(results) => results.into_iter().map(|(tp, response)| (tp, response.map(|listed| listed.offset))).collect_map(),
-        Err(error) => request.iter().map(|(tp, _)| (tp.clone(), Err(error.duplicate()))).collect_map(),
+        Ok(results) => results
+            .into_iter()
+            .map(|(tp, response)| (tp, response.map(|listed| listed.offset)))
+            .collect_map(),
+        Err(error) => {
+            request.iter().map(|(tp, _)| (tp.clone(), Err(error.duplicate()))).collect_map()
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! The positions, prefetched records and events that the caller, the fetcher task and the heartbeat task share.
+//! The positions, prefetched records and events that the caller, the fetcher task and the heartbeat
+//! task share.
 //!
 //! One mutex guards them. It is never held across an await.
 
@@ -13,7 +14,9 @@ use super::fetch_session::FetchParams;
 use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, FailedAttempt, lock};
-use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits};
+use crate::types::{
+    CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits,
+};
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -40,9 +43,11 @@ pub(super) struct State {
     is_handling_rebalance: bool,
     /// The number of rebalance events that are queued, or that the caller has not polled past.
     pending_rebalances: usize,
-    /// The partitions of the `Revoked` event that the last poll returned. The next poll removes them.
+    /// The partitions of the `Revoked` event that the last poll returned. The next poll removes
+    /// them.
     revoked: BTreeSet<TopicPartition>,
-    /// Whether the group assigns by topic id (KIP-848). The partitions of a recreated topic may then belong to another member.
+    /// Whether the group assigns by topic id (KIP-848). The partitions of a recreated topic may
+    /// then belong to another member.
     pub(super) is_assigned_by_id: bool,
     pub(super) includes_control: bool,
     /// The fetch size per partition in merge mode.
@@ -70,7 +75,8 @@ struct Prefetched {
     /// The partition's token at the time of the fetch.
     token: u64,
     tp: TopicPartition,
-    /// A failure is queued like records, so a caller that stops at it has received all earlier records.
+    /// A failure is queued like records, so a caller that stops at it has received all earlier
+    /// records.
     result: Result<Fetched, ClientError>,
 }
 
@@ -96,7 +102,8 @@ pub(super) struct PartitionState {
     pub(super) last_epoch: Option<LeaderEpoch>,
     /// The last fetch for which the leader reported a diverging epoch.
     pub(super) last_divergence: Option<FetchParams>,
-    /// The last reported end offset. It survives a seek, because a fetch session reports only changes.
+    /// The last reported end offset. It survives a seek, because a fetch session reports only
+    /// changes.
     pub(super) end: Option<Offset>,
     pub(super) paused: bool,
     /// Set from a pause until the first response after the resume.
@@ -116,8 +123,8 @@ pub(super) struct PartitionState {
 struct TopicIdHistory([Option<TopicId>; 2]);
 
 impl PartitionState {
-    /// Records the id from the metadata, and returns whether the topic was recreated. Ignores the previous id, because a lagging broker may
-    /// still report it.
+    /// Records the id from the metadata, and returns whether the topic was recreated. Ignores the
+    /// previous id, because a lagging broker may still report it.
     pub(super) fn observe_topic_id(&mut self, id: TopicId) -> bool {
         let TopicIdHistory([last, before]) = &mut self.id_history;
         if [*last, *before].contains(&Some(id)) {
@@ -185,13 +192,19 @@ impl Shared {
         self.wake_caller.notify_one();
     }
 
-    /// Starts partitions that the group has assigned at their committed offsets, and tells the caller.
-    pub(super) fn assign(&self, added: BTreeSet<TopicPartition>, topic_ids: &BTreeMap<TopicName, TopicId>) {
+    /// Starts partitions that the group has assigned at their committed offsets, and tells the
+    /// caller.
+    pub(super) fn assign(
+        &self,
+        added: BTreeSet<TopicPartition>,
+        topic_ids: &BTreeMap<TopicName, TopicId>,
+    ) {
         self.state().assign(added, topic_ids);
         self.wake_caller.notify_one();
     }
 
-    /// Stops fetching a partition, unless it has had a seek since `token`. The caller receives the error after the prefetched records.
+    /// Stops fetching a partition, unless it has had a seek since `token`. The caller receives the
+    /// error after the prefetched records.
     pub(super) fn fail_partition(&self, tp: &TopicPartition, token: u64, cause: ClientError) {
         let mut state = self.state();
         let Some(assigned) = state.current(tp, token) else { return };
@@ -201,14 +214,15 @@ impl Shared {
         self.wake_caller.notify_one();
     }
 
-    /// Restarts the partitions that failed because their topic was missing, if it has reappeared. The member has owned them all along, so
-    /// no rebalance would do this.
+    /// Restarts the partitions that failed because their topic was missing, if it has reappeared.
+    /// The member has owned them all along, so no rebalance would do this.
     pub(super) fn reassign_recovered(&self, cluster: &Cluster) {
         let mut state = self.state();
         let has_recovered = |(tp, assigned): &(&TopicPartition, &PartitionState)| {
             assigned.failed && assigned.missing_since.is_some() && cluster.partition(tp).is_some()
         };
-        let recovered: BTreeSet<TopicPartition> = state.partitions.iter().filter(has_recovered).map(|(tp, _)| tp.clone()).collect();
+        let recovered: BTreeSet<TopicPartition> =
+            state.partitions.iter().filter(has_recovered).map(|(tp, _)| tp.clone()).collect();
         if recovered.is_empty() {
             return;
         }
@@ -227,7 +241,8 @@ impl Shared {
         let mut state = self.state();
         let was_full = self.is_full(&state);
         let event = state.take_event().or_else(|| state.take_prefetched());
-        // The fetcher is woken only if it was waiting for space, because each wakeup scans all partitions.
+        // The fetcher is woken only if it was waiting for space, because each wakeup scans all
+        // partitions.
         let has_space = was_full && !self.is_full(&state);
         drop(state);
         if has_space {
@@ -239,7 +254,8 @@ impl Shared {
     /// Returns whether the prefetch queue is too large for another fetch.
     pub(super) fn is_full(&self, state: &State) -> bool {
         state.queued_bytes >= self.config.queued_bytes_max
-            || state.merge_fetch_bytes.is_some() && state.queued_bytes >= limits::READ_AHEAD_IN_TURNS_BYTES_MAX
+            || state.merge_fetch_bytes.is_some()
+                && state.queued_bytes >= limits::READ_AHEAD_IN_TURNS_BYTES_MAX
     }
 
     /// Records a poll, which completes the rebalance event that the previous poll returned.
@@ -248,8 +264,10 @@ impl Shared {
         let was_overdue = self.is_poll_overdue(&state);
         state.last_poll = Instant::now();
         let was_handling = std::mem::take(&mut state.is_handling_rebalance);
-        state.pending_rebalances = state.pending_rebalances.saturating_sub(usize::from(was_handling));
-        // The heartbeat task would remove them too late: this poll could return records whose offsets can no longer be committed.
+        state.pending_rebalances =
+            state.pending_rebalances.saturating_sub(usize::from(was_handling));
+        // The heartbeat task would remove them too late: this poll could return records whose
+        // offsets can no longer be committed.
         let revoked = std::mem::take(&mut state.revoked);
         if !revoked.is_empty() {
             state.remove(&revoked);
@@ -303,8 +321,11 @@ impl State {
     pub(super) fn add(&mut self, tp: &TopicPartition, position: Position) {
         self.last_token += 1;
         let offset = position.offset();
-        let (end, paused, id_history) =
-            self.partitions.get(tp).map(|assigned| (assigned.end, assigned.paused, assigned.id_history)).unwrap_or_default();
+        let (end, paused, id_history) = self
+            .partitions
+            .get(tp)
+            .map(|assigned| (assigned.end, assigned.paused, assigned.id_history))
+            .unwrap_or_default();
         let assigned = PartitionState {
             token: self.last_token,
             assignment_id: self.assignment_id(tp).unwrap_or(self.last_token),
@@ -323,12 +344,23 @@ impl State {
     }
 
     /// Like [`Self::add`], for a position that belongs to a specific topic id.
-    pub(super) fn add_with_topic_id(&mut self, tp: &TopicPartition, position: Position, topic: Option<TopicId>) {
+    pub(super) fn add_with_topic_id(
+        &mut self,
+        tp: &TopicPartition,
+        position: Position,
+        topic: Option<TopicId>,
+    ) {
         self.add(tp, position);
-        self.partitions.entry(tp.clone()).and_modify(|assigned| assigned.id_history = TopicIdHistory([topic, None]));
+        self.partitions
+            .entry(tp.clone())
+            .and_modify(|assigned| assigned.id_history = TopicIdHistory([topic, None]));
     }
 
-    fn assign(&mut self, added: BTreeSet<TopicPartition>, topic_ids: &BTreeMap<TopicName, TopicId>) {
+    fn assign(
+        &mut self,
+        added: BTreeSet<TopicPartition>,
+        topic_ids: &BTreeMap<TopicName, TopicId>,
+    ) {
         for tp in &added {
             match topic_ids.get(&tp.topic) {
                 Some(id) => self.add_with_topic_id(tp, Position::Committed, Some(*id)),
@@ -338,22 +370,35 @@ impl State {
         self.emit(Event::Assigned(added));
     }
 
-    /// Returns a number that stays the same for as long as the partition stays assigned, or `None` if it is not.
+    /// Returns a number that stays the same for as long as the partition stays assigned, or `None`
+    /// if it is not.
     pub(super) fn assignment_id(&self, tp: &TopicPartition) -> Option<u64> {
         self.partitions.get(tp).map(|assigned| assigned.assignment_id)
     }
 
     /// Returns the partition's state, unless it has had a seek since `token`.
-    pub(super) fn current(&mut self, tp: &TopicPartition, token: u64) -> Option<&mut PartitionState> {
+    pub(super) fn current(
+        &mut self,
+        tp: &TopicPartition,
+        token: u64,
+    ) -> Option<&mut PartitionState> {
         self.partitions.get_mut(tp).filter(|assigned| assigned.token == token)
     }
 
-    /// Returns the known topic ids that the caller's positions refer to. For a recreated topic, that is the old id until the caller has
-    /// received [`Event::Remade`].
-    pub(super) fn topic_ids<'a>(&self, tps: impl Iterator<Item = &'a TopicPartition>, cluster: &Cluster) -> TopicIds {
+    /// Returns the known topic ids that the caller's positions refer to. For a recreated topic,
+    /// that is the old id until the caller has received [`Event::Remade`].
+    pub(super) fn topic_ids<'a>(
+        &self,
+        tps: impl Iterator<Item = &'a TopicPartition>,
+        cluster: &Cluster,
+    ) -> TopicIds {
         let id_of = |tp: &TopicPartition| {
-            let TopicIdHistory([last, before]) = self.partitions.get(tp).map(|assigned| assigned.id_history).unwrap_or_default();
-            let is_unreported = self.events.iter().any(|event| matches!(event, Event::Remade(tps) if tps.contains(tp)));
+            let TopicIdHistory([last, before]) =
+                self.partitions.get(tp).map(|assigned| assigned.id_history).unwrap_or_default();
+            let is_unreported = self
+                .events
+                .iter()
+                .any(|event| matches!(event, Event::Remade(tps) if tps.contains(tp)));
             if is_unreported { before } else { last.or_else(|| cluster.topic_id(&tp.topic)) }
         };
         tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect_map()
@@ -365,7 +410,12 @@ impl State {
     }
 
     /// Records the result of fetching a partition, unless it has had a seek since `token`.
-    pub(super) fn on_fetch_result(&mut self, tp: &TopicPartition, token: u64, fetch_result: Result<(), ClientError>) {
+    pub(super) fn on_fetch_result(
+        &mut self,
+        tp: &TopicPartition,
+        token: u64,
+        fetch_result: Result<(), ClientError>,
+    ) {
         let Some(assigned) = self.current(tp, token) else { return };
         match fetch_result {
             Ok(()) => assigned.fetch_failure = None,
@@ -376,8 +426,15 @@ impl State {
     /// Discards the prefetched records of removed partitions and old positions.
     pub(super) fn discard_stale(&mut self) {
         let partitions = &self.partitions;
-        self.queue.retain(|entry| partitions.get(&entry.tp).is_some_and(|assigned| assigned.token == entry.token));
-        self.queued_bytes = self.queue.iter().filter_map(|entry| entry.result.as_ref().ok()).map(Fetched::bytes_len).sum();
+        self.queue.retain(|entry| {
+            partitions.get(&entry.tp).is_some_and(|assigned| assigned.token == entry.token)
+        });
+        self.queued_bytes = self
+            .queue
+            .iter()
+            .filter_map(|entry| entry.result.as_ref().ok())
+            .map(Fetched::bytes_len)
+            .sum();
     }
 
     pub(super) fn queue(&mut self, token: u64, fetched: Fetched) {
@@ -385,14 +442,17 @@ impl State {
         self.queue.push_back(Prefetched { token, tp: fetched.tp.clone(), result: Ok(fetched) });
     }
 
-    /// Returns whether the caller still has to handle a rebalance event. No positions are resolved until then.
+    /// Returns whether the caller still has to handle a rebalance event. No positions are resolved
+    /// until then.
     pub(super) fn is_rebalancing(&self) -> bool {
         self.pending_rebalances > 0
     }
 
     /// Returns whether a queued event revokes the partition or reports it lost.
     pub(super) fn is_revocation_pending(&self, tp: &TopicPartition) -> bool {
-        self.events.iter().any(|event| matches!(event, Event::Revoked(tps) | Event::Lost(tps) if tps.contains(tp)))
+        self.events.iter().any(
+            |event| matches!(event, Event::Revoked(tps) | Event::Lost(tps) if tps.contains(tp)),
+        )
     }
 
     pub(super) fn emit(&mut self, event: Event) {
@@ -443,9 +503,13 @@ mod tests {
     use crate::types::PartitionIndex;
 
     impl Shared {
-        /// Assigns the fake broker's partition, in the state in which it has failed because its topic was missing.
+        /// Assigns the fake broker's partition, in the state in which it has failed because its
+        /// topic was missing.
         pub(in super::super) fn add_missing_partition(&self) -> TopicPartition {
-            let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+            let tp = TopicPartition {
+                topic: TopicName::new("t").expect("valid"),
+                partition: PartitionIndex::new(0).expect("valid"),
+            };
             let mut state = self.state();
             state.add(&tp, Position::At(Offset::ZERO));
             let assigned = state.partitions.get_mut(&tp).expect("was added");
@@ -456,12 +520,19 @@ mod tests {
 
     /// Creates a consumer state with prefetched batches of 10 bytes each.
     fn with_prefetched(batches_count: usize) -> (Shared, TopicPartition) {
-        let shared = Shared::new(ConsumerConfig { queued_bytes_max: 20, ..ConsumerConfig::default() });
-        let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+        let shared =
+            Shared::new(ConsumerConfig { queued_bytes_max: 20, ..ConsumerConfig::default() });
+        let tp = TopicPartition {
+            topic: TopicName::new("t").expect("valid"),
+            partition: PartitionIndex::new(0).expect("valid"),
+        };
         shared.state().add(&tp, Position::At(Offset::ZERO));
         let token = shared.state().last_token;
         for _ in 0..batches_count {
-            let fetched = Fetched { records: Bytes::from_static(&[0; 10]), ..Fetched::jump(tp.clone(), Offset::ZERO, Offset::ZERO) };
+            let fetched = Fetched {
+                records: Bytes::from_static(&[0; 10]),
+                ..Fetched::jump(tp.clone(), Offset::ZERO, Offset::ZERO)
+            };
             shared.state().queue(token, fetched);
         }
         (shared, tp)
@@ -498,7 +569,9 @@ mod tests {
         let (shared, _) = with_prefetched(3);
         let mut woken = Vec::new();
         while shared.next_event().is_some() {
-            woken.push(tokio::time::timeout(Duration::ZERO, shared.wake_fetcher.notified()).await.is_ok());
+            woken.push(
+                tokio::time::timeout(Duration::ZERO, shared.wake_fetcher.notified()).await.is_ok(),
+            );
         }
         assert_eq!(woken, [false, true, false]);
     }

@@ -1,7 +1,7 @@
 //! The blocking HTTP client for schema registries and OAuth providers, with failover and retries.
 //!
-//! Credentials reach only the configured host: the client follows no redirects and never sends plain HTTP through a proxy that the
-//! environment names.
+//! Credentials reach only the configured host: the client follows no redirects and never sends
+//! plain HTTP through a proxy that the environment names.
 
 mod proxy;
 mod socks;
@@ -45,7 +45,8 @@ pub struct HttpClient {
 /// The limits of a service's requests.
 #[derive(Clone, Copy, Debug)]
 pub struct HttpPolicy {
-    /// Limits each attempt. A retry begins only if it can be expected to end within this time of the first attempt.
+    /// Limits each attempt. A retry begins only if it can be expected to end within this time of
+    /// the first attempt.
     pub timeout: Duration,
     /// How many times all URLs are tried again after a 429 or 5xx response.
     pub retries: u32,
@@ -102,12 +103,18 @@ struct ProxiedError {
 }
 
 impl HttpClient {
-    /// Loads the TLS files of `security` if a URL uses HTTPS, and reads the proxy variables. Does not connect.
-    pub fn new(endpoints: Vec<HttpEndpoint>, security: &SecurityConfig, policy: HttpPolicy) -> io::Result<HttpClient> {
+    /// Loads the TLS files of `security` if a URL uses HTTPS, and reads the proxy variables. Does
+    /// not connect.
+    pub fn new(
+        endpoints: Vec<HttpEndpoint>,
+        security: &SecurityConfig,
+        policy: HttpPolicy,
+    ) -> io::Result<HttpClient> {
         HttpClient::with_proxy(endpoints, security, policy, None)
     }
 
-    /// Like [`HttpClient::new`]. With `socks`, all requests go through that proxy, and the proxy variables do not apply.
+    /// Like [`HttpClient::new`]. With `socks`, all requests go through that proxy, and the proxy
+    /// variables do not apply.
     pub fn with_proxy(
         endpoints: Vec<HttpEndpoint>,
         security: &SecurityConfig,
@@ -116,28 +123,61 @@ impl HttpClient {
     ) -> io::Result<HttpClient> {
         let mut servers = Vec::new();
         for endpoint in endpoints {
-            let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
-            let config = config.timeout_connect(Some(CONNECT_TIMEOUT)).timeout_global(Some(policy.timeout));
+            let config =
+                Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
+            let config =
+                config.timeout_connect(Some(CONNECT_TIMEOUT)).timeout_global(Some(policy.timeout));
             let config = config.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION")));
-            let tls = endpoint.url.starts_with("https:").then(|| tls_config(security, trust::provider())).transpose()?;
-            let route = match (socks.cloned().map(SocksConnector), tls.map(Arc::new).map(TlsConnector)) {
-                (Some(socks), Some(tls)) => Ok((Agent::with_parts(config.build(), socks.clone().chain(tls), socks), None)),
-                (Some(socks), None) => Ok((Agent::with_parts(config.build(), socks.clone(), socks), None)),
-                (None, Some(tls)) => proxy::choose(&endpoint.url, &|name| std::env::var(name).ok()).map(|choice| {
-                    let config = config.proxy(choice.as_ref().map(|choice| choice.proxy.clone())).build();
-                    let connector = ().chain(ConnectProxyConnector::default()).chain(TcpConnector::default()).chain(tls);
-                    (Agent::with_parts(config, connector, DefaultResolver::default()), choice)
-                }),
-                (None, None) => Ok((config.build().new_agent(), None)),
-            };
+            let tls = endpoint
+                .url
+                .starts_with("https:")
+                .then(|| tls_config(security, trust::provider()))
+                .transpose()?;
+            let route =
+                match (socks.cloned().map(SocksConnector), tls.map(Arc::new).map(TlsConnector)) {
+                    (Some(socks), Some(tls)) => Ok((
+                        Agent::with_parts(config.build(), socks.clone().chain(tls), socks),
+                        None,
+                    )),
+                    (Some(socks), None) => {
+                        Ok((Agent::with_parts(config.build(), socks.clone(), socks), None))
+                    }
+                    (None, Some(tls)) => {
+                        proxy::choose(&endpoint.url, &|name| std::env::var(name).ok()).map(
+                            |choice| {
+                                let config = config
+                                    .proxy(choice.as_ref().map(|choice| choice.proxy.clone()))
+                                    .build();
+                                let connector =
+                                    ().chain(ConnectProxyConnector::default())
+                                        .chain(TcpConnector::default())
+                                        .chain(tls);
+                                (
+                                    Agent::with_parts(
+                                        config,
+                                        connector,
+                                        DefaultResolver::default(),
+                                    ),
+                                    choice,
+                                )
+                            },
+                        )
+                    }
+                    (None, None) => Ok((config.build().new_agent(), None)),
+                };
             servers.push(Server { endpoint, route });
         }
         Ok(HttpClient { servers, preferred: AtomicUsize::new(0), policy })
     }
 
-    /// Sends a request for `path`, which is appended to the base URL. Returns the last response if the retries run out, and an error only
-    /// if no server responded.
-    pub fn send(&self, method: &Method, path: &str, body: Option<HttpBody<'_>>) -> io::Result<HttpResponse> {
+    /// Sends a request for `path`, which is appended to the base URL. Returns the last response if
+    /// the retries run out, and an error only if no server responded.
+    pub fn send(
+        &self,
+        method: &Method,
+        path: &str,
+        body: Option<HttpBody<'_>>,
+    ) -> io::Result<HttpResponse> {
         self.send_request(HttpRequest { method, path, body, authorization: None })
     }
 
@@ -148,7 +188,8 @@ impl HttpClient {
         let mut round_began = Instant::now();
         let mut response = self.send_to_any(request)?;
         for retry in 0..self.policy.retries {
-            let delay = backoff(self.policy.backoff, BACKOFF_MAX, retry).max(response.retry_after.unwrap_or_default());
+            let delay = backoff(self.policy.backoff, BACKOFF_MAX, retry)
+                .max(response.retry_after.unwrap_or_default());
             let retry_at = Instant::now() + delay;
             if !response.is_retriable(method) || retry_at + round_began.elapsed() > deadline {
                 break;
@@ -160,7 +201,9 @@ impl HttpClient {
             match self.send_to_any(request) {
                 Ok(next) => response = next,
                 // The server may be restarting.
-                Err(error) if *method != Method::DELETE && error.kind() == io::ErrorKind::ConnectionRefused => {}
+                Err(error)
+                    if *method != Method::DELETE
+                        && error.kind() == io::ErrorKind::ConnectionRefused => {}
                 Err(error) => return Err(error),
             }
         }
@@ -172,7 +215,9 @@ impl HttpClient {
         let method = request.method;
         let first = self.preferred.load(Ordering::Relaxed);
         let mut outcome = Err(io::Error::other("no URL is configured"));
-        for (index, server) in self.servers.iter().enumerate().cycle().skip(first).take(self.servers.len()) {
+        for (index, server) in
+            self.servers.iter().enumerate().cycle().skip(first).take(self.servers.len())
+        {
             let send = || server.send(request, self.policy.response_bytes_max);
             let attempt = match send() {
                 // The server may have closed a pooled connection.
@@ -184,7 +229,12 @@ impl HttpClient {
                     self.preferred.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
-                Err(error) if *method == Method::DELETE && error.kind() != io::ErrorKind::ConnectionRefused => return Err(error),
+                Err(error)
+                    if *method == Method::DELETE
+                        && error.kind() != io::ErrorKind::ConnectionRefused =>
+                {
+                    return Err(error);
+                }
                 // A response explains more than a network error.
                 Err(_) if outcome.is_ok() => {}
                 attempt => outcome = attempt,
@@ -195,36 +245,53 @@ impl HttpClient {
 }
 
 impl Server {
-    fn send(&self, HttpRequest { method, path, body, authorization }: HttpRequest<'_>, bytes_max: u64) -> io::Result<HttpResponse> {
-        let (agent, proxy) = self.route.as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
+    fn send(
+        &self,
+        HttpRequest { method, path, body, authorization }: HttpRequest<'_>,
+        bytes_max: u64,
+    ) -> io::Result<HttpResponse> {
+        let (agent, proxy) =
+            self.route.as_ref().map_err(|reason| io::Error::other(reason.clone()))?;
         let exchange = || -> Result<HttpResponse, ureq::Error> {
-            let mut request = Request::builder().method(method).uri(format!("{}{path}", self.endpoint.url));
+            let mut request =
+                Request::builder().method(method).uri(format!("{}{path}", self.endpoint.url));
             for (name, value) in &self.endpoint.headers {
                 request = request.header(*name, value.reveal());
             }
-            if let Some(value) = authorization.filter(|_| self.endpoint.headers.iter().all(|(name, _)| *name != "authorization")) {
+            if let Some(value) = authorization
+                .filter(|_| self.endpoint.headers.iter().all(|(name, _)| *name != "authorization"))
+            {
                 request = request.header("authorization", value.reveal());
             }
             let mut response = match body {
-                Some(body) => agent.run(request.header("content-type", body.content_type).body(body.text)?)?,
+                Some(body) => {
+                    agent.run(request.header("content-type", body.content_type).body(body.text)?)?
+                }
                 None => agent.run(request.body(())?)?,
             };
-            let retry_after = response.headers().get("retry-after").and_then(|value| retry_after(value.to_str().ok()?, Timestamp::now()));
+            let retry_after = response
+                .headers()
+                .get("retry-after")
+                .and_then(|value| retry_after(value.to_str().ok()?, Timestamp::now()));
             let body = response.body_mut().with_config().limit(bytes_max).read_to_vec()?;
             Ok(HttpResponse { status: response.status(), retry_after, body })
         };
         exchange().map_err(ureq::Error::into_io).map_err(|error| match proxy {
-            Some(proxy) => io::Error::new(error.kind(), ProxiedError { source: error, proxy: proxy.to_string() }),
+            Some(proxy) => io::Error::new(
+                error.kind(),
+                ProxiedError { source: error, proxy: proxy.to_string() },
+            ),
             None => error,
         })
     }
 }
 
 impl HttpResponse {
-    /// A DELETE that failed with 5xx may have been applied, and repeating it could delete something else, such as the next
-    /// "latest" version.
+    /// A DELETE that failed with 5xx may have been applied, and repeating it could delete something
+    /// else, such as the next "latest" version.
     fn is_retriable(&self, method: &Method) -> bool {
-        let is_transient = self.status.is_server_error() && self.status != StatusCode::NOT_IMPLEMENTED;
+        let is_transient =
+            self.status.is_server_error() && self.status != StatusCode::NOT_IMPLEMENTED;
         self.status == StatusCode::TOO_MANY_REQUESTS || (is_transient && *method != Method::DELETE)
     }
 }
@@ -238,7 +305,12 @@ fn is_disconnect(error: &io::Error) -> bool {
 fn retry_after(value: &str, now: Timestamp) -> Option<Duration> {
     let delay = match value.trim().parse() {
         Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => DateTimeParser::new().parse_timestamp(value).ok()?.duration_since(now).try_into().ok()?,
+        Err(_) => DateTimeParser::new()
+            .parse_timestamp(value)
+            .ok()?
+            .duration_since(now)
+            .try_into()
+            .ok()?,
     };
     Some(delay.min(RETRY_AFTER_MAX))
 }

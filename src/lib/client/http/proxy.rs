@@ -25,9 +25,15 @@ impl fmt::Display for ProxyChoice {
     }
 }
 
-/// Returns the proxy for `url`, or `None` to connect directly. The error omits the variable's value, which may contain a password.
-pub(super) fn choose(url: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<Option<ProxyChoice>, String> {
-    let first_set = |names: &[&'static str]| names.iter().find_map(|name| Some((*name, environment(name).filter(|it| !it.is_empty())?)));
+/// Returns the proxy for `url`, or `None` to connect directly. The error omits the variable's
+/// value, which may contain a password.
+pub(super) fn choose(
+    url: &str,
+    environment: &dyn Fn(&str) -> Option<String>,
+) -> Result<Option<ProxyChoice>, String> {
+    let first_set = |names: &[&'static str]| {
+        names.iter().find_map(|name| Some((*name, environment(name).filter(|it| !it.is_empty())?)))
+    };
     let Some((variable, value)) = first_set(&PROXY_VARIABLES) else { return Ok(None) };
     let uri: Uri = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
@@ -36,7 +42,10 @@ pub(super) fn choose(url: &str, environment: &dyn Fn(&str) -> Option<String>) ->
     }
     match parse(&value) {
         Some(proxy) => Ok(Some(ProxyChoice { proxy, variable })),
-        None => Err(format!("{variable} is not an http:// or https:// proxy; set https_proxy to one, or add {host} to no_proxy")),
+        None => Err(format!(
+            "{variable} is not an http:// or https:// proxy; set https_proxy to one, or add \
+             {host} to no_proxy"
+        )),
     }
 }
 
@@ -47,13 +56,16 @@ fn parse(value: &str) -> Option<Proxy> {
     let has_port = proxy.uri().port().is_some();
     match proxy.protocol() {
         _ if proxy.host().is_empty() || !(has_port || authority.ends_with(proxy.host())) => None,
-        ProxyProtocol::Http if !has_port => Proxy::new(&format!("http://{authority}:{DEFAULT_PORT}")).ok(),
+        ProxyProtocol::Http if !has_port => {
+            Proxy::new(&format!("http://{authority}:{DEFAULT_PORT}")).ok()
+        }
         ProxyProtocol::Http | ProxyProtocol::Https => Some(proxy),
         _ => None,
     }
 }
 
-/// Whether `no_proxy` covers `host`. A name covers its subdomains, and an address is matched only against addresses and CIDR blocks.
+/// Whether `no_proxy` covers `host`. A name covers its subdomains, and an address is matched only
+/// against addresses and CIDR blocks.
 fn is_exempt(host: &str, no_proxy: &str) -> bool {
     let mut entries = no_proxy.split([',', ' ', '\t']).filter(|entry| !entry.is_empty());
     match host.parse::<IpAddr>() {
@@ -68,10 +80,15 @@ fn is_exempt(host: &str, no_proxy: &str) -> bool {
 
 /// Returns `None` unless `block` is an address or a CIDR block of the same family.
 fn is_in_block(address: IpAddr, block: &str) -> Option<bool> {
-    let (network, prefix_len) = block.split_once('/').map_or((block, None), |(network, len)| (network, Some(len)));
+    let (network, prefix_len) =
+        block.split_once('/').map_or((block, None), |(network, len)| (network, Some(len)));
     let (common_bits, width) = match (address, network.parse().ok()?) {
-        (IpAddr::V4(address), IpAddr::V4(network)) => ((address.to_bits() ^ network.to_bits()).leading_zeros(), u32::BITS),
-        (IpAddr::V6(address), IpAddr::V6(network)) => ((address.to_bits() ^ network.to_bits()).leading_zeros(), u128::BITS),
+        (IpAddr::V4(address), IpAddr::V4(network)) => {
+            ((address.to_bits() ^ network.to_bits()).leading_zeros(), u32::BITS)
+        }
+        (IpAddr::V6(address), IpAddr::V6(network)) => {
+            ((address.to_bits() ^ network.to_bits()).leading_zeros(), u128::BITS)
+        }
         _ => return None,
     };
     Some(common_bits >= prefix_len.map_or(Some(width), |len| len.parse().ok())?)
@@ -97,10 +114,16 @@ mod tests {
             ("all_proxy=socks5://a:1 no_proxy=example", "direct"),
             ("https_proxy=http://a:99999", "https_proxy is not an http://"),
         ] {
-            let environment =
-                |name: &str| variables.split(' ').find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()));
+            let environment = |name: &str| {
+                variables
+                    .split(' ')
+                    .find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
+            };
             let chosen = choose("https://registry.example:8081/path", &environment);
-            let shown = chosen.map_or_else(|error| error, |choice| choice.map_or("direct".to_owned(), |choice| choice.to_string()));
+            let shown = chosen.map_or_else(
+                |error| error,
+                |choice| choice.map_or("direct".to_owned(), |choice| choice.to_string()),
+            );
             assert!(shown.contains(expected) && !shown.contains("secret"), "{variables}: {shown}");
         }
     }

@@ -1,4 +1,5 @@
-//! Gives ureq the Kafka client's TLS configuration, so the same keystores, truststores and verification options work for HTTPS.
+//! Gives ureq the Kafka client's TLS configuration, so the same keystores, truststores and
+//! verification options work for HTTPS.
 
 use std::io::{Read as _, Write as _};
 use std::sync::Arc;
@@ -6,7 +7,9 @@ use std::sync::Arc;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
 use ureq::Error;
-use ureq::unversioned::transport::{Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, Transport, TransportAdapter};
+use ureq::unversioned::transport::{
+    Buffers, ConnectionDetails, Connector, LazyBuffers, NextTimeout, Transport, TransportAdapter,
+};
 
 const BUFFER_BYTES: usize = 128 << 10;
 
@@ -18,7 +21,11 @@ struct TlsTransport(StreamOwned<ClientConnection, TransportAdapter>, LazyBuffers
 impl<In: Transport> Connector<In> for TlsConnector {
     type Out = Box<dyn Transport>;
 
-    fn connect(&self, details: &ConnectionDetails<'_>, plain: Option<In>) -> Result<Option<Self::Out>, Error> {
+    fn connect(
+        &self,
+        details: &ConnectionDetails<'_>,
+        plain: Option<In>,
+    ) -> Result<Option<Self::Out>, Error> {
         let plain: Self::Out = Box::new(plain.ok_or(Error::ConnectionFailed)?);
         if !details.needs_tls() {
             return Ok(Some(plain));
@@ -27,7 +34,10 @@ impl<In: Transport> Connector<In> for TlsConnector {
         let name = ServerName::try_from(host).map_err(|_| Error::Tls("invalid host name"))?;
         let connection = ClientConnection::new(Arc::clone(&self.0), name)?;
         // The first write performs the handshake.
-        let stream = StreamOwned::new(connection, TransportAdapter::new(plain, details.current_time.clone()));
+        let stream = StreamOwned::new(
+            connection,
+            TransportAdapter::new(plain, details.current_time.clone()),
+        );
         Ok(Some(Box::new(TlsTransport(stream, LazyBuffers::new(BUFFER_BYTES, BUFFER_BYTES)))))
     }
 }
@@ -46,7 +56,10 @@ impl Transport for TlsTransport {
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
         let TlsTransport(stream, buffers) = self;
         stream.sock.set_timeout(timeout);
-        Ok(stream.read(buffers.input_append_buf()).inspect(|bytes_len| buffers.input_appended(*bytes_len))? != 0)
+        Ok(stream
+            .read(buffers.input_append_buf())
+            .inspect(|bytes_len| buffers.input_appended(*bytes_len))?
+            != 0)
     }
 
     fn is_open(&mut self) -> bool {

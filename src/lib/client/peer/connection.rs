@@ -1,4 +1,5 @@
-//! An authenticated connection to another node. Requests are pipelined, and matched to responses by correlation id.
+//! An authenticated connection to another node. Requests are pipelined, and matched to responses by
+//! correlation id.
 
 use std::collections::HashMap;
 use std::io;
@@ -33,7 +34,8 @@ const READ_BYTES_MIN: usize = 16 << 10;
 const READ_BYTES_TRUSTED: usize = 1 << 20;
 /// Queued messages are combined into one write up to this size.
 const WRITE_BYTES_MAX: usize = 256 << 10;
-/// How often progress is sampled per timeout. Silence is counted in these steps, so a pause of this process counts as only one.
+/// How often progress is sampled per timeout. Silence is counted in these steps, so a pause of this
+/// process counts as only one.
 const SAMPLES_PER_TIMEOUT: u32 = 10;
 
 /// An open connection to a node. Dropping it closes the socket.
@@ -54,7 +56,8 @@ struct Shared {
     /// `None` once the connection is closed.
     open: Mutex<Option<OpenState>>,
     ended: watch::Sender<bool>,
-    /// Whether the connection was closed for lack of progress, by the kernel or by [`PeerConnection::close_if_stalled`].
+    /// Whether the connection was closed for lack of progress, by the kernel or by
+    /// [`PeerConnection::close_if_stalled`].
     has_stalled: AtomicBool,
 }
 
@@ -63,7 +66,8 @@ struct OpenState {
     /// The requests whose callers await a response, by correlation id.
     in_flight: HashMap<i32, oneshot::Sender<Bytes>>,
     progress: Progress,
-    /// A second descriptor for setting options, because the tasks own the socket. `None` if the process had none to spare.
+    /// A second descriptor for setting options, because the tasks own the socket. `None` if the
+    /// process had none to spare.
     socket: Option<OwnedFd>,
     user_timeout: UserTimeout,
 }
@@ -113,10 +117,12 @@ impl Shared {
         }
     }
 
-    /// Appends a message to the next write, unless it is a cancelled request. Its caller may have repeated that elsewhere and moved on, so
-    /// it must not be executed again.
+    /// Appends a message to the next write, unless it is a cancelled request. Its caller may have
+    /// repeated that elsewhere and moved on, so it must not be executed again.
     fn take_unless_cancelled(&self, outgoing: Outgoing, frames: &mut Vec<u8>) {
-        let is_awaited = |correlation| self.open().as_ref().is_some_and(|open| open.in_flight.contains_key(&correlation));
+        let is_awaited = |correlation| {
+            self.open().as_ref().is_some_and(|open| open.in_flight.contains_key(&correlation))
+        };
         if outgoing.awaited_id.is_none_or(is_awaited) {
             self.take(outgoing, frames);
         }
@@ -193,7 +199,11 @@ impl Shared {
 
     /// Returns the error of a request on the closed connection.
     fn close_error(&self) -> PeerError {
-        if self.has_stalled.load(Ordering::Acquire) { PeerError::TimedOut } else { PeerError::Ended }
+        if self.has_stalled.load(Ordering::Acquire) {
+            PeerError::TimedOut
+        } else {
+            PeerError::Ended
+        }
     }
 }
 
@@ -221,7 +231,9 @@ impl PeerConnection {
         config: &HandshakeConfig,
         timeout: Duration,
     ) -> Result<PeerConnection, PeerError> {
-        let dialed = tokio::time::timeout(timeout, dial(address, to, class, config)).await.map_err(|_| PeerError::TimedOut)??;
+        let dialed = tokio::time::timeout(timeout, dial(address, to, class, config))
+            .await
+            .map_err(|_| PeerError::TimedOut)??;
         Ok(PeerConnection::over(dialed.stream, to, FaultGate::open()))
     }
 
@@ -233,18 +245,35 @@ impl PeerConnection {
     }
 
     /// Like [`Self::over`], for a TLS connection.
-    pub(crate) fn over_tls(stream: TlsStream<TcpStream>, peer: BrokerId, gate: FaultGate) -> PeerConnection {
+    pub(crate) fn over_tls(
+        stream: TlsStream<TcpStream>,
+        peer: BrokerId,
+        gate: FaultGate,
+    ) -> PeerConnection {
         let open = OpenState::of(stream.get_ref().0);
         let (reading, writing) = tokio::io::split(stream);
         PeerConnection::start(Incoming::Tls(reading), Box::new(writing), open, peer, gate)
     }
 
-    fn start(reading: Incoming, writing: WriteHalf, open: OpenState, peer: BrokerId, gate: FaultGate) -> PeerConnection {
+    fn start(
+        reading: Incoming,
+        writing: WriteHalf,
+        open: OpenState,
+        peer: BrokerId,
+        gate: FaultGate,
+    ) -> PeerConnection {
         let (sender, ended) = watch::channel(false);
-        let shared = Arc::new(Shared { open: Mutex::new(Some(open)), ended: sender, has_stalled: AtomicBool::new(false) });
+        let shared = Arc::new(Shared {
+            open: Mutex::new(Some(open)),
+            ended: sender,
+            has_stalled: AtomicBool::new(false),
+        });
         let (outgoing, queue) = mpsc::channel(limits::PEER_MESSAGES_QUEUED_MAX);
-        let writer = tokio::spawn(write_requests(writing, queue, gate.clone(), shared.clone()).boxed()).abort_handle();
-        let reader = tokio::spawn(read_responses(reading, gate, shared.clone()).boxed()).abort_handle();
+        let writer =
+            tokio::spawn(write_requests(writing, queue, gate.clone(), shared.clone()).boxed())
+                .abort_handle();
+        let reader =
+            tokio::spawn(read_responses(reading, gate, shared.clone()).boxed()).abort_handle();
         PeerConnection {
             peer,
             protocol_version: 0,
@@ -256,9 +285,14 @@ impl PeerConnection {
         }
     }
 
-    /// From now on, resets the connection and calls `on_stall` if a response is due and there is no progress for `timeout`. The requests
-    /// in flight then fail with [`PeerError::TimedOut`]. It also calls `on_stall` if the kernel gives up on the peer.
-    pub(crate) fn close_if_stalled(&self, timeout: Duration, on_stall: impl FnOnce() + Send + 'static) {
+    /// From now on, resets the connection and calls `on_stall` if a response is due and there is no
+    /// progress for `timeout`. The requests in flight then fail with [`PeerError::TimedOut`]. It
+    /// also calls `on_stall` if the kernel gives up on the peer.
+    pub(crate) fn close_if_stalled(
+        &self,
+        timeout: Duration,
+        on_stall: impl FnOnce() + Send + 'static,
+    ) {
         let shared = Arc::clone(&self.shared);
         let tasks = self.tasks.clone();
         let mut ended = self.ended.clone();
@@ -280,11 +314,15 @@ impl PeerConnection {
         tokio::spawn(watchdog.boxed());
     }
 
-    /// Returns the age of the oldest request that was sent, has no response, and whose caller has stopped waiting.
+    /// Returns the age of the oldest request that was sent, has no response, and whose caller has
+    /// stopped waiting.
     pub(crate) fn abandoned_request_age(&self) -> Option<Duration> {
         let open = self.shared.open();
         let open = open.as_ref()?;
-        let abandoned = open.progress.unanswered().find(|request| !open.in_flight.contains_key(&request.correlation))?;
+        let abandoned = open
+            .progress
+            .unanswered()
+            .find(|request| !open.in_flight.contains_key(&request.correlation))?;
         Some(abandoned.sent_at.elapsed())
     }
 
@@ -294,7 +332,11 @@ impl PeerConnection {
     }
 
     /// Sends a request and waits for its response. There is no timeout, so the caller must set one.
-    pub async fn call<R: ApiRequest>(&self, version: i16, request: &R) -> Result<R::Response, PeerError> {
+    pub async fn call<R: ApiRequest>(
+        &self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, PeerError> {
         let (sender, response_frame) = oneshot::channel();
         let correlation = self.correlation();
         match &mut *self.shared.open() {
@@ -302,7 +344,11 @@ impl PeerConnection {
             None => return Err(self.shared.close_error()),
         };
         let guard = CancelGuard { shared: &self.shared, correlation };
-        let outgoing = Outgoing { frame: frame(correlation, version, request), queued_at: Instant::now(), awaited_id: Some(correlation) };
+        let outgoing = Outgoing {
+            frame: frame(correlation, version, request),
+            queued_at: Instant::now(),
+            awaited_id: Some(correlation),
+        };
         self.outgoing.send(outgoing).await.map_err(|_| self.shared.close_error())?;
         let frame = response_frame.await.map_err(|_| self.shared.close_error())?;
         drop(guard);
@@ -312,7 +358,11 @@ impl PeerConnection {
 
     /// Queues a message that has no response. Fails with [`PeerError::Busy`] if the queue is full.
     pub fn post<R: ApiRequest>(&self, version: i16, request: &R) -> Result<(), PeerError> {
-        let outgoing = Outgoing { frame: frame(self.correlation(), version, request), queued_at: Instant::now(), awaited_id: None };
+        let outgoing = Outgoing {
+            frame: frame(self.correlation(), version, request),
+            queued_at: Instant::now(),
+            awaited_id: None,
+        };
         self.outgoing.try_send(outgoing).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => PeerError::Busy(self.peer),
             mpsc::error::TrySendError::Closed(_) => PeerError::Ended,
@@ -361,16 +411,26 @@ fn frame<R: ApiRequest>(correlation_id: i32, version: i16, request: &R) -> Vec<u
     let written = encode_request(&header, request);
     assert!(written.gaps.is_empty(), "inter-broker requests have no external record buffers");
     let mut frame = Vec::with_capacity(4 + written.bytes.len());
-    frame.extend_from_slice(&u32::try_from(written.bytes.len()).expect("requests between nodes are far below 4 GiB").to_be_bytes());
+    frame.extend_from_slice(
+        &u32::try_from(written.bytes.len())
+            .expect("requests between nodes are far below 4 GiB")
+            .to_be_bytes(),
+    );
     frame.extend_from_slice(&written.bytes);
     frame
 }
 
-async fn write_requests(mut socket: WriteHalf, mut queue: mpsc::Receiver<Outgoing>, mut gate: FaultGate, shared: Arc<Shared>) {
+async fn write_requests(
+    mut socket: WriteHalf,
+    mut queue: mpsc::Receiver<Outgoing>,
+    mut gate: FaultGate,
+    shared: Arc<Shared>,
+) {
     while let Some(first) = queue.recv().await {
         let delay = gate.delay();
         if !delay.is_zero() {
-            // The delay counts from when the message was queued, so that the delays of consecutive messages do not add up.
+            // The delay counts from when the message was queued, so that the delays of consecutive
+            // messages do not add up.
             gate.wait_out_delay(first.queued_at).await;
         }
         gate.pass().await;
@@ -383,7 +443,8 @@ async fn write_requests(mut socket: WriteHalf, mut queue: mpsc::Receiver<Outgoin
                 shared.take_unless_cancelled(next, &mut frames);
             }
         } else {
-            // A delayed message simulates one that is already on the network, so it cannot be cancelled.
+            // A delayed message simulates one that is already on the network, so it cannot be
+            // cancelled.
             shared.take(first, &mut frames);
         }
         if let Err(error) = write_frames(&mut socket, &frames, &shared).await {
@@ -392,7 +453,11 @@ async fn write_requests(mut socket: WriteHalf, mut queue: mpsc::Receiver<Outgoin
     }
 }
 
-async fn write_frames(socket: &mut WriteHalf, mut frames: &[u8], shared: &Shared) -> io::Result<()> {
+async fn write_frames(
+    socket: &mut WriteHalf,
+    mut frames: &[u8],
+    shared: &Shared,
+) -> io::Result<()> {
     while !frames.is_empty() {
         let len = socket.write(frames).await?;
         if len == 0 {
@@ -422,14 +487,24 @@ fn correlation_of(frame: &Bytes) -> Result<i32, DecodeError> {
 
 /// Reads one frame, and returns it without its length prefix. Later bytes stay in `buffer`.
 ///
-/// Nothing is returned from the socket while the gate is blocked. The length is untrusted, so the buffer grows only as bytes arrive.
-async fn read_frame(socket: &mut Incoming, buffer: &mut BytesMut, gate: &mut FaultGate, shared: &Shared) -> io::Result<Bytes> {
+/// Nothing is returned from the socket while the gate is blocked. The length is untrusted, so the
+/// buffer grows only as bytes arrive.
+async fn read_frame(
+    socket: &mut Incoming,
+    buffer: &mut BytesMut,
+    gate: &mut FaultGate,
+    shared: &Shared,
+) -> io::Result<Bytes> {
     loop {
         let missing = match buffer.first_chunk::<4>() {
             None => 4 - buffer.len(),
             Some(prefix) => {
-                let len = usize::try_from(i32::from_be_bytes(*prefix)).ok().filter(|len| *len <= limits::ANSWER_BYTES_MAX);
-                let len = len.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "invalid frame size"))?;
+                let len = usize::try_from(i32::from_be_bytes(*prefix))
+                    .ok()
+                    .filter(|len| *len <= limits::ANSWER_BYTES_MAX);
+                let len = len.ok_or_else(|| {
+                    io::Error::new(io::ErrorKind::InvalidData, "invalid frame size")
+                })?;
                 if buffer.len() >= 4 + len {
                     buffer.advance(4);
                     return Ok(buffer.split_to(len).freeze());

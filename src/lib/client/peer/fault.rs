@@ -8,7 +8,8 @@ use tokio::time::{Instant, timeout_at};
 /// A simulated fault on the link to another node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fault {
-    /// Whether traffic is held in both directions. Connections stay open, and only requests that are cancelled while blocked are lost.
+    /// Whether traffic is held in both directions. Connections stay open, and only requests that
+    /// are cancelled while blocked are lost.
     pub blocked: bool,
     /// The latency added to each message.
     pub delay: Duration,
@@ -40,7 +41,8 @@ impl FaultGate {
         }
     }
 
-    /// Waits until the delay has passed for a message that was queued at `queued_at`. Follows changes, so healing releases the message.
+    /// Waits until the delay has passed for a message that was queued at `queued_at`. Follows
+    /// changes, so healing releases the message.
     pub(crate) async fn wait_out_delay(&self, queued_at: Instant) {
         let Some(mut fault) = self.fault.clone() else { return };
         loop {

@@ -1,4 +1,5 @@
-//! The handshake in which two nodes prove to each other that they know the cluster secret. Each frame is a 4-byte length and one message:
+//! The handshake in which two nodes prove to each other that they know the cluster secret. Each
+//! frame is a 4-byte length and one message:
 //!
 //! | From | Message | Contents |
 //! |---|---|---|
@@ -7,11 +8,13 @@
 //! | dialer | `Proof` | HMAC-SHA-256 of a label and both messages above, keyed with the secret |
 //! | listener | `Verdict` | 0 and the same HMAC with another label, or the reason for a rejection |
 //!
-//! The dialer proves first, so the listener reveals nothing derived from the secret to an unauthenticated caller. A rejected dialer learns
-//! the reason. Without TLS, later traffic is neither encrypted nor signed. With TLS, the handshake runs inside it.
+//! The dialer proves first, so the listener reveals nothing derived from the secret to an
+//! unauthenticated caller. A rejected dialer learns the reason. Without TLS, later traffic is
+//! neither encrypted nor signed. With TLS, the handshake runs inside it.
 //!
-//! `Hello` and `Challenge` each carry a range of protocol versions, and the connection uses the highest that is in both. The proofs cover
-//! both ranges. A version 1 node ignores the tagged fields and requires `Hello::version` to be 1, so that field is the minimum.
+//! `Hello` and `Challenge` each carry a range of protocol versions, and the connection uses the
+//! highest that is in both. The proofs cover both ranges. A version 1 node ignores the tagged
+//! fields and requires `Hello::version` to be 1, so that field is the minimum.
 //!
 //! | Version | Adds |
 //! |---|---|
@@ -39,7 +42,8 @@ const MAGIC: &str = "klog";
 const VERSIONS: RangeInclusive<i16> = 1..=3;
 const NONCE_LEN: usize = 32;
 const ACCEPTED: i8 = 0;
-/// The rejection code for a connection that lacks TLS. It is numbered after the codes of [`HandshakeError`].
+/// The rejection code for a connection that lacks TLS. It is numbered after the codes of
+/// [`HandshakeError`].
 const TLS_REQUIRED: i8 = 6;
 /// The id of a caller that has the secret but is not a node, such as the cluster launcher.
 const OPERATOR: i32 = -1;
@@ -71,7 +75,8 @@ impl Secret {
     }
 
     fn mac(&self, label: &str, hello: &[u8], challenge: &[u8]) -> Hmac<Sha256> {
-        let mut mac = Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC takes keys of any length");
+        let mut mac =
+            Hmac::<Sha256>::new_from_slice(&self.0).expect("HMAC takes keys of any length");
         mac.update(label.as_bytes());
         for part in [hello, challenge] {
             mac.update(&u32::try_from(part.len()).expect("these are short").to_be_bytes());
@@ -85,7 +90,13 @@ impl Secret {
     }
 
     /// Compares in constant time.
-    fn check(&self, label: &str, hello: &[u8], challenge: &[u8], proof: &[u8]) -> Result<(), HandshakeError> {
+    fn check(
+        &self,
+        label: &str,
+        hello: &[u8],
+        challenge: &[u8],
+        proof: &[u8],
+    ) -> Result<(), HandshakeError> {
         self.mac(label, hello, challenge).verify_slice(proof).map_err(|_| HandshakeError::Secret)
     }
 }
@@ -107,7 +118,8 @@ pub struct HandshakeConfig {
     pub me: Option<BrokerId>,
     /// The cluster id. [`Uuid::ZERO`] means that it is not known yet, and matches any cluster.
     pub cluster: Uuid,
-    /// Distinguishes this process from earlier ones with the same node id. Only the listener sends it.
+    /// Distinguishes this process from earlier ones with the same node id. Only the listener sends
+    /// it.
     pub incarnation: Uuid,
     /// The own inter-broker listener, as `host:port`. Only the dialer sends it.
     pub address: Option<String>,
@@ -159,7 +171,8 @@ pub(crate) struct AcceptOptions<'a> {
     pub nodes_need_tls: bool,
     /// Rejects callers without a node id because the connection lacks TLS.
     pub operators_need_tls: bool,
-    /// Called for a node that has proved the secret, and is rejected only because of its cluster id.
+    /// Called for a node that has proved the secret, and is rejected only because of its cluster
+    /// id.
     pub on_other_cluster: Option<CallerHook<'a>>,
 }
 
@@ -171,15 +184,23 @@ pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> Transport for T {}
 
-/// Connects to a node and performs the handshake. There is no timeout: a paused node responds when it resumes.
-pub async fn dial(address: &str, to: BrokerId, class: PeerConnectionClass, config: &HandshakeConfig) -> Result<DialedPeer, PeerError> {
+/// Connects to a node and performs the handshake. There is no timeout: a paused node responds when
+/// it resumes.
+pub async fn dial(
+    address: &str,
+    to: BrokerId,
+    class: PeerConnectionClass,
+    config: &HandshakeConfig,
+) -> Result<DialedPeer, PeerError> {
     let mut stream = connect_to(address).await?;
     let PeerInfo { incarnation, cluster, .. } = initiate(&mut stream, to, class, config).await?;
     Ok(DialedPeer { stream, incarnation, cluster })
 }
 
 pub(crate) async fn connect_to(address: &str) -> Result<TcpStream, PeerError> {
-    let stream = connect_tcp(address).await.map_err(|source| PeerError::Connect { address: address.to_owned(), source })?;
+    let stream = connect_tcp(address)
+        .await
+        .map_err(|source| PeerError::Connect { address: address.to_owned(), source })?;
     let _ = stream.set_nodelay(true);
     Ok(stream)
 }
@@ -215,7 +236,9 @@ pub(crate) async fn initiate(
         return Err(tls_required());
     }
     if verdict.outcome != ACCEPTED {
-        return Err(HandshakeError::from_code(verdict.outcome).unwrap_or(HandshakeError::Version).into());
+        return Err(HandshakeError::from_code(verdict.outcome)
+            .unwrap_or(HandshakeError::Version)
+            .into());
     }
     config.secret.check(LISTENER, &hello, &challenge, &verdict.mac)?;
     if listener.from != to.get() {
@@ -225,7 +248,13 @@ pub(crate) async fn initiate(
     let version = negotiate(listener.version_min, listener.version_max)?;
     let authorizer = (version >= 2).then_some(verdict.authorizer);
     let time = (listener.time_ms != 0).then_some(WallMs(listener.time_ms));
-    Ok(PeerInfo { incarnation: listener.incarnation, cluster: listener.cluster, version, authorizer, time })
+    Ok(PeerInfo {
+        incarnation: listener.incarnation,
+        cluster: listener.cluster,
+        version,
+        authorizer,
+        time,
+    })
 }
 
 /// Returns the highest version that both sides support. A bound that the peer did not send is 0.
@@ -238,8 +267,13 @@ fn tls_required() -> PeerError {
     io::Error::new(io::ErrorKind::PermissionDenied, "the node accepts only TLS connections").into()
 }
 
-/// Performs the listener's side of the handshake. The caller must set a timeout, because a dialer may never send anything.
-pub async fn admit(stream: &mut TcpStream, me: BrokerId, config: &HandshakeConfig) -> Result<AcceptedPeer, PeerError> {
+/// Performs the listener's side of the handshake. The caller must set a timeout, because a dialer
+/// may never send anything.
+pub async fn admit(
+    stream: &mut TcpStream,
+    me: BrokerId,
+    config: &HandshakeConfig,
+) -> Result<AcceptedPeer, PeerError> {
     accept(stream, me, config, AcceptOptions::default()).await
 }
 
@@ -266,7 +300,10 @@ pub(crate) async fn accept(
     });
     send(stream, &challenge).await?;
     let proof: Proof = decode(&receive(stream).await?)?;
-    let checked = config.secret.check(DIALER, &hello, &challenge, &proof.mac).and_then(|()| check_hello(me, config.cluster, &dialer));
+    let checked = config
+        .secret
+        .check(DIALER, &hello, &challenge, &proof.mac)
+        .and_then(|()| check_hello(me, config.cluster, &dialer));
     if checked == Err(HandshakeError::Cluster)
         && let Some(hook) = options.on_other_cluster
         && let Some(id) = BrokerId::new(dialer.from)
@@ -274,12 +311,18 @@ pub(crate) async fn accept(
     {
         hook(id, address);
     }
-    let needs_tls = if BrokerId::new(dialer.from).is_some() { options.nodes_need_tls } else { options.operators_need_tls };
+    let needs_tls = if BrokerId::new(dialer.from).is_some() {
+        options.nodes_need_tls
+    } else {
+        options.operators_need_tls
+    };
     let verdict = match &checked {
         Ok(_) if needs_tls => Verdict { outcome: TLS_REQUIRED, ..Verdict::default() },
-        Ok(_) => {
-            Verdict { outcome: ACCEPTED, mac: config.secret.proof(LISTENER, &hello, &challenge), authorizer: options.authorizer.to_owned() }
-        }
+        Ok(_) => Verdict {
+            outcome: ACCEPTED,
+            mac: config.secret.proof(LISTENER, &hello, &challenge),
+            authorizer: options.authorizer.to_owned(),
+        },
         Err(refused) => Verdict { outcome: refused.code(), ..Verdict::default() },
     };
     send(stream, &encode(&verdict)).await?;
@@ -288,7 +331,11 @@ pub(crate) async fn accept(
 }
 
 /// Checks the `Hello` of a dialer that has proved the secret.
-fn check_hello(me: BrokerId, cluster: Uuid, dialer: &Hello) -> Result<AcceptedPeer, HandshakeError> {
+fn check_hello(
+    me: BrokerId,
+    cluster: Uuid,
+    dialer: &Hello,
+) -> Result<AcceptedPeer, HandshakeError> {
     negotiate(dialer.version, dialer.version_max)?;
     let class = PeerConnectionClass::from_code(dialer.lane).ok_or(HandshakeError::Version)?;
     if dialer.to != me.get() {
@@ -298,7 +345,11 @@ fn check_hello(me: BrokerId, cluster: Uuid, dialer: &Hello) -> Result<AcceptedPe
         return Err(HandshakeError::Same);
     }
     check_cluster(cluster, dialer.cluster)?;
-    Ok(AcceptedPeer { peer: BrokerId::new(dialer.from), lane: class, address: dialer.address.clone() })
+    Ok(AcceptedPeer {
+        peer: BrokerId::new(dialer.from),
+        lane: class,
+        address: dialer.address.clone(),
+    })
 }
 
 /// A node without a cluster id may join any cluster whose secret it has.
@@ -330,10 +381,14 @@ async fn send(stream: &mut dyn Transport, message: &[u8]) -> Result<(), PeerErro
     Ok(stream.flush().await?)
 }
 
-/// Reads exactly one message, without buffering, because the following bytes belong to the next protocol.
+/// Reads exactly one message, without buffering, because the following bytes belong to the next
+/// protocol.
 async fn receive(stream: &mut dyn Transport) -> Result<Bytes, PeerError> {
     let len = stream.read_u32().await?;
-    let len = usize::try_from(len).ok().filter(|len| *len <= limits::HANDSHAKE_BYTES_MAX).ok_or(DecodeError::BadLength)?;
+    let len = usize::try_from(len)
+        .ok()
+        .filter(|len| *len <= limits::HANDSHAKE_BYTES_MAX)
+        .ok_or(DecodeError::BadLength)?;
     let mut message = vec![0; len];
     stream.read_exact(&mut message).await?;
     Ok(message.into())
@@ -370,7 +425,8 @@ mod tests {
             let (mut stream, _) = socket.accept().await.expect("accepts");
             admit(&mut stream, id(2), &listener).await
         };
-        let dialing = async { dial(&address, id(to), PeerConnectionClass::Fetch, &dialer).await.map(drop) };
+        let dialing =
+            async { dial(&address, id(to), PeerConnectionClass::Fetch, &dialer).await.map(drop) };
         tokio::join!(dialing, accepting)
     }
 
@@ -379,7 +435,10 @@ mod tests {
         let check = |got: Outcome, peer| {
             let (dialed, admitted) = got;
             dialed.expect("is accepted");
-            assert_eq!(admitted.expect("is accepted"), AcceptedPeer { peer, lane: PeerConnectionClass::Fetch, address: None });
+            assert_eq!(
+                admitted.expect("is accepted"),
+                AcceptedPeer { peer, lane: PeerConnectionClass::Fetch, address: None }
+            );
         };
         check(handshake(config(1, 7, "s"), 2, config(2, 7, "s")).await, Some(id(1)));
         check(handshake(config(1, 0, "s"), 2, config(2, 7, "s")).await, Some(id(1)));
@@ -395,8 +454,14 @@ mod tests {
             (config(2, 7, "s"), 2, config(2, 7, "s"), HandshakeError::Same),
         ] {
             let (dialed, admitted) = handshake(dialer, to, listener).await;
-            assert!(matches!(dialed, Err(PeerError::Refused(refused)) if refused == expected), "{dialed:?}");
-            assert!(matches!(admitted, Err(PeerError::Refused(refused)) if refused == expected), "{admitted:?}");
+            assert!(
+                matches!(dialed, Err(PeerError::Refused(refused)) if refused == expected),
+                "{dialed:?}"
+            );
+            assert!(
+                matches!(admitted, Err(PeerError::Refused(refused)) if refused == expected),
+                "{admitted:?}"
+            );
         }
     }
 
@@ -408,13 +473,25 @@ mod tests {
         let accepting = async {
             let (mut stream, _) = socket.accept().await.expect("accepts");
             receive(&mut stream).await.expect("a hello");
-            send(&mut stream, &encode(&Challenge { from: 2, nonce: nonce(), ..Challenge::default() })).await.expect("sends");
-            let proof: Proof = decode(&receive(&mut stream).await.expect("a proof")).expect("decodes");
+            send(
+                &mut stream,
+                &encode(&Challenge { from: 2, nonce: nonce(), ..Challenge::default() }),
+            )
+            .await
+            .expect("sends");
+            let proof: Proof =
+                decode(&receive(&mut stream).await.expect("a proof")).expect("decodes");
             // Without the secret, the listener can only replay the dialer's proof.
-            send(&mut stream, &encode(&Verdict { outcome: ACCEPTED, mac: proof.mac, ..Verdict::default() })).await.expect("sends");
+            send(
+                &mut stream,
+                &encode(&Verdict { outcome: ACCEPTED, mac: proof.mac, ..Verdict::default() }),
+            )
+            .await
+            .expect("sends");
         };
         let door = config(1, 7, "s");
-        let (dialed, ()) = tokio::join!(dial(&address, id(2), PeerConnectionClass::Raft, &door), accepting);
+        let (dialed, ()) =
+            tokio::join!(dial(&address, id(2), PeerConnectionClass::Raft, &door), accepting);
         assert!(matches!(dialed, Err(PeerError::Refused(HandshakeError::Secret))), "{dialed:?}");
     }
 
@@ -430,47 +507,92 @@ mod tests {
         };
         for bytes in [oversized, garbage, http, foreign] {
             let socket = TcpListener::bind("127.0.0.1:0").await.expect("binds");
-            let mut client = TcpStream::connect(socket.local_addr().expect("is bound")).await.expect("connects");
+            let mut client =
+                TcpStream::connect(socket.local_addr().expect("is bound")).await.expect("connects");
             client.write_all(&bytes).await.expect("writes");
             let (mut stream, _) = socket.accept().await.expect("accepts");
             let listener = config(2, 7, "s");
-            let admitted = tokio::time::timeout(Duration::from_secs(10), admit(&mut stream, id(2), &listener)).await;
+            let admitted =
+                tokio::time::timeout(Duration::from_secs(10), admit(&mut stream, id(2), &listener))
+                    .await;
             assert!(matches!(admitted, Ok(Err(PeerError::Malformed(_)))), "{admitted:?}");
         }
     }
 
     #[tokio::test]
     async fn a_listener_accepts_any_overlapping_version_range() {
-        for (version, version_max, expected) in
-            [(1, 0, ACCEPTED), (1, 9, ACCEPTED), (2, 9, ACCEPTED), (4, 9, HandshakeError::Version.code())]
-        {
+        for (version, version_max, expected) in [
+            (1, 0, ACCEPTED),
+            (1, 9, ACCEPTED),
+            (2, 9, ACCEPTED),
+            (4, 9, HandshakeError::Version.code()),
+        ] {
             let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(2, 7, "s"));
             let dialing = async {
-                let hello = encode(&Hello { magic: MAGIC.to_owned(), version, version_max, to: 2, nonce: nonce(), ..Hello::default() });
+                let hello = encode(&Hello {
+                    magic: MAGIC.to_owned(),
+                    version,
+                    version_max,
+                    to: 2,
+                    nonce: nonce(),
+                    ..Hello::default()
+                });
                 send(&mut theirs, &hello).await.expect("sends");
-                let mac = door.secret.proof(DIALER, &hello, &receive(&mut theirs).await.expect("a challenge"));
+                let mac = door.secret.proof(
+                    DIALER,
+                    &hello,
+                    &receive(&mut theirs).await.expect("a challenge"),
+                );
                 send(&mut theirs, &encode(&Proof { mac })).await.expect("sends");
-                decode::<Verdict>(&receive(&mut theirs).await.expect("a verdict")).expect("decodes").outcome
+                decode::<Verdict>(&receive(&mut theirs).await.expect("a verdict"))
+                    .expect("decodes")
+                    .outcome
             };
-            let (outcome, admitted) = tokio::join!(dialing, accept(&mut ours, id(2), &door, AcceptOptions::default()));
-            assert_eq!((outcome, admitted.is_ok()), (expected, expected == ACCEPTED), "{version}..={version_max}");
+            let (outcome, admitted) =
+                tokio::join!(dialing, accept(&mut ours, id(2), &door, AcceptOptions::default()));
+            assert_eq!(
+                (outcome, admitted.is_ok()),
+                (expected, expected == ACCEPTED),
+                "{version}..={version_max}"
+            );
         }
     }
 
     #[tokio::test]
     async fn a_dialer_uses_the_highest_common_version() {
-        for (version_min, version_max, expected) in [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(3)), (4, 9, None)] {
+        for (version_min, version_max, expected) in
+            [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(3)), (4, 9, None)]
+        {
             let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(1, 7, "s"));
             let accepting = async {
                 let hello = receive(&mut theirs).await.expect("a hello");
-                assert_eq!(decode::<Hello>(&hello).expect("decodes").version, 1, "the first release accepts no other value");
-                let challenge = encode(&Challenge { from: 2, nonce: nonce(), version_min, version_max, ..Challenge::default() });
+                assert_eq!(
+                    decode::<Hello>(&hello).expect("decodes").version,
+                    1,
+                    "the first release accepts no other value"
+                );
+                let challenge = encode(&Challenge {
+                    from: 2,
+                    nonce: nonce(),
+                    version_min,
+                    version_max,
+                    ..Challenge::default()
+                });
                 send(&mut theirs, &challenge).await.expect("sends");
                 let mac = door.secret.proof(LISTENER, &hello, &challenge);
-                send(&mut theirs, &encode(&Verdict { mac, ..Verdict::default() })).await.expect("sends");
+                send(&mut theirs, &encode(&Verdict { mac, ..Verdict::default() }))
+                    .await
+                    .expect("sends");
             };
-            let (peer, ()) = tokio::join!(initiate(&mut ours, id(2), PeerConnectionClass::Raft, &door), accepting);
-            assert_eq!(peer.ok().map(|peer| peer.version), expected, "{version_min}..={version_max}");
+            let (peer, ()) = tokio::join!(
+                initiate(&mut ours, id(2), PeerConnectionClass::Raft, &door),
+                accepting
+            );
+            assert_eq!(
+                peer.ok().map(|peer| peer.version),
+                expected,
+                "{version_min}..={version_max}"
+            );
         }
     }
 
@@ -478,8 +600,17 @@ mod tests {
     fn debug_output_hides_the_secret() {
         let secret = Secret::new("hunter2").expect("a secret");
         assert!(
-            !format!("{:?}", HandshakeConfig { me: None, cluster: Uuid::ZERO, incarnation: Uuid::ZERO, address: None, secret })
-                .contains("hunter2")
+            !format!(
+                "{:?}",
+                HandshakeConfig {
+                    me: None,
+                    cluster: Uuid::ZERO,
+                    incarnation: Uuid::ZERO,
+                    address: None,
+                    secret
+                }
+            )
+            .contains("hunter2")
         );
         assert!(Secret::new("").is_none());
     }

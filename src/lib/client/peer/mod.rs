@@ -1,4 +1,5 @@
-//! Inter-broker connections. Both ends prove that they know the cluster secret before any request is sent.
+//! Inter-broker connections. Both ends prove that they know the cluster secret before any request
+//! is sent.
 
 mod connection;
 mod fault;
@@ -22,14 +23,17 @@ use crate::wire::codec::DecodeError;
 #[doc(hidden)]
 #[deprecated = "renamed"]
 pub use self::{
-    AcceptedPeer as Admitted, DialedPeer as Met, FaultGate as Gate, HandshakeConfig as Door, HandshakeError as Refused,
-    PeerConnectionClass as Lane, enable_dead_peer_detection as watch_for_silence,
+    AcceptedPeer as Admitted, DialedPeer as Met, FaultGate as Gate, HandshakeConfig as Door,
+    HandshakeError as Refused, PeerConnectionClass as Lane,
+    enable_dead_peer_detection as watch_for_silence,
 };
 
-/// The purpose of a connection. Each class has its own connection, so that a delayed request cannot block urgent ones.
+/// The purpose of a connection. Each class has its own connection, so that a delayed request cannot
+/// block urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PeerConnectionClass {
-    /// Messages of the metadata quorum. The connection stays open, so that a crash of the peer is noticed.
+    /// Messages of the metadata quorum. The connection stays open, so that a crash of the peer is
+    /// noticed.
     Raft,
     /// Broker registration and heartbeats.
     Beat,
@@ -62,7 +66,12 @@ impl PeerConnectionClass {
     }
 
     fn from_code(code: i8) -> Option<PeerConnectionClass> {
-        let early = [PeerConnectionClass::Raft, PeerConnectionClass::Beat, PeerConnectionClass::Control, PeerConnectionClass::Forward];
+        let early = [
+            PeerConnectionClass::Raft,
+            PeerConnectionClass::Beat,
+            PeerConnectionClass::Control,
+            PeerConnectionClass::Forward,
+        ];
         let all = early.into_iter().chain([
             PeerConnectionClass::Fetch,
             PeerConnectionClass::Ping,
@@ -105,9 +114,15 @@ impl HandshakeError {
     }
 
     fn from_code(code: i8) -> Option<HandshakeError> {
-        [HandshakeError::Secret, HandshakeError::Cluster, HandshakeError::Node, HandshakeError::Same, HandshakeError::Version]
-            .into_iter()
-            .find(|r| r.code() == code)
+        [
+            HandshakeError::Secret,
+            HandshakeError::Cluster,
+            HandshakeError::Node,
+            HandshakeError::Same,
+            HandshakeError::Version,
+        ]
+        .into_iter()
+        .find(|r| r.code() == code)
     }
 }
 
@@ -146,7 +161,8 @@ pub enum PeerError {
 }
 
 impl PeerError {
-    /// Returns whether the connection was refused, which proves that no process listens at the address.
+    /// Returns whether the connection was refused, which proves that no process listens at the
+    /// address.
     pub fn is_connection_refused(&self) -> bool {
         matches!(self, PeerError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
     }

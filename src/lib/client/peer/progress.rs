@@ -1,7 +1,8 @@
 //! Counts the bytes of an inter-broker connection, to tell a slow link from a silent one.
 //!
-//! Bytes that arrive are progress. Bytes that leave prove less, because the kernel and any proxy accept them for a peer that never gets
-//! them. They count only until the oldest unanswered request is written, and then earn the time that a slow link needs to deliver them.
+//! Bytes that arrive are progress. Bytes that leave prove less, because the kernel and any proxy
+//! accept them for a peer that never gets them. They count only until the oldest unanswered request
+//! is written, and then earn the time that a slow link needs to deliver them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use tokio::time::Instant;
 
 /// The slowest link for which data in the send buffers gets enough time.
 const BYTES_PER_S_MIN: u64 = 16 << 10;
-/// The most data that is assumed to be in those buffers. This is Linux's default limit for one socket.
+/// The most data that is assumed to be in those buffers. This is Linux's default limit for one
+/// socket.
 const BUFFERED_BYTES_MAX: u64 = 4 << 20;
 
 /// The byte counts of one connection. The outgoing ones are positions in the stream.
@@ -48,7 +50,11 @@ impl Progress {
     pub fn on_frame(&mut self, len: usize, correlation: Option<i32>, now: Instant) {
         self.taken_end += len as u64;
         if let Some(correlation) = correlation {
-            self.unanswered.push_back(SentRequest { correlation, sent_at: now, end: self.taken_end });
+            self.unanswered.push_back(SentRequest {
+                correlation,
+                sent_at: now,
+                end: self.taken_end,
+            });
         }
     }
 
@@ -61,7 +67,8 @@ impl Progress {
     }
 
     pub fn on_response(&mut self, correlation: i32) {
-        let position = self.unanswered.iter().position(|request| request.correlation == correlation);
+        let position =
+            self.unanswered.iter().position(|request| request.correlation == correlation);
         if let Some(request) = position.and_then(|position| self.unanswered.remove(position)) {
             self.delivered_end = self.delivered_end.max(request.end);
         }
@@ -78,8 +85,14 @@ impl Progress {
     }
 
     pub fn sample(&self) -> Sample {
-        let needed_end = self.unanswered.front().map_or(self.written_end, |oldest| oldest.end.min(self.written_end));
-        Sample { read_bytes: self.read_bytes, buffered_bytes: needed_end.saturating_sub(self.delivered_end) }
+        let needed_end = self
+            .unanswered
+            .front()
+            .map_or(self.written_end, |oldest| oldest.end.min(self.written_end));
+        Sample {
+            read_bytes: self.read_bytes,
+            buffered_bytes: needed_end.saturating_sub(self.delivered_end),
+        }
     }
 }
 
@@ -125,6 +138,10 @@ mod tests {
         assert_eq!(progress.sample().transfer_time(), Duration::ZERO);
         assert_eq!(progress.undelivered_bytes(), 0);
         send(&mut progress, 1 << 30, Some(1));
-        assert_eq!(progress.sample().transfer_time(), Duration::from_secs(256), "the buffers hold only a part");
+        assert_eq!(
+            progress.sample().transfer_time(),
+            Duration::from_secs(256),
+            "the buffers hold only a part"
+        );
     }
 }

@@ -8,18 +8,22 @@ use tokio::net::TcpStream;
 
 use crate::os::sys;
 
-/// How long sent data may stay unacknowledged before the connection is closed (`TCP_USER_TIMEOUT`). By default the kernel retransmits for
-/// 15 minutes with exponential backoff, so a healed link would stay unused for as long again as it was down.
+/// How long sent data may stay unacknowledged before the connection is closed (`TCP_USER_TIMEOUT`).
+/// By default the kernel retransmits for 15 minutes with exponential backoff, so a healed link
+/// would stay unused for as long again as it was down.
 const USER_TIMEOUT_MS: u32 = 3_000;
-/// The same during a bulk transfer. The limit also applies to a full receive window, which a slow tunnel reopens only after many seconds.
+/// The same during a bulk transfer. The limit also applies to a full receive window, which a slow
+/// tunnel reopens only after many seconds.
 const BULK_USER_TIMEOUT_MS: u32 = 120_000;
 /// Less data than this fits in any receive window.
 const BULK_BYTES_MIN: u64 = 32 << 10;
-/// The idle time before a keepalive probe, and the interval between probes. A node that awaits a response sends nothing, and would not
-/// otherwise notice that the other machine is gone. A paused process still passes, because its kernel acknowledges the probes.
+/// The idle time before a keepalive probe, and the interval between probes. A node that awaits a
+/// response sends nothing, and would not otherwise notice that the other machine is gone. A paused
+/// process still passes, because its kernel acknowledges the probes.
 const KEEPALIVE_S: u32 = 1;
 
-/// Makes the kernel close an inter-broker connection within seconds if the peer becomes unreachable. Both ends must call this.
+/// Makes the kernel close an inter-broker connection within seconds if the peer becomes
+/// unreachable. Both ends must call this.
 pub fn enable_dead_peer_detection(stream: &TcpStream) -> nix::Result<()> {
     sys::set_unacknowledged_timeout(stream, USER_TIMEOUT_MS)?;
     sys::set_keepalive_idle(stream, KEEPALIVE_S)?;
@@ -42,10 +46,14 @@ impl UserTimeout {
         }
         self.is_bulk = is_bulk;
         // If this fails, the previous timeout stays.
-        let _ = sys::set_unacknowledged_timeout(socket, if is_bulk { BULK_USER_TIMEOUT_MS } else { USER_TIMEOUT_MS });
+        let _ = sys::set_unacknowledged_timeout(
+            socket,
+            if is_bulk { BULK_USER_TIMEOUT_MS } else { USER_TIMEOUT_MS },
+        );
     }
 
-    /// Like [`Self::update`], but never shortens the timeout. It is for a listener, which does not learn when its responses arrive.
+    /// Like [`Self::update`], but never shortens the timeout. It is for a listener, which does not
+    /// learn when its responses arrive.
     pub fn raise(&mut self, socket: &impl AsFd, undelivered_bytes: u64) {
         if !self.is_bulk {
             self.update(socket, undelivered_bytes);

@@ -1,4 +1,5 @@
-//! Buffers records in one batch queue per partition, within `buffer.memory`. Writers fill the queues, and the sender drains them.
+//! Buffers records in one batch queue per partition, within `buffer.memory`. Writers fill the
+//! queues, and the sender drains them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -25,7 +26,8 @@ pub(super) struct OpenBatch {
     pub(super) builder: BatchBuilder,
     /// The records' tags, as runs of a first tag and a count.
     pub(super) tags: Vec<(u64, u32)>,
-    /// The tag that would continue the last run. With many partitions, reading it from `tags` would miss the cache for each record.
+    /// The tag that would continue the last run. With many partitions, reading it from `tags` would
+    /// miss the cache for each record.
     pub(super) next_tag: u64,
     pub(super) waiters: Vec<Waiter>,
     pub(super) opened: Instant,
@@ -36,7 +38,8 @@ pub(super) struct OpenBatch {
 }
 
 impl OpenBatch {
-    /// Appends a tag. Consecutive tags are stored as one run, whose count cannot overflow in a batch of at most 2 GiB.
+    /// Appends a tag. Consecutive tags are stored as one run, whose count cannot overflow in a
+    /// batch of at most 2 GiB.
     #[inline]
     fn push_tag(&mut self, tag: u64) {
         match self.tags.last_mut().filter(|_| tag == self.next_tag) {
@@ -74,7 +77,8 @@ struct QueueState {
     full: VecDeque<OpenBatch>,
     /// Whether the sender knows that this queue is not empty.
     announced: bool,
-    /// The bytes and the tag runs of the last batch that the sender took; `None` until a batch is opened.
+    /// The bytes and the tag runs of the last batch that the sender took; `None` until a batch is
+    /// opened.
     last_size: Option<(usize, usize)>,
 }
 
@@ -90,7 +94,8 @@ pub(super) struct Topic {
 #[derive(Debug, Default)]
 struct Partitions {
     id: Option<TopicId>,
-    /// One queue for each partition that ever existed. None is removed, because the sender keeps its references.
+    /// One queue for each partition that ever existed. None is removed, because the sender keeps
+    /// its references.
     queues: Vec<Arc<PartitionQueue>>,
     /// The current number of partitions.
     count: usize,
@@ -111,7 +116,8 @@ pub(super) struct Accumulator {
     announced: Mutex<Vec<Arc<PartitionQueue>>>,
     /// Wakes the sender.
     pub(super) wake: Notify,
-    /// Wakes the sender for a new batch that may linger, or for one of several compressed ones. Unlike `wake`, it can be served late.
+    /// Wakes the sender for a new batch that may linger, or for one of several compressed ones.
+    /// Unlike `wake`, it can be served late.
     pub(super) opened: Notify,
     /// The number of batches that the pool has not compressed yet.
     pub(super) compressing: AtomicUsize,
@@ -147,8 +153,8 @@ pub(super) struct WriterState {
     pub(super) batch_bytes_max: Option<usize>,
 }
 
-/// The timestamp for records that have none. Reading the clock costs as much as storing a record, so several records share one reading. A
-/// new batch always takes a new one.
+/// The timestamp for records that have none. Reading the clock costs as much as storing a record,
+/// so several records share one reading. A new batch always takes a new one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CachedClock {
     ms: i64,
@@ -193,20 +199,26 @@ impl Topic {
     /// Applies new metadata. Returns whether every partition has a leader.
     pub(super) fn update(&self, info: &TopicInfo, cluster: &Cluster) -> bool {
         let mut partitions = self.partitions.write().unwrap_or_else(PoisonError::into_inner);
-        // Only a recreated topic can have fewer partitions. A lower count for the same id comes from a lagging broker.
+        // Only a recreated topic can have fewer partitions. A lower count for the same id comes
+        // from a lagging broker.
         let is_same_topic = info.id.is_some() && info.id == partitions.id;
         let count = info.partitions.len().max(if is_same_topic { partitions.count } else { 0 });
-        let has_leader = |leader: Option<BrokerId>| leader.is_some_and(|leader| cluster.brokers.contains_key(&leader));
+        let has_leader = |leader: Option<BrokerId>| {
+            leader.is_some_and(|leader| cluster.brokers.contains_key(&leader))
+        };
         let with_leader = info.partitions.iter().filter(|partition| has_leader(partition.leader));
-        let mut available: Vec<usize> = with_leader.map(|partition| partition.index.get() as usize).collect();
+        let mut available: Vec<usize> =
+            with_leader.map(|partition| partition.index.get() as usize).collect();
         let has_all_leaders = available.len() == count;
         if available.is_empty() {
             available.extend(0..count);
         }
         partitions.id = info.id;
         if (partitions.count, &partitions.available) != (count, &available) {
-            let numbers = (partitions.queues.len()..count).filter_map(|number| PartitionIndex::new(i32::try_from(number).ok()?));
-            let added = numbers.map(|partition| TopicPartition { topic: self.name.clone(), partition });
+            let numbers = (partitions.queues.len()..count)
+                .filter_map(|number| PartitionIndex::new(i32::try_from(number).ok()?));
+            let added =
+                numbers.map(|partition| TopicPartition { topic: self.name.clone(), partition });
             let added: Vec<_> = added.map(PartitionQueue::new).collect();
             partitions.queues.extend(added);
             partitions.count = count;
@@ -229,10 +241,14 @@ impl Topic {
         self.partitions.read().unwrap_or_else(PoisonError::into_inner).batch_bytes_max
     }
 
-    /// Returns the queue of each partition, and the partitions that a record without a key may go to.
+    /// Returns the queue of each partition, and the partitions that a record without a key may go
+    /// to.
     pub(super) fn partitions(&self) -> (Vec<Arc<PartitionQueue>>, Vec<usize>) {
         let partitions = self.partitions.read().unwrap_or_else(PoisonError::into_inner);
-        (partitions.queues.iter().take(partitions.count).cloned().collect(), partitions.available.clone())
+        (
+            partitions.queues.iter().take(partitions.count).cloned().collect(),
+            partitions.available.clone(),
+        )
     }
 }
 
@@ -241,15 +257,20 @@ impl Accumulator {
         Accumulator { config, ..Accumulator::default() }
     }
 
-    /// Applies new metadata. A missing topic keeps its partitions, because it may reappear while its records wait.
+    /// Applies new metadata. A missing topic keeps its partitions, because it may reappear while
+    /// its records wait.
     pub(super) fn update(&self, cluster: &Cluster) {
         let topics = lock(&self.topics);
-        let info = topics.values().filter_map(|topic| Some((topic, cluster.topics.get(&topic.name)?)));
-        let has_all_leaders = info.fold(true, |has_all_leaders, (topic, info)| topic.update(info, cluster) && has_all_leaders);
+        let info =
+            topics.values().filter_map(|topic| Some((topic, cluster.topics.get(&topic.name)?)));
+        let has_all_leaders = info.fold(true, |has_all_leaders, (topic, info)| {
+            topic.update(info, cluster) && has_all_leaders
+        });
         self.leaderless.store(!has_all_leaders, Ordering::Release);
     }
 
-    /// Returns the options of a new batch. `otherwise` is the codec if `compression.type` sets none.
+    /// Returns the options of a new batch. `otherwise` is the codec if `compression.type` sets
+    /// none.
     pub(super) fn options(&self, otherwise: Compression) -> BatchOptions {
         batch_options(&self.config, otherwise)
     }
@@ -266,12 +287,19 @@ impl Accumulator {
     ) -> Result<(), PushError> {
         let mut state = lock(&queue.state);
         if let Some(open) = &mut state.open {
-            // Memory is charged first. After that, the append can fail only if the batch is full, and the charge then stays with the batch.
+            // Memory is charged first. After that, the append can fail only if the batch is full,
+            // and the charge then stays with the batch.
             if open.charged <= open.builder.bytes_len() + record_len(record) {
-                self.charge(&mut open.charged, open.builder.bytes_len() + record_len(record), false)?;
+                self.charge(
+                    &mut open.charged,
+                    open.builder.bytes_len() + record_len(record),
+                    false,
+                )?;
             }
             let timestamp = record.timestamp.map_or_else(|| writer.clock.read(), |at| at.0);
-            if let Ok(nth) = open.builder.append(timestamp, record.key, record.value, record.headers) {
+            if let Ok(nth) =
+                open.builder.append(timestamp, record.key, record.value, record.headers)
+            {
                 open.push_tag(tag);
                 if let Some(waiter) = waiter {
                     open.waiters.push((nth, waiter));
@@ -297,7 +325,10 @@ impl Accumulator {
         }
         let bytes_len = record_len(record);
         if bytes_len > self.config.request_bytes_max {
-            return Err(PushError::TooLarge { bytes_len, bytes_max: self.config.request_bytes_max });
+            return Err(PushError::TooLarge {
+                bytes_len,
+                bytes_max: self.config.request_bytes_max,
+            });
         }
         let mut charged = 0;
         self.charge(&mut charged, bytes_len, true)?;
@@ -314,7 +345,15 @@ impl Accumulator {
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });
         }
         let waiters = waiter.map(|waiter| (0, waiter)).into_iter().collect();
-        let opened = OpenBatch { builder, tags, next_tag: tag.wrapping_add(1), waiters, opened: Instant::now(), charged, job: None };
+        let opened = OpenBatch {
+            builder,
+            tags,
+            next_tag: tag.wrapping_add(1),
+            waiters,
+            opened: Instant::now(),
+            charged,
+            job: None,
+        };
         self.outstanding.fetch_add(1, Ordering::AcqRel);
         if let Some(full) = state.open.replace(opened) {
             state.full.push_back(full);
@@ -326,8 +365,9 @@ impl Accumulator {
         Ok(())
     }
 
-    /// Returns the record and tag buffers of a new batch, sized like the partition's last one so that they rarely have to grow.
-    /// Each partition preallocates at most an equal share of `buffer.memory`.
+    /// Returns the record and tag buffers of a new batch, sized like the partition's last one so
+    /// that they rarely have to grow. Each partition preallocates at most an equal share of
+    /// `buffer.memory`.
     fn allocate(&self, state: &mut QueueState) -> (Vec<u8>, Vec<(u64, u32)>) {
         let (bytes_len, runs_count) = *state.last_size.get_or_insert_with(|| {
             self.queues_count.fetch_add(1, Ordering::Relaxed);
@@ -335,14 +375,21 @@ impl Accumulator {
         });
         let share = self.config.buffer_bytes / self.queues_count.load(Ordering::Relaxed).max(1);
         let capacity = (bytes_len + bytes_len / 4).min(self.config.batch_bytes).min(share);
-        let spare = lock(&self.spare).pop().filter(|spare| spare.capacity() >= bytes_len.min(capacity));
+        let spare =
+            lock(&self.spare).pop().filter(|spare| spare.capacity() >= bytes_len.min(capacity));
         let runs_max = (share - capacity) / size_of::<(u64, u32)>();
-        (spare.unwrap_or_else(|| Vec::with_capacity(capacity)), Vec::with_capacity((runs_count + runs_count / 4).min(runs_max)))
+        (
+            spare.unwrap_or_else(|| Vec::with_capacity(capacity)),
+            Vec::with_capacity((runs_count + runs_count / 4).min(runs_max)),
+        )
     }
 
-    /// Charges `wanted` bytes in total, plus a margin for later records. If the buffer is empty, a new batch may exceed its size.
+    /// Charges `wanted` bytes in total, plus a margin for later records. If the buffer is empty, a
+    /// new batch may exceed its size.
     fn charge(&self, charged: &mut usize, wanted: usize, opening: bool) -> Result<(), PushError> {
-        let margin = wanted.max(self.config.buffer_bytes / limits::PRODUCER_BATCHES_MAX).min(limits::PRODUCER_CHARGE_STEP_MAX);
+        let margin = wanted
+            .max(self.config.buffer_bytes / limits::PRODUCER_BATCHES_MAX)
+            .min(limits::PRODUCER_CHARGE_STEP_MAX);
         let step = (wanted + margin).saturating_sub(*charged);
         let before = self.charged.fetch_add(step, Ordering::AcqRel);
         let is_only_batch = opening && before == 0;
@@ -360,7 +407,8 @@ impl Accumulator {
     fn discharge(&self, bytes_len: usize) {
         self.charged.fetch_sub(bytes_len, Ordering::AcqRel);
         self.freed.notify_waiters();
-        // A blocking writer holds `blocked` from its capacity check until it waits, so it cannot miss this notification.
+        // A blocking writer holds `blocked` from its capacity check until it waits, so it cannot
+        // miss this notification.
         let blocked = lock(&self.blocked);
         if *blocked > 0 {
             self.unblocked.notify_all();
@@ -407,13 +455,17 @@ impl Accumulator {
         *blocked += 1;
         while !self.has_capacity(bytes_len) && !self.closed.load(Ordering::Acquire) {
             // The timeout only guards against a missed wakeup.
-            let waited = self.unblocked.wait_timeout(blocked, Duration::from_secs(1)).unwrap_or_else(PoisonError::into_inner);
+            let waited = self
+                .unblocked
+                .wait_timeout(blocked, Duration::from_secs(1))
+                .unwrap_or_else(PoisonError::into_inner);
             blocked = waited.0;
         }
         *blocked -= 1;
     }
 
-    /// Sends open batches immediately, and waits until every batch has a result. Fails if the sender stops first.
+    /// Sends open batches immediately, and waits until every batch has a result. Fails if the
+    /// sender stops first.
     pub(super) async fn flush(&self) -> Result<(), ClientError> {
         let _flushing = Flushing::begin(&self.flushing);
         self.wake.notify_one();
@@ -433,9 +485,12 @@ impl Accumulator {
     pub(super) fn on_sender_stopped(&self) {
         self.has_sender_stopped.store(true, Ordering::Release);
         self.close();
-        // All queues are locked, not only the announced ones, to wait for pushes that are in progress.
+        // All queues are locked, not only the announced ones, to wait for pushes that are in
+        // progress.
         let topics: Vec<Arc<Topic>> = lock(&self.topics).values().cloned().collect();
-        let queues = topics.iter().flat_map(|topic| topic.partitions.read().unwrap_or_else(PoisonError::into_inner).queues.clone());
+        let queues = topics.iter().flat_map(|topic| {
+            topic.partitions.read().unwrap_or_else(PoisonError::into_inner).queues.clone()
+        });
         queues.for_each(|queue| drop(queue.take_older(None)));
         self.idle.notify_waiters();
     }
@@ -480,10 +535,17 @@ impl PartitionQueue {
         Arc::new(PartitionQueue { tp, state: Mutex::default(), pinned: Mutex::default() })
     }
 
-    /// Takes the first batch if it is full or due. `due_at` maps a batch's opening time to the end of its linger.
+    /// Takes the first batch if it is full or due. `due_at` maps a batch's opening time to the end
+    /// of its linger.
     ///
-    /// Large batches are compressed first. All full ones go to the pool at once, so that even one partition uses every core.
-    pub(super) fn head(&self, accumulator: &Arc<Accumulator>, now: Instant, due_at: impl FnOnce(Instant) -> Instant) -> Head {
+    /// Large batches are compressed first. All full ones go to the pool at once, so that even one
+    /// partition uses every core.
+    pub(super) fn head(
+        &self,
+        accumulator: &Arc<Accumulator>,
+        now: Instant,
+        due_at: impl FnOnce(Instant) -> Instant,
+    ) -> Head {
         let state = &mut *lock(&self.state);
         if state.full.is_empty() {
             let Some(at) = state.open.as_ref().map(|open| due_at(open.opened)) else {
@@ -498,7 +560,9 @@ impl PartitionQueue {
         for batch in state.full.iter_mut().filter(|batch| batch.is_for_pool()) {
             batch.job = Some(CompressionJob::start(&mut batch.builder, accumulator));
         }
-        let Some(batch) = state.full.pop_front_if(|batch| batch.job.as_ref().is_none_or(|job| job.is_done())) else {
+        let Some(batch) =
+            state.full.pop_front_if(|batch| batch.job.as_ref().is_none_or(|job| job.is_done()))
+        else {
             return Head::Compressing;
         };
         let batch = batch.reclaimed();
@@ -528,10 +592,12 @@ impl PartitionQueue {
         taken
     }
 
-    /// Counts the batches that should have been sent: the full ones, and an open one that is overdue.
+    /// Counts the batches that should have been sent: the full ones, and an open one that is
+    /// overdue.
     pub(super) fn backlog(&self, linger: Option<Duration>) -> usize {
         let state = lock(&self.state);
-        let is_overdue = |open: &OpenBatch| open.opened.elapsed() > linger.unwrap_or_default() + OVERDUE_AFTER;
+        let is_overdue =
+            |open: &OpenBatch| open.opened.elapsed() > linger.unwrap_or_default() + OVERDUE_AFTER;
         state.full.len() + usize::from(state.open.as_ref().is_some_and(is_overdue))
     }
 
@@ -549,7 +615,11 @@ impl PartitionQueue {
 /// Estimates a record's encoded size.
 #[inline]
 pub(super) fn record_len(record: &NewRecord<'_>) -> usize {
-    let headers: usize = record.headers.iter().map(|header| 10 + header.key.len() + header.value.map_or(0, <[u8]>::len)).sum();
+    let headers: usize = record
+        .headers
+        .iter()
+        .map(|header| 10 + header.key.len() + header.value.map_or(0, <[u8]>::len))
+        .sum();
     32 + record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len) + headers
 }
 
@@ -562,7 +632,8 @@ pub(super) fn batch_options(config: &ProducerConfig, otherwise: Compression) -> 
         Codec::Lz4 => (Compression::Lz4, None),
         Codec::Zstd(level) => (Compression::Zstd, level),
     };
-    // With this limit, an oversized record never fits into an open batch, so only `push_opening` has to check for one.
+    // With this limit, an oversized record never fits into an open batch, so only `push_opening`
+    // has to check for one.
     BatchOptions { compression, level, bytes_max: config.batch_bytes.min(config.request_bytes_max) }
 }
 
@@ -573,20 +644,29 @@ mod tests {
     #[test]
     fn one_small_record_per_partition_does_not_fill_the_buffer() {
         let topic = TopicName::new("t").expect("valid");
-        for (buffer_bytes, partitions_count) in [(ProducerConfig::default().buffer_bytes, 20_000), (100_000, 1000)] {
-            let accumulator = Arc::new(Accumulator::new(ProducerConfig { buffer_bytes, ..ProducerConfig::default() }));
+        for (buffer_bytes, partitions_count) in
+            [(ProducerConfig::default().buffer_bytes, 20_000), (100_000, 1000)]
+        {
+            let accumulator = Arc::new(Accumulator::new(ProducerConfig {
+                buffer_bytes,
+                ..ProducerConfig::default()
+            }));
             for partition in (0..partitions_count).filter_map(PartitionIndex::new) {
                 let queue = PartitionQueue::new(TopicPartition { topic: topic.clone(), partition });
-                accumulator.push(&queue, &NewRecord::default(), &mut WriterState::default(), 0, None).expect("fits");
+                accumulator
+                    .push(&queue, &NewRecord::default(), &mut WriterState::default(), 0, None)
+                    .expect("fits");
             }
         }
     }
 
     #[test]
     fn preallocation_is_limited_to_a_share_of_the_buffer() {
-        let accumulator = Accumulator::new(ProducerConfig { buffer_bytes: 100_000, ..ProducerConfig::default() });
+        let accumulator =
+            Accumulator::new(ProducerConfig { buffer_bytes: 100_000, ..ProducerConfig::default() });
         let allocated = |last_size| {
-            let (buffer, tags) = accumulator.allocate(&mut QueueState { last_size, ..QueueState::default() });
+            let (buffer, tags) =
+                accumulator.allocate(&mut QueueState { last_size, ..QueueState::default() });
             (buffer.capacity(), tags.capacity())
         };
         assert_eq!([None; 10].map(allocated), [(0, 0); 10]);
@@ -598,18 +678,33 @@ mod tests {
     fn overdue_open_batch_counts_as_backlog() {
         let accumulator = Arc::new(Accumulator::new(ProducerConfig::default()));
         let topic = TopicName::new("t").expect("valid");
-        let queue = PartitionQueue::new(TopicPartition { topic, partition: PartitionIndex::new(0).expect("valid") });
-        accumulator.push(&queue, &NewRecord::default(), &mut WriterState::default(), 0, None).expect("fits");
+        let queue = PartitionQueue::new(TopicPartition {
+            topic,
+            partition: PartitionIndex::new(0).expect("valid"),
+        });
+        accumulator
+            .push(&queue, &NewRecord::default(), &mut WriterState::default(), 0, None)
+            .expect("fits");
         lock(&queue.state).open.iter_mut().for_each(|open| open.opened -= 2 * OVERDUE_AFTER);
-        assert_eq!([None, Some(Duration::from_secs(3600))].map(|linger| queue.backlog(linger)), [1, 0]);
+        assert_eq!(
+            [None, Some(Duration::from_secs(3600))].map(|linger| queue.backlog(linger)),
+            [1, 0]
+        );
     }
 
     #[tokio::test]
     async fn pooled_batches_keep_their_order_and_can_be_failed_at_any_time() {
-        let config = ProducerConfig { compression: Codec::Zstd(None), batch_bytes: 1, ..ProducerConfig::default() };
+        let config = ProducerConfig {
+            compression: Codec::Zstd(None),
+            batch_bytes: 1,
+            ..ProducerConfig::default()
+        };
         let accumulator = Arc::new(Accumulator::new(config));
         let topic = TopicName::new("t").expect("valid");
-        let queue = PartitionQueue::new(TopicPartition { topic, partition: PartitionIndex::new(0).expect("valid") });
+        let queue = PartitionQueue::new(TopicPartition {
+            topic,
+            partition: PartitionIndex::new(0).expect("valid"),
+        });
         // The small batches bypass the pool, and must not overtake the others.
         let lengths = [1 << 20, 10, POOLED_BYTES_MIN, 10, 1 << 19, 1 << 18, 10, 1 << 17];
         for len in lengths {
@@ -620,22 +715,35 @@ mod tests {
         while batches.len() < 3 {
             match queue.head(&accumulator, Instant::now(), |opened| opened) {
                 Head::Ready(open) => batches.push(open),
-                _ => tokio::select! { () = accumulator.wake.notified() => (), () = accumulator.opened.notified() => () },
+                _ => {
+                    tokio::select! { () = accumulator.wake.notified() => (), () = accumulator.opened.notified() => () }
+                }
             }
         }
-        assert_eq!(batches.iter().map(|open| open.builder.needs_compression()).collect::<Vec<_>>(), [false, true, false]);
+        assert_eq!(
+            batches.iter().map(|open| open.builder.needs_compression()).collect::<Vec<_>>(),
+            [false, true, false]
+        );
         let mut found = Vec::new();
         for open in batches.into_iter().chain(queue.take_older(None)) {
-            super::super::batch::visit(&open.builder.finish(), |_, _, record| found.extend(record.value.map(<[u8]>::len)));
+            super::super::batch::visit(&open.builder.finish(), |_, _, record| {
+                found.extend(record.value.map(<[u8]>::len))
+            });
         }
         assert_eq!(found, lengths);
     }
 
     #[tokio::test]
     async fn capacity_wait_ends_when_the_record_fits() {
-        let accumulator = Arc::new(Accumulator::new(ProducerConfig { buffer_bytes: 200_000, ..ProducerConfig::default() }));
+        let accumulator = Arc::new(Accumulator::new(ProducerConfig {
+            buffer_bytes: 200_000,
+            ..ProducerConfig::default()
+        }));
         let topic = TopicName::new("t").expect("valid");
-        let tp = |number| TopicPartition { topic: topic.clone(), partition: PartitionIndex::new(number).expect("valid") };
+        let tp = |number| TopicPartition {
+            topic: topic.clone(),
+            partition: PartitionIndex::new(number).expect("valid"),
+        };
         let queues = [0, 1].map(|number| PartitionQueue::new(tp(number)));
         let value = vec![0; 100_000];
         let push = |queue| {
@@ -645,8 +753,15 @@ mod tests {
         push(&queues[0]).expect("fits");
         let Err(PushError::Full { bytes_len }) = push(&queues[1]) else { panic!("two do not fit") };
         // The free space would suffice for a smaller record.
-        assert!(tokio::time::timeout(Duration::ZERO, accumulator.wait_for_capacity(bytes_len)).await.is_err());
-        let Head::Ready(open) = queues[0].head(&accumulator, Instant::now(), |opened| opened) else { panic!("a batch is ready") };
+        assert!(
+            tokio::time::timeout(Duration::ZERO, accumulator.wait_for_capacity(bytes_len))
+                .await
+                .is_err()
+        );
+        let Head::Ready(open) = queues[0].head(&accumulator, Instant::now(), |opened| opened)
+        else {
+            panic!("a batch is ready")
+        };
         accumulator.on_batch_completed(open.charged, None);
         accumulator.wait_for_capacity(bytes_len).await;
         push(&queues[1]).expect("fits");

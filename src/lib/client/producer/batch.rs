@@ -8,7 +8,9 @@ use super::accumulator::{Accumulator, OpenBatch, Waiter};
 use super::{DeliveryReport, NewRecord, RecordMetadata};
 use crate::client::ClientError;
 use crate::types::{Sequence, TopicPartition, WallMs, limits};
-use crate::wire::records::{Attributes, BatchBuilder, BatchMut, BatchOptions, BatchView, Header, ProducerStamp};
+use crate::wire::records::{
+    Attributes, BatchBuilder, BatchMut, BatchOptions, BatchView, Header, ProducerStamp,
+};
 
 /// The producer id and epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,12 +34,13 @@ pub(super) struct Batch {
     /// The sequence of the first record. Only an idempotent producer sends it.
     pub(super) sequence: Sequence,
     pub(super) attempts: u32,
-    /// Whether the broker may have appended the batch, because a response was lost or inconclusive. Its sequence must not change then. Only
-    /// an idempotent producer sets this.
+    /// Whether the broker may have appended the batch, because a response was lost or inconclusive.
+    /// Its sequence must not change then. Only an idempotent producer sets this.
     pub(super) in_doubt: bool,
     /// Whether any attempt was inconclusive, with or without idempotence.
     pub(super) may_be_stored: bool,
-    /// Whether it was split from an in-doubt batch. A broker that has the original rejects the part as out of order, not as a duplicate.
+    /// Whether it was split from an in-doubt batch. A broker that has the original rejects the part
+    /// as out of order, not as a duplicate.
     pub(super) is_part_of_in_doubt: bool,
     /// The error of the last attempt.
     pub(super) failure: Option<ClientError>,
@@ -85,12 +88,21 @@ impl Batch {
         self.sequence.plus(self.records_count)
     }
 
-    /// Splits the batch into two non-empty parts. `is_second` selects the second part's records by index. The first part keeps the
-    /// memory charge.
-    pub(super) fn split(self, accumulator: &Accumulator, identity: Option<Identity>, is_second: impl Fn(i32) -> bool) -> Vec<Batch> {
+    /// Splits the batch into two non-empty parts. `is_second` selects the second part's records by
+    /// index. The first part keeps the memory charge.
+    pub(super) fn split(
+        self,
+        accumulator: &Accumulator,
+        identity: Option<Identity>,
+        is_second: impl Fn(i32) -> bool,
+    ) -> Vec<Batch> {
         accumulator.on_batch_split();
-        let compression = BatchView::first(&self.bytes).and_then(|batch| batch.header().attributes.compression());
-        let options = BatchOptions { bytes_max: i32::MAX as usize, ..accumulator.options(compression.expect("a sealed batch is valid")) };
+        let compression =
+            BatchView::first(&self.bytes).and_then(|batch| batch.header().attributes.compression());
+        let options = BatchOptions {
+            bytes_max: i32::MAX as usize,
+            ..accumulator.options(compression.expect("a sealed batch is valid"))
+        };
         let empty = || OpenBatch {
             builder: BatchBuilder::new(options),
             tags: Vec::new(),
@@ -106,7 +118,10 @@ impl Batch {
         visit(&self.bytes, |nth, timestamp, record| {
             let open = &mut opens[usize::from(is_second(nth))];
             // This cannot fail, because a part is never larger than the original.
-            let Ok(at) = open.builder.append(timestamp, record.key, record.value, record.headers) else { return };
+            let Ok(at) = open.builder.append(timestamp, record.key, record.value, record.headers)
+            else {
+                return;
+            };
             open.tags.extend(tags.get(nth as usize).map(|tag| (*tag, 1)));
             if let Some((_, waiter)) = waiters.next_if(|(waits_for, _)| *waits_for == nth) {
                 open.waiters.push((at, waiter));
@@ -117,7 +132,11 @@ impl Batch {
         let mut parts = Vec::new();
         for mut open in opens.into_iter().filter(|open| !open.builder.is_empty()) {
             open.charged = std::mem::take(&mut charged);
-            let part = Batch { attempts: self.attempts, may_be_stored: self.may_be_stored, ..Batch::seal(open, identity, sequence) };
+            let part = Batch {
+                attempts: self.attempts,
+                may_be_stored: self.may_be_stored,
+                ..Batch::seal(open, identity, sequence)
+            };
             sequence = part.next_sequence();
             parts.push(part);
         }
@@ -141,7 +160,13 @@ impl Batch {
             drop(waiter.send(result));
         }
         let failed = if outcome.is_err() { self.bytes.clone() } else { Bytes::new() };
-        on_delivery(&DeliveryReport { tp: tp.clone(), tags: self.tags, outcome, failed, may_be_stored: self.may_be_stored });
+        on_delivery(&DeliveryReport {
+            tp: tp.clone(),
+            tags: self.tags,
+            outcome,
+            failed,
+            may_be_stored: self.may_be_stored,
+        });
         let buffer = self.bytes.try_into_mut().ok().map(Vec::from);
         accumulator.on_batch_completed(self.charged, buffer);
     }
@@ -149,7 +174,9 @@ impl Batch {
 
 fn stamp(identity: Option<Identity>, sequence: Sequence) -> ProducerStamp {
     match identity {
-        Some(Identity { id, epoch, .. }) => ProducerStamp { id, epoch, base_sequence: sequence.get() },
+        Some(Identity { id, epoch, .. }) => {
+            ProducerStamp { id, epoch, base_sequence: sequence.get() }
+        }
         None => ProducerStamp::NONE,
     }
 }
@@ -161,13 +188,19 @@ pub(super) fn each_tag(tags: &[(u64, u32)]) -> impl Iterator<Item = u64> {
 /// Calls `visitor` with the index, timestamp and contents of each record of a sealed batch.
 pub(super) fn visit(bytes: &[u8], mut visitor: impl FnMut(i32, i64, &NewRecord<'_>)) {
     let batch = BatchView::first(bytes).expect("a sealed batch is valid");
-    let unpacked = batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).expect("a sealed batch decompresses");
+    let unpacked =
+        batch.unpack(limits::UNCOMPRESSED_BYTES_MAX).expect("a sealed batch decompresses");
     for (nth, record) in (0..).zip(unpacked.records()) {
         let record = record.expect("a sealed batch has valid records");
         let headers: Vec<Header<'_>> = record.headers.collect();
         let timestamp = unpacked.timestamp_of(&record);
-        let visited =
-            NewRecord { key: record.key, value: record.value, headers: &headers, timestamp: Some(WallMs(timestamp)), partition: None };
+        let visited = NewRecord {
+            key: record.key,
+            value: record.value,
+            headers: &headers,
+            timestamp: Some(WallMs(timestamp)),
+            partition: None,
+        };
         visitor(nth, timestamp, &visited);
     }
 }

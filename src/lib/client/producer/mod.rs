@@ -1,9 +1,10 @@
 //! The producer, which batches records and sends them to the partition leaders.
 //!
-//! `TopicWriter::push → Accumulator (a batch queue per partition) → Sender (one task) → leaders → DeliveryReport`
+//! `TopicWriter::push → Accumulator (a batch queue per partition) → Sender (one task) → leaders →
+//! DeliveryReport`
 //!
-//! A record is copied once, into the batch that is sent, and causes no allocation of its own. Writers and the sender synchronize on one
-//! mutex per partition.
+//! A record is copied once, into the batch that is sent, and causes no allocation of its own.
+//! Writers and the sender synchronize on one mutex per partition.
 
 mod accumulator;
 mod batch;
@@ -28,7 +29,9 @@ use tokio::sync::oneshot;
 
 use super::error::partitions_text;
 use super::{Acks, Client, ClientError, CommittedOffset, ConfigResource, GroupMetadata, lock};
-use crate::types::{BrokerId, Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs};
+use crate::types::{
+    BrokerId, Offset, PartitionIndex, RecordCount, TopicId, TopicName, TopicPartition, WallMs,
+};
 use crate::wire::records::{Compression, Header};
 use accumulator::{Accumulator, PartitionQueue, Topic, WriterState};
 use partitioner::PartitionSelector;
@@ -37,7 +40,8 @@ use transaction::Transactions;
 
 /// How long an `acks=0` producer waits for a topic's batch size limit.
 const TOPIC_CONFIG_TIMEOUT: Duration = Duration::from_secs(2);
-/// The batch size if that limit is unavailable. It is the default `batch.size` of the Java producer.
+/// The batch size if that limit is unavailable. It is the default `batch.size` of the Java
+/// producer.
 const FALLBACK_BATCH_BYTES: usize = 16 << 10;
 
 /// A record to produce. Its bytes are borrowed, and copied once into a batch.
@@ -101,13 +105,15 @@ pub struct DeliveryReport {
 /// The broker's acknowledgement of a record or batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordMetadata {
-    /// The first record's offset; `None` if the broker did not report it (`acks=0`, or a duplicate of an older batch).
+    /// The first record's offset; `None` if the broker did not report it (`acks=0`, or a duplicate
+    /// of an older batch).
     pub base_offset: Option<Offset>,
     /// The broker's timestamp, if the topic uses `LogAppendTime`.
     pub append_time: Option<WallMs>,
 }
 
-/// The errors that a producer is currently retrying. Use it to report a stall before `delivery.timeout.ms` expires.
+/// The errors that a producer is currently retrying. Use it to report a stall before
+/// `delivery.timeout.ms` expires.
 #[derive(Debug, Default)]
 pub struct RetryStatus {
     last_error: Mutex<Option<ClientError>>,
@@ -121,12 +127,14 @@ impl RetryStatus {
         lock(&self.last_error).as_ref().map(ClientError::duplicate)
     }
 
-    /// Returns the cause if records have waited 5 s for a reachable leader or a producer id. Other partitions may be unaffected.
+    /// Returns the cause if records have waited 5 s for a reachable leader or a producer id. Other
+    /// partitions may be unaffected.
     pub fn stall_cause(&self) -> Option<ClientError> {
         lock(&self.stall_cause).as_ref().map(ClientError::duplicate)
     }
 
-    /// Returns the topics that have been missing for a second while records wait for them. Those records fail after five seconds.
+    /// Returns the topics that have been missing for a second while records wait for them. Those
+    /// records fail after five seconds.
     pub fn missing_topics(&self) -> BTreeSet<TopicName> {
         lock(&self.missing_topics).clone()
     }
@@ -134,8 +142,8 @@ impl RetryStatus {
 
 /// Sends records to topics. A background task batches, compresses and retries them.
 ///
-/// Get a [`TopicWriter`] from [`Producer::topic`] to write records. Finish with [`Producer::close`]: dropping the producer discards
-/// undelivered records.
+/// Get a [`TopicWriter`] from [`Producer::topic`] to write records. Finish with
+/// [`Producer::close`]: dropping the producer discards undelivered records.
 ///
 /// # Examples
 ///
@@ -194,29 +202,40 @@ pub struct TopicWriter {
 }
 
 impl Producer {
-    /// Creates a producer with the client's [`ProducerConfig`](super::ProducerConfig). Must be called within a Tokio runtime.
+    /// Creates a producer with the client's [`ProducerConfig`](super::ProducerConfig). Must be
+    /// called within a Tokio runtime.
     ///
-    /// `on_delivery` receives the result of every record, in order within each partition. It runs on the background task and must not
-    /// block. If it panics, or the producer is dropped, in-flight records get no report. After a panic, an open transaction stays open
-    /// until [`Producer::abort`], [`Producer::close`] or its timeout.
-    pub fn new(client: &Client, on_delivery: impl FnMut(&DeliveryReport) + Send + 'static) -> Producer {
+    /// `on_delivery` receives the result of every record, in order within each partition. It runs
+    /// on the background task and must not block. If it panics, or the producer is dropped,
+    /// in-flight records get no report. After a panic, an open transaction stays open until
+    /// [`Producer::abort`], [`Producer::close`] or its timeout.
+    pub fn new(
+        client: &Client,
+        on_delivery: impl FnMut(&DeliveryReport) + Send + 'static,
+    ) -> Producer {
         Producer::start(client, Box::new(on_delivery), None, AfterFailure::Continue)
     }
 
-    /// Like [`Producer::new`], but once a record fails, all later records of its partition fail too. This is librdkafka's
-    /// `enable.gapless.guarantee`, per partition. Without idempotence, records already in flight may still be written.
-    pub fn gapless(client: &Client, on_delivery: impl FnMut(&DeliveryReport) + Send + 'static) -> Producer {
+    /// Like [`Producer::new`], but once a record fails, all later records of its partition fail
+    /// too. This is librdkafka's `enable.gapless.guarantee`, per partition. Without idempotence,
+    /// records already in flight may still be written.
+    pub fn gapless(
+        client: &Client,
+        on_delivery: impl FnMut(&DeliveryReport) + Send + 'static,
+    ) -> Producer {
         Producer::start(client, Box::new(on_delivery), None, AfterFailure::Stop)
     }
 
-    /// Creates a transactional producer (KIP-98). Fences any earlier producer with this id, and aborts its open transaction.
+    /// Creates a transactional producer (KIP-98). Fences any earlier producer with this id, and
+    /// aborts its open transaction.
     ///
-    /// `read_committed` consumers see the records pushed after [`Producer::begin`] only if the transaction commits.
+    /// `read_committed` consumers see the records pushed after [`Producer::begin`] only if the
+    /// transaction commits.
     ///
     /// # Errors
     ///
-    /// Returns [`ClientError::Usage`] unless `acks=all` and `enable.idempotence=true`. Also fails if the transaction coordinator does not
-    /// issue a producer id.
+    /// Returns [`ClientError::Usage`] unless `acks=all` and `enable.idempotence=true`. Also fails
+    /// if the transaction coordinator does not issue a producer id.
     pub async fn transactional(
         client: &Client,
         transactional_id: &str,
@@ -224,10 +243,17 @@ impl Producer {
     ) -> Result<Producer, ClientError> {
         let config = &client.config().producer;
         if !config.is_idempotent() {
-            return Err(ClientError::Usage("transactions need acks=all and enable.idempotence=true"));
+            return Err(ClientError::Usage(
+                "transactions need acks=all and enable.idempotence=true",
+            ));
         }
         let transactions = Transactions::open(client, transactional_id).await?;
-        Ok(Producer::start(client, Box::new(on_delivery), Some(Arc::new(transactions)), AfterFailure::Continue))
+        Ok(Producer::start(
+            client,
+            Box::new(on_delivery),
+            Some(Arc::new(transactions)),
+            AfterFailure::Continue,
+        ))
     }
 
     fn start(
@@ -237,7 +263,12 @@ impl Producer {
         after_failure: AfterFailure,
     ) -> Producer {
         let accumulator = Arc::new(Accumulator::new(client.config().producer.clone()));
-        let mut sender = Sender::new(client.clone(), Arc::clone(&accumulator), on_delivery, transactions.clone());
+        let mut sender = Sender::new(
+            client.clone(),
+            Arc::clone(&accumulator),
+            on_delivery,
+            transactions.clone(),
+        );
         sender.after_failure = after_failure;
         tokio::spawn(sender.run().boxed());
         Producer { client: client.clone(), accumulator, transactions }
@@ -247,15 +278,18 @@ impl Producer {
     ///
     /// # Errors
     ///
-    /// Fails if the metadata cannot be fetched, or if the topic does not exist and is not auto-created. Auto-creation requires both
-    /// `allow.auto.create.topics` and the broker's permission.
+    /// Fails if the metadata cannot be fetched, or if the topic does not exist and is not
+    /// auto-created. Auto-creation requires both `allow.auto.create.topics` and the broker's
+    /// permission.
     pub async fn topic(&self, topic: &TopicName) -> Result<TopicWriter, ClientError> {
         let info = self.client.topic(topic, self.client.config().allow_auto_create).await?;
-        let needs_limit = self.accumulator.config.acks == Acks::None && !lock(&self.accumulator.topics).contains_key(topic);
+        let needs_limit = self.accumulator.config.acks == Acks::None
+            && !lock(&self.accumulator.topics).contains_key(topic);
         let limit = if needs_limit { Some(self.topic_batch_bytes(topic).await) } else { None };
         let cluster = self.client.cluster();
         let mut topics = lock(&self.accumulator.topics);
-        let shared = topics.entry(topic.clone()).or_insert_with(|| Arc::new(Topic::new(topic.clone())));
+        let shared =
+            topics.entry(topic.clone()).or_insert_with(|| Arc::new(Topic::new(topic.clone())));
         if let Some(limit) = limit {
             shared.limit_batches(limit);
         }
@@ -271,22 +305,39 @@ impl Producer {
             available,
             version,
             selector: PartitionSelector::new(config.partitioner, seed(), config.batch_bytes),
-            writer: WriterState { batch_bytes_max: shared.batch_bytes_max(), ..WriterState::default() },
+            writer: WriterState {
+                batch_bytes_max: shared.batch_bytes_max(),
+                ..WriterState::default()
+            },
             lingers: config.linger.is_some_and(|linger| linger > Duration::from_millis(5)),
         })
     }
 
-    /// Returns the batch size for `acks=0`, with which an oversized batch would be lost without an error. Half of the topic's limit allows
-    /// for data that grows when the producer or the broker compresses it.
+    /// Returns the batch size for `acks=0`, with which an oversized batch would be lost without an
+    /// error. Half of the topic's limit allows for data that grows when the producer or the broker
+    /// compresses it.
     async fn topic_batch_bytes(&self, topic: &TopicName) -> usize {
-        let configs = self.client.admin().within(TOPIC_CONFIG_TIMEOUT).try_configs_of(ConfigResource::topic(topic.as_str()), false).await;
-        let limits = configs.into_iter().flatten().filter(|entry| matches!(entry.name.as_str(), "max.message.bytes" | "segment.bytes"));
-        limits.filter_map(|entry| entry.value?.parse::<usize>().ok()).min().map_or(FALLBACK_BATCH_BYTES, |limit| limit / 2)
+        let configs = self
+            .client
+            .admin()
+            .within(TOPIC_CONFIG_TIMEOUT)
+            .try_configs_of(ConfigResource::topic(topic.as_str()), false)
+            .await;
+        let limits = configs
+            .into_iter()
+            .flatten()
+            .filter(|entry| matches!(entry.name.as_str(), "max.message.bytes" | "segment.bytes"));
+        limits
+            .filter_map(|entry| entry.value?.parse::<usize>().ok())
+            .min()
+            .map_or(FALLBACK_BATCH_BYTES, |limit| limit / 2)
     }
 
-    /// Waits until the buffer has `bytes_len` bytes free, or the producer is closed. Call it after [`PushError::Full`].
+    /// Waits until the buffer has `bytes_len` bytes free, or the producer is closed. Call it after
+    /// [`PushError::Full`].
     ///
-    /// This method is cancel safe. It does not reserve the space, so another writer may take it first.
+    /// This method is cancel safe. It does not reserve the space, so another writer may take it
+    /// first.
     pub async fn wait_for_capacity(&self, bytes_len: usize) {
         self.accumulator.wait_for_capacity(bytes_len).await;
     }
@@ -301,22 +352,27 @@ impl Producer {
         Arc::clone(&self.accumulator.retry_status)
     }
 
-    /// Returns the brokers whose connection ended after records were sent to them with `acks=0`. Such records may be lost.
+    /// Returns the brokers whose connection ended after records were sent to them with `acks=0`.
+    /// Such records may be lost.
     ///
-    /// Call it after [`Producer::flush`]. It waits up to two seconds for the brokers to process what was sent.
+    /// Call it after [`Producer::flush`]. It waits up to two seconds for the brokers to process
+    /// what was sent.
     pub async fn disconnected_brokers(&self) -> Vec<BrokerId> {
         self.accumulator.unacknowledged.disconnected_brokers().await.into_iter().collect()
     }
 
-    /// Sends all buffered records and waits for their results, including those of records pushed during the call.
+    /// Sends all buffered records and waits for their results, including those of records pushed
+    /// during the call.
     ///
     /// # Errors
     ///
-    /// Fails only if the background task has stopped. Delivery failures are reported to `on_delivery`.
+    /// Fails only if the background task has stopped. Delivery failures are reported to
+    /// `on_delivery`.
     ///
     /// # Cancel safety
     ///
-    /// This method is cancel safe. If it is cancelled, the remaining records are sent after their usual linger time.
+    /// This method is cancel safe. If it is cancelled, the remaining records are sent after their
+    /// usual linger time.
     pub async fn flush(&self) -> Result<(), ClientError> {
         self.accumulator.flush().await
     }
@@ -325,28 +381,35 @@ impl Producer {
     ///
     /// # Errors
     ///
-    /// Returns [`ClientError::Usage`] if the producer is not transactional or a transaction is open. Also fails if the producer was fenced,
-    /// if its last commit is undecided, or if it cannot get a new epoch after an abort.
+    /// Returns [`ClientError::Usage`] if the producer is not transactional or a transaction is
+    /// open. Also fails if the producer was fenced, if its last commit is undecided, or if it
+    /// cannot get a new epoch after an abort.
     pub async fn begin(&self) -> Result<(), ClientError> {
         self.transactions()?.begin().await?;
         self.accumulator.wake.notify_one();
         Ok(())
     }
 
-    /// Adds a group's offsets to the transaction, so they are committed only if it commits (KIP-447).
+    /// Adds a group's offsets to the transaction, so they are committed only if it commits
+    /// (KIP-447).
     ///
-    /// `group` carries the member id and generation, so a member that lost its partitions cannot commit offsets for them. A
-    /// concurrent [`Producer::commit`] waits for this call, and [`Producer::abort`] makes it fail.
+    /// `group` carries the member id and generation, so a member that lost its partitions cannot
+    /// commit offsets for them. A concurrent [`Producer::commit`] waits for this call, and
+    /// [`Producer::abort`] makes it fail.
     ///
     /// # Errors
     ///
-    /// Fails if no transaction is open, if the transaction has already failed, or if the offsets are rejected. In the last two cases, call
-    /// [`Producer::abort`].
+    /// Fails if no transaction is open, if the transaction has already failed, or if the offsets
+    /// are rejected. In the last two cases, call [`Producer::abort`].
     ///
     /// # Cancel safety
     ///
     /// If the call is cancelled, the offsets may or may not be part of the transaction.
-    pub async fn send_offsets(&self, group: &GroupMetadata, offsets: &[(TopicPartition, CommittedOffset)]) -> Result<(), ClientError> {
+    pub async fn send_offsets(
+        &self,
+        group: &GroupMetadata,
+        offsets: &[(TopicPartition, CommittedOffset)],
+    ) -> Result<(), ClientError> {
         self.transactions()?.send_offsets(group, offsets).await
     }
 
@@ -354,12 +417,14 @@ impl Producer {
     ///
     /// # Errors
     ///
-    /// If a record, an offset or the commit itself fails, returns that error; call [`Producer::abort`] next. After [`ClientError::Fenced`]
-    /// or [`ClientError::Undecided`], the producer can only be closed.
+    /// If a record, an offset or the commit itself fails, returns that error; call
+    /// [`Producer::abort`] next. After [`ClientError::Fenced`] or [`ClientError::Undecided`], the
+    /// producer can only be closed.
     ///
     /// # Cancel safety
     ///
-    /// This method is not cancel safe. If it is cancelled, the transaction may or may not commit, and the producer should be closed.
+    /// This method is not cancel safe. If it is cancelled, the transaction may or may not commit,
+    /// and the producer should be closed.
     pub async fn commit(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         self.accumulator.flush().await?;
@@ -370,12 +435,14 @@ impl Producer {
         ended
     }
 
-    /// Aborts the transaction. Unsent records are discarded, and `read_committed` consumers skip those already sent.
+    /// Aborts the transaction. Unsent records are discarded, and `read_committed` consumers skip
+    /// those already sent.
     ///
     /// # Errors
     ///
-    /// Fails if the producer was fenced, if its last commit is undecided, or if the coordinator does not confirm the abort. In the last
-    /// case, call this again, or let the transaction expire after `transaction.timeout.ms`.
+    /// Fails if the producer was fenced, if its last commit is undecided, or if the coordinator
+    /// does not confirm the abort. In the last case, call this again, or let the transaction expire
+    /// after `transaction.timeout.ms`.
     ///
     /// # Cancel safety
     ///
@@ -383,7 +450,8 @@ impl Producer {
     pub async fn abort(&self) -> Result<(), ClientError> {
         let transactions = self.transactions()?;
         transactions.stop_sending().await;
-        // The transaction is ended even if the sender has stopped, because it would block `read_committed` consumers.
+        // The transaction is ended even if the sender has stopped, because it would block
+        // `read_committed` consumers.
         let flushed = self.accumulator.flush().await;
         let ended = transactions.end(false).await;
         self.accumulator.wake.notify_one();
@@ -391,7 +459,9 @@ impl Producer {
     }
 
     fn transactions(&self) -> Result<&Arc<Transactions>, ClientError> {
-        self.transactions.as_ref().ok_or(ClientError::Usage("cannot use transactions: the producer has no transactional id"))
+        self.transactions.as_ref().ok_or(ClientError::Usage(
+            "cannot use transactions: the producer has no transactional id",
+        ))
     }
 
     /// Flushes and stops the producer. Aborts an open transaction.
@@ -429,22 +499,30 @@ impl TopicWriter {
         self.queues.len()
     }
 
-    /// Buffers a record without blocking, and returns its partition. `tag` identifies the record in its [`DeliveryReport`].
+    /// Buffers a record without blocking, and returns its partition. `tag` identifies the record in
+    /// its [`DeliveryReport`].
     ///
     /// # Errors
     ///
-    /// Fails if the buffer is full, the record is too large, its partition does not exist or the producer is closed. The record is then not
-    /// buffered and gets no report.
+    /// Fails if the buffer is full, the record is too large, its partition does not exist or the
+    /// producer is closed. The record is then not buffered and gets no report.
     #[inline]
     pub fn push(&mut self, record: &NewRecord<'_>, tag: u64) -> Result<PartitionIndex, PushError> {
         self.push_with_waiter(record, tag, None)
     }
 
-    /// Like [`TopicWriter::push`], but blocks while the buffer is full. Do not call it from an async task: it could block the sender.
-    pub fn push_blocking(&mut self, record: &NewRecord<'_>, tag: u64) -> Result<PartitionIndex, PushError> {
+    /// Like [`TopicWriter::push`], but blocks while the buffer is full. Do not call it from an
+    /// async task: it could block the sender.
+    pub fn push_blocking(
+        &mut self,
+        record: &NewRecord<'_>,
+        tag: u64,
+    ) -> Result<PartitionIndex, PushError> {
         loop {
             match self.push(record, tag) {
-                Err(PushError::Full { bytes_len }) => self.accumulator.wait_for_capacity_blocking(bytes_len),
+                Err(PushError::Full { bytes_len }) => {
+                    self.accumulator.wait_for_capacity_blocking(bytes_len)
+                }
                 result => return result,
             }
         }
@@ -452,7 +530,8 @@ impl TopicWriter {
 
     /// Sends one record and waits for its result. For throughput, use [`TopicWriter::push`].
     ///
-    /// The call waits while the buffer is full. The result is also reported to `on_delivery`, with tag 0.
+    /// The call waits while the buffer is full. The result is also reported to `on_delivery`, with
+    /// tag 0.
     ///
     /// # Errors
     ///
@@ -460,13 +539,19 @@ impl TopicWriter {
     ///
     /// # Cancel safety
     ///
-    /// This method is not cancel safe. Once the record is buffered, it is sent even if the call is cancelled.
-    pub async fn send(&mut self, record: &NewRecord<'_>) -> Result<(PartitionIndex, RecordMetadata), ClientError> {
+    /// This method is not cancel safe. Once the record is buffered, it is sent even if the call is
+    /// cancelled.
+    pub async fn send(
+        &mut self,
+        record: &NewRecord<'_>,
+    ) -> Result<(PartitionIndex, RecordMetadata), ClientError> {
         let (partition, outcome) = loop {
             let (sender, outcome) = oneshot::channel();
             match self.push_with_waiter(record, 0, Some(sender)) {
                 Ok(partition) => break (partition, outcome),
-                Err(PushError::Full { bytes_len }) => self.accumulator.wait_for_capacity(bytes_len).await,
+                Err(PushError::Full { bytes_len }) => {
+                    self.accumulator.wait_for_capacity(bytes_len).await
+                }
                 Err(PushError::Closed) => return Err(self.close_reason()),
                 Err(PushError::NoPartition { tp, partitions_count }) => {
                     return Err(ClientError::UnknownPartition { tp, partitions_count });
@@ -481,15 +566,18 @@ impl TopicWriter {
         Ok((partition, stored))
     }
 
-    /// Binds the topic's current partitions to this topic id, so that their records fail if the topic is deleted and recreated.
+    /// Binds the topic's current partitions to this topic id, so that their records fail if the
+    /// topic is deleted and recreated.
     ///
-    /// Brokers before Kafka 4.1 identify the topic by name, and accept records until the client sees the new id. Pinning a different id
-    /// restarts partitions that [`Producer::gapless`] has stopped; the topic must have no pending records at that time.
+    /// Brokers before Kafka 4.1 identify the topic by name, and accept records until the client
+    /// sees the new id. Pinning a different id restarts partitions that [`Producer::gapless`] has
+    /// stopped; the topic must have no pending records at that time.
     pub fn pin(&mut self, id: Option<TopicId>) {
         self.queues.iter().for_each(|queue| *lock(&queue.pinned) = id);
     }
 
-    /// Sets the codec for this writer's new batches, unless `compression.type` sets one. Use it to keep the source's codec when copying.
+    /// Sets the codec for this writer's new batches, unless `compression.type` sets one. Use it to
+    /// keep the source's codec when copying.
     pub fn set_compression(&mut self, compression: Compression) {
         self.writer.compression = compression;
     }
@@ -519,15 +607,28 @@ impl TopicWriter {
         let number = match record.partition {
             Some(partition) => partition.get() as usize,
             None => {
-                let bytes_len = record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
+                let bytes_len =
+                    record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
                 let config = &self.accumulator.config;
-                let backlog =
-                    |number: usize| self.queues.get(number).filter(|_| config.adaptive).map_or(0, |queue| queue.backlog(config.linger));
-                self.selector.choose(record.key, bytes_len, self.queues.len(), &self.available, backlog)
+                let backlog = |number: usize| {
+                    self.queues
+                        .get(number)
+                        .filter(|_| config.adaptive)
+                        .map_or(0, |queue| queue.backlog(config.linger))
+                };
+                self.selector.choose(
+                    record.key,
+                    bytes_len,
+                    self.queues.len(),
+                    &self.available,
+                    backlog,
+                )
             }
         };
         let Some(queue) = self.queues.get(number) else {
-            let partition = record.partition.unwrap_or(self.queues.first().ok_or(PushError::Closed)?.tp.partition);
+            let partition = record
+                .partition
+                .unwrap_or(self.queues.first().ok_or(PushError::Closed)?.tp.partition);
             let tp = TopicPartition { topic: self.topic.name.clone(), partition };
             return Err(PushError::NoPartition { tp, partitions_count: self.queues.len() });
         };
@@ -552,7 +653,10 @@ fn seed() -> u64 {
 impl RecordMetadata {
     /// Returns the metadata of the batch's `nth` record.
     fn plus(self, nth: i32) -> RecordMetadata {
-        RecordMetadata { base_offset: self.base_offset.map(|base| base + RecordCount::new(i64::from(nth))), ..self }
+        RecordMetadata {
+            base_offset: self.base_offset.map(|base| base + RecordCount::new(i64::from(nth))),
+            ..self
+        }
     }
 }
 
@@ -572,8 +676,8 @@ impl DeliveryReport {
         self.outcome.as_ref()
     }
 
-    /// Returns whether failed records may have been written anyway, because a response was lost or inconclusive. Resending them may create
-    /// duplicates.
+    /// Returns whether failed records may have been written anyway, because a response was lost or
+    /// inconclusive. Resending them may create duplicates.
     pub fn may_be_stored(&self) -> bool {
         self.may_be_stored
     }

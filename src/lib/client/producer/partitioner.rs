@@ -1,11 +1,13 @@
-//! Chooses a partition for records that specify none, with hash functions compatible with Kafka's and librdkafka's.
+//! Chooses a partition for records that specify none, with hash functions compatible with Kafka's
+//! and librdkafka's.
 
 use std::time::{Duration, Instant};
 
 use crate::client::config::Partitioner;
 use crate::types::PartitionIndex;
 
-/// A slow writer never fills a batch. Like the Java producer, it switches partitions after this many bytes, if they took [`SLOW`].
+/// A slow writer never fills a batch. Like the Java producer, it switches partitions after this
+/// many bytes, if they took [`SLOW`].
 const STEP_BYTES: usize = 16 << 10;
 const SLOW: Duration = Duration::from_millis(100);
 /// The minimum encoded size of a record without its key and value.
@@ -13,7 +15,8 @@ const RECORD_BYTES_MIN: usize = 7;
 /// The maximum number of random partitions to try in search of one without a backlog.
 const DRAWS_MAX: usize = 8;
 
-/// The partitioner state of one writer. Its choices depend only on the seed, the input and its timing.
+/// The partitioner state of one writer. Its choices depend only on the seed, the input and its
+/// timing.
 #[derive(Clone, Debug)]
 pub struct PartitionSelector {
     partitioner: Partitioner,
@@ -39,8 +42,9 @@ impl PartitionSelector {
         }
     }
 
-    /// Returns a partition below `count` for a record of about `bytes_len` bytes. If the key does not determine it, it is one of
-    /// `available`. A sticky switch prefers a short `backlog`, so that a slow leader gets fewer records (KIP-794).
+    /// Returns a partition below `count` for a record of about `bytes_len` bytes. If the key does
+    /// not determine it, it is one of `available`. A sticky switch prefers a short `backlog`, so
+    /// that a slow leader gets fewer records (KIP-794).
     ///
     /// # Panics
     ///
@@ -59,20 +63,37 @@ impl PartitionSelector {
         match (self.partitioner, key) {
             (Partitioner::Murmur2, Some(key)) => murmur2_partition(key, count),
             (Partitioner::Consistent, key) => consistent_partition(key.unwrap_or_default(), count),
-            (Partitioner::ConsistentRandom, Some(key @ [_, ..])) => consistent_partition(key, count),
+            (Partitioner::ConsistentRandom, Some(key @ [_, ..])) => {
+                consistent_partition(key, count)
+            }
             (Partitioner::Fnv1a, Some(key)) => fnv1a_partition(key, count),
             (Partitioner::Random, _) => available[self.draw(available.len())],
-            (Partitioner::Murmur2 | Partitioner::ConsistentRandom | Partitioner::Fnv1a | Partitioner::Sticky, _) => {
-                available[self.choose_sticky(bytes_len + RECORD_BYTES_MIN, available.len(), |nth| backlog(available[nth]))]
+            (
+                Partitioner::Murmur2
+                | Partitioner::ConsistentRandom
+                | Partitioner::Fnv1a
+                | Partitioner::Sticky,
+                _,
+            ) => {
+                available[self.choose_sticky(
+                    bytes_len + RECORD_BYTES_MIN,
+                    available.len(),
+                    |nth| backlog(available[nth]),
+                )]
             }
         }
     }
 
-    fn choose_sticky(&mut self, bytes_len: usize, count: usize, backlog: impl Fn(usize) -> usize) -> usize {
+    fn choose_sticky(
+        &mut self,
+        bytes_len: usize,
+        count: usize,
+        backlog: impl Fn(usize) -> usize,
+    ) -> usize {
         self.sticky_bytes += bytes_len;
         // The clock is read only once per step.
-        let is_slow =
-            self.sticky_bytes % STEP_BYTES < bytes_len && std::mem::replace(&mut self.step_started, Instant::now()).elapsed() > SLOW;
+        let is_slow = self.sticky_bytes % STEP_BYTES < bytes_len
+            && std::mem::replace(&mut self.step_started, Instant::now()).elapsed() > SLOW;
         if self.sticky_index >= count || self.sticky_bytes > self.batch_bytes || is_slow {
             self.sticky_index = self.switch_partition(count, backlog);
             (self.sticky_bytes, self.step_started) = (bytes_len, Instant::now());
@@ -86,7 +107,11 @@ impl PartitionSelector {
         let mut best = (usize::MAX, 0);
         for _ in 0..DRAWS_MAX {
             // The previous partition is excluded, so that the load always spreads.
-            let drawn = if last < count { (last + 1 + self.draw(count - 1)) % count } else { self.draw(count) };
+            let drawn = if last < count {
+                (last + 1 + self.draw(count - 1)) % count
+            } else {
+                self.draw(count)
+            };
             best = std::cmp::min_by_key(best, (backlog(drawn), drawn), |(backlog, _)| *backlog);
             if best.0 == 0 {
                 return drawn;
@@ -104,7 +129,8 @@ impl PartitionSelector {
 }
 
 impl Partitioner {
-    /// Returns the partition of a key among `count` partitions, or `None` if the key does not determine it.
+    /// Returns the partition of a key among `count` partitions, or `None` if the key does not
+    /// determine it.
     #[doc(hidden)]
     pub fn partition_of_key(self, key: &[u8], count: usize) -> Option<PartitionIndex> {
         let number = match self {
@@ -112,7 +138,9 @@ impl Partitioner {
             Partitioner::ConsistentRandom if key.is_empty() => return None,
             Partitioner::Random | Partitioner::Sticky => return None,
             Partitioner::Murmur2 => murmur2_partition(key, count),
-            Partitioner::Consistent | Partitioner::ConsistentRandom => consistent_partition(key, count),
+            Partitioner::Consistent | Partitioner::ConsistentRandom => {
+                consistent_partition(key, count)
+            }
             Partitioner::Fnv1a => fnv1a_partition(key, count),
         };
         PartitionIndex::new(i32::try_from(number).ok()?)
@@ -132,9 +160,12 @@ fn consistent_partition(key: &[u8], count: usize) -> usize {
     crc.sum() as usize % count
 }
 
-/// librdkafka's `rd_kafka_msg_partitioner_fnv1a`: the absolute value of the signed 32-bit FNV-1a hash, as in sarama.
+/// librdkafka's `rd_kafka_msg_partitioner_fnv1a`: the absolute value of the signed 32-bit FNV-1a
+/// hash, as in sarama.
 fn fnv1a_partition(key: &[u8], count: usize) -> usize {
-    let hash = key.iter().fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193));
+    let hash = key
+        .iter()
+        .fold(0x811c_9dc5, |hash: u32, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193));
     hash.cast_signed().unsigned_abs() as usize % count
 }
 
@@ -188,10 +219,19 @@ mod tests {
     /// The expected partitions were observed with librdkafka 2.16.
     #[test]
     fn keyed_partitions_match_librdkafka() {
-        for (name, expected) in [("fnv1a_random", [49, 0, 90, 52, 19]), ("consistent_random", [80, 41, 59, 30, 17])] {
-            let mut selector = PartitionSelector::new(Partitioner::parse(name).expect("known"), 1, 0);
+        for (name, expected) in
+            [("fnv1a_random", [49, 0, 90, 52, 19]), ("consistent_random", [80, 41, 59, 30, 17])]
+        {
+            let mut selector =
+                PartitionSelector::new(Partitioner::parse(name).expect("known"), 1, 0);
             assert_eq!(
-                ["a", "foobar", "key-1", "kafka", "xxxxxxx"].map(|key| selector.choose(Some(key.as_bytes()), 1, 97, &[5], |_| 0)),
+                ["a", "foobar", "key-1", "kafka", "xxxxxxx"].map(|key| selector.choose(
+                    Some(key.as_bytes()),
+                    1,
+                    97,
+                    &[5],
+                    |_| 0
+                )),
                 expected
             );
             assert_eq!(selector.choose(None, 1, 97, &[5], |_| 0), 5);
@@ -203,7 +243,9 @@ mod tests {
         let mut selector = PartitionSelector::new(Partitioner::Murmur2, 42, 1 << 20);
         let first = selector.choose(None, 0, 2, &[0, 1], |_| 0);
         selector.step_started -= 2 * SLOW;
-        let stay_count = (0..STEP_BYTES).take_while(|_| selector.choose(None, 0, 2, &[0, 1], |_| 0) == first).count();
+        let stay_count = (0..STEP_BYTES)
+            .take_while(|_| selector.choose(None, 0, 2, &[0, 1], |_| 0) == first)
+            .count();
         assert_eq!(stay_count + 1, STEP_BYTES / RECORD_BYTES_MIN);
     }
 
@@ -224,7 +266,9 @@ mod tests {
             let mut selector = PartitionSelector::new(Partitioner::Sticky, 42, 0);
             let mut hits = vec![0; backlogs.len()];
             let all = Vec::from_iter(0..backlogs.len());
-            (0..6000).for_each(|_| hits[selector.choose(None, 1, all.len(), &all, |number| backlogs[number])] += 1);
+            (0..6000).for_each(|_| {
+                hits[selector.choose(None, 1, all.len(), &all, |number| backlogs[number])] += 1
+            });
             hits.into_iter().map(|hits| (hits + 300) / 600).collect::<Vec<_>>()
         };
         assert_eq!(shares(&[0, 0, 0, 0, 0]), [2; 5]);

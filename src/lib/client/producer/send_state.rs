@@ -1,11 +1,14 @@
-//! The send state of one partition, which keeps an idempotent producer's batches in sequence order across retries.
+//! The send state of one partition, which keeps an idempotent producer's batches in sequence order
+//! across retries.
 //!
-//! Several batches can be in flight. After a failure the partition is *blocked*: the broker rejects the following batches as out of order,
-//! and nothing is sent until all have returned. They are then resent in order. If a batch fails permanently and is certainly not in the
-//! log, it leaves a gap, and the following batches get new sequences that close it.
+//! Several batches can be in flight. After a failure the partition is *blocked*: the broker rejects
+//! the following batches as out of order, and nothing is sent until all have returned. They are
+//! then resent in order. If a batch fails permanently and is certainly not in the log, it leaves a
+//! gap, and the following batches get new sequences that close it.
 //!
-//! A batch is *in doubt* if the broker may have appended it. It keeps its sequence until a response settles that. It is also sent alone,
-//! because a broker detects duplicates only among the last five batches, and others would evict it.
+//! A batch is *in doubt* if the broker may have appended it. It keeps its sequence until a response
+//! settles that. It is also sent alone, because a broker detects duplicates only among the last
+//! five batches, and others would evict it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -28,8 +31,8 @@ pub(super) struct PartitionSendState {
     /// The batches to resend, in sequence order.
     retries: VecDeque<Batch>,
     next_sequence: Sequence,
-    /// The producer id that the leader has just accepted. It is cleared after a pause or a failure, because producer state can expire and
-    /// the topic can be recreated.
+    /// The producer id that the leader has just accepted. It is cleared after a pause or a failure,
+    /// because producer state can expire and the topic can be recreated.
     accepted_id: Option<i64>,
     /// The sequence after the last acknowledged record of the current producer id.
     acknowledged_end: Option<Sequence>,
@@ -45,7 +48,8 @@ pub(super) struct PartitionSendState {
     pub(super) backoff_until: Option<Instant>,
     /// Since when the topic or partition has been missing from the metadata.
     pub(super) missing_since: Option<Instant>,
-    /// The error that stopped a gapless producer's partition, and the topic id that was pinned at the time.
+    /// The error that stopped a gapless producer's partition, and the topic id that was pinned at
+    /// the time.
     stopped_by: Option<(ClientError, Option<TopicId>)>,
 }
 
@@ -72,7 +76,8 @@ impl PartitionSendState {
         }
     }
 
-    /// Returns whether the partition has been missing for longer than a script usually takes to delete and create its topic.
+    /// Returns whether the partition has been missing for longer than a script usually takes to
+    /// delete and create its topic.
     pub(super) fn stays_missing(&self, now: Instant) -> bool {
         self.missing_since.is_some_and(|since| now.duration_since(since).as_secs() >= 1)
     }
@@ -89,7 +94,8 @@ impl PartitionSendState {
         }
     }
 
-    /// Returns the error that stopped the partition. It does not apply once a different topic id is pinned.
+    /// Returns the error that stopped the partition. It does not apply once a different topic id is
+    /// pinned.
     pub(super) fn stopped_by(&self) -> Option<&ClientError> {
         self.stopped_by.as_ref().filter(|(_, then)| *then == self.pinned()).map(|(error, _)| error)
     }
@@ -108,12 +114,14 @@ impl PartitionSendState {
         self.last_sent = Some(now);
     }
 
-    /// Returns whether another batch may be sent to `leader`. It may not while batches are in flight to a previous leader, or until the
-    /// leader has accepted one. A broker without producer state accepts any sequence as the first, so it could reject the first batch and
-    /// append the second.
+    /// Returns whether another batch may be sent to `leader`. It may not while batches are in
+    /// flight to a previous leader, or until the leader has accepted one. A broker without producer
+    /// state accepts any sequence as the first, so it could reject the first batch and append the
+    /// second.
     pub(super) fn may_send_to(&self, leader: BrokerId, identity: Option<Identity>) -> bool {
         let is_known = identity.is_none_or(|identity| self.accepted_id == Some(identity.id));
-        let goes_alone = self.last_was_in_doubt || self.retries.front().is_some_and(|next| next.in_doubt);
+        let goes_alone =
+            self.last_was_in_doubt || self.retries.front().is_some_and(|next| next.in_doubt);
         self.in_flight.is_empty() || (is_known && !goes_alone && self.sent_to == Some(leader))
     }
 
@@ -122,13 +130,16 @@ impl PartitionSendState {
         self.last_acknowledged = Some(Instant::now());
         self.failing_since = None;
         self.last_error = None;
-        self.accepted_id = identity.map(|identity| identity.id).filter(|_| self.is_in_flight() || self.has_batches());
+        self.accepted_id = identity
+            .map(|identity| identity.id)
+            .filter(|_| self.is_in_flight() || self.has_batches());
         if self.acknowledged_end.is_none_or(|known| known.is_before(end)) {
             self.acknowledged_end = Some(end);
         }
     }
 
-    /// Handles the acknowledgement of part of an in-doubt batch. It proves that neither the original nor any later batch was appended.
+    /// Handles the acknowledgement of part of an in-doubt batch. It proves that neither the
+    /// original nor any later batch was appended.
     pub(super) fn clear_doubts(&mut self) {
         for batch in &mut self.retries {
             batch.in_doubt = false;
@@ -137,8 +148,9 @@ impl PartitionSendState {
         }
     }
 
-    /// Returns whether a broker that had lost the producer state accepted a batch after a gap. The gap must not be closed then: new records
-    /// would reuse acknowledged sequences, and the broker would drop them as duplicates.
+    /// Returns whether a broker that had lost the producer state accepted a batch after a gap. The
+    /// gap must not be closed then: new records would reuse acknowledged sequences, and the broker
+    /// would drop them as duplicates.
     pub(super) fn is_acknowledged_past_gap(&self) -> bool {
         self.gap_start.zip(self.acknowledged_end).is_some_and(|(from, end)| from.is_before(end))
     }
@@ -152,14 +164,18 @@ impl PartitionSendState {
         !self.in_flight.is_empty()
     }
 
-    /// Returns whether an earlier batch has failed or may still fail, which explains an out-of-order error.
+    /// Returns whether an earlier batch has failed or may still fail, which explains an
+    /// out-of-order error.
     pub(super) fn is_behind_a_failure(&self, sequence: Sequence) -> bool {
         self.is_blocked || self.in_flight.iter().any(|other| other.is_before(sequence))
     }
 
     /// Returns whether a batch before this sequence has no result yet.
     pub(super) fn has_pending_before(&self, sequence: Sequence) -> bool {
-        self.retries().map(|batch| batch.sequence).chain(self.in_flight.iter().copied()).any(|other| other.is_before(sequence))
+        self.retries()
+            .map(|batch| batch.sequence)
+            .chain(self.in_flight.iter().copied())
+            .any(|other| other.is_before(sequence))
     }
 
     /// Returns whether earlier batches must return or be resent before a new one is sent.
@@ -197,7 +213,11 @@ impl PartitionSendState {
 
     /// Queues a batch for a retry, in sequence order.
     pub(super) fn requeue(&mut self, batch: Batch) {
-        let index = self.retries.iter().position(|other| batch.sequence.is_before(other.sequence)).unwrap_or(self.retries.len());
+        let index = self
+            .retries
+            .iter()
+            .position(|other| batch.sequence.is_before(other.sequence))
+            .unwrap_or(self.retries.len());
         self.retries.insert(index, batch);
         self.failing_since.get_or_insert_with(Instant::now);
         self.is_blocked = true;
@@ -205,7 +225,9 @@ impl PartitionSendState {
 
     /// Records the gap of a failed batch that is certainly not in the log.
     pub(super) fn record_gap(&mut self, sequence: Sequence) {
-        let from = self.gap_start.map_or(sequence, |from| if from.is_before(sequence) { from } else { sequence });
+        let from = self
+            .gap_start
+            .map_or(sequence, |from| if from.is_before(sequence) { from } else { sequence });
         self.gap_start = Some(from);
         self.is_blocked = true;
     }
@@ -226,7 +248,8 @@ impl PartitionSendState {
         self.is_blocked = false;
         self.accepted_id = None;
         if let Some(gap) = self.gap_start.take() {
-            let before_gap = self.retries.iter().take_while(|batch| batch.sequence.is_before(gap)).count();
+            let before_gap =
+                self.retries.iter().take_while(|batch| batch.sequence.is_before(gap)).count();
             self.resequence(before_gap, identity, gap);
         }
     }
@@ -283,15 +306,23 @@ mod tests {
     fn with_in_flight(counts: &[usize]) -> (PartitionSendState, Vec<Batch>) {
         let accumulator = Arc::new(Accumulator::new(ProducerConfig::default()));
         let partition = PartitionIndex::new(0).expect("valid");
-        let queue = PartitionQueue::new(TopicPartition { topic: TopicName::new("t").expect("valid"), partition });
+        let queue = PartitionQueue::new(TopicPartition {
+            topic: TopicName::new("t").expect("valid"),
+            partition,
+        });
         let mut send_state = PartitionSendState::new(Arc::clone(&queue));
         let mut batches = Vec::new();
         for count in counts {
             for nth in 0..*count {
                 let record = NewRecord { value: Some(b"v"), ..NewRecord::default() };
-                accumulator.push(&queue, &record, &mut WriterState::default(), nth as u64, None).expect("fits");
+                accumulator
+                    .push(&queue, &record, &mut WriterState::default(), nth as u64, None)
+                    .expect("fits");
             }
-            let Head::Ready(open) = queue.head(&accumulator, Instant::now(), |opened| opened) else { panic!("a batch is ready") };
+            let Head::Ready(open) = queue.head(&accumulator, Instant::now(), |opened| opened)
+            else {
+                panic!("a batch is ready")
+            };
             let sequence = send_state.take_sequence(open.builder.records_count());
             let batch = Batch::seal(open, Some(IDENTITY), sequence);
             send_state.on_sent(&batch, BrokerId::new(1).expect("valid"), Instant::now());
@@ -326,7 +357,9 @@ mod tests {
         }
         send_state.unblock(Some(IDENTITY));
         assert!(!send_state.is_blocked());
-        let order: Vec<i32> = std::iter::from_fn(|| send_state.take_retry(false)).map(|batch| id_and_sequence(&batch).1).collect();
+        let order: Vec<i32> = std::iter::from_fn(|| send_state.take_retry(false))
+            .map(|batch| id_and_sequence(&batch).1)
+            .collect();
         assert_eq!(order, [0, 2, 5]);
     }
 
@@ -338,7 +371,9 @@ mod tests {
             requeue(&mut send_state, batch);
         }
         send_state.unblock(Some(IDENTITY));
-        let order: Vec<i32> = std::iter::from_fn(|| send_state.take_retry(false)).map(|batch| id_and_sequence(&batch).1).collect();
+        let order: Vec<i32> = std::iter::from_fn(|| send_state.take_retry(false))
+            .map(|batch| id_and_sequence(&batch).1)
+            .collect();
         assert_eq!(order, [0, 3]);
         assert_eq!(send_state.take_sequence(1).get(), 7);
     }
@@ -349,7 +384,10 @@ mod tests {
         record_gap(&mut send_state, batches.remove(1));
         batches.into_iter().for_each(|batch| requeue(&mut send_state, batch));
         send_state.unblock(Some(IDENTITY));
-        assert_eq!(Vec::from_iter(send_state.retries().map(|batch| id_and_sequence(batch).1)), [0, 2]);
+        assert_eq!(
+            Vec::from_iter(send_state.retries().map(|batch| id_and_sequence(batch).1)),
+            [0, 2]
+        );
     }
 
     #[test]
@@ -362,7 +400,10 @@ mod tests {
         assert!(send_state.is_acknowledged_past_gap());
         requeue(&mut send_state, batches.remove(0));
         send_state.unblock(Some(IDENTITY));
-        assert!(send_state.is_blocked(), "the third batch would look like a duplicate of the second");
+        assert!(
+            send_state.is_blocked(),
+            "the third batch would look like a duplicate of the second"
+        );
         send_state.renew(Identity { id: 9, epoch: 0, transactional: false });
         assert_eq!(send_state.take_retry(false).map(|batch| id_and_sequence(&batch)), Some((9, 0)));
     }

@@ -1,7 +1,7 @@
 //! The producer's background task, which sends ready batches to their leaders.
 //!
-//! The producer id changes only when nothing is in flight and no batch is in doubt. A batch that may have been appended under the old id is
-//! therefore never resent under the new one.
+//! The producer id changes only when nothing is in flight and no batch is in doubt. A batch that
+//! may have been appended under the old id is therefore never resent under the new one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,9 +17,13 @@ use super::batch::{Batch, Identity};
 use super::send_state::PartitionSendState;
 use super::transaction::{Admission, Transactions};
 use crate::client::connection::Connection;
-use crate::client::{Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, backoff, lock};
+use crate::client::{
+    Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, backoff, lock,
+};
 use crate::types::{BrokerId, Sequence, TopicName, TopicPartition, Uuid};
-use crate::wire::api::k00_produce::{ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION};
+use crate::wire::api::k00_produce::{
+    ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION,
+};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
@@ -28,19 +32,21 @@ pub(super) type DeliveryCallback = Box<dyn FnMut(&DeliveryReport) + Send>;
 
 /// Without `linger.ms`, how long a batch lingers after its partition's previous batch was sent.
 const LINGER: Duration = Duration::from_millis(5);
-/// The linger time per active partition, if that sum is longer. A batch costs both sides as much as a hundred small records, and records
-/// that are spread over thousands of partitions would otherwise be sent two or three at a time.
+/// The linger time per active partition, if that sum is longer. A batch costs both sides as much as
+/// a hundred small records, and records that are spread over thousands of partitions would
+/// otherwise be sent two or three at a time.
 const LINGER_PER_PARTITION: Duration = Duration::from_micros(100);
 const LINGER_MAX: Duration = Duration::from_millis(100);
-/// The limit on the batch bytes of a request; a larger batch is sent alone. A request of this size completes before a slow link or a quota
-/// causes a timeout. Hosted brokers also close the connection above 1 MiB, which no other client exceeds by default.
+/// The limit on the batch bytes of a request; a larger batch is sent alone. A request of this size
+/// completes before a slow link or a quota causes a timeout. Hosted brokers also close the
+/// connection above 1 MiB, which no other client exceeds by default.
 const REQUEST_BYTES: usize = 1_000_000;
 /// How long records wait for a topic that is missing from the metadata.
 const MISSING_TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long records wait for a leader before a stall is reported. Most elections finish sooner.
 const STALL_THRESHOLD: Duration = Duration::from_secs(5);
-/// The maximum metadata age while a partition has no leader. Records without a key avoid that partition, so nothing else may trigger a
-/// refresh.
+/// The maximum metadata age while a partition has no leader. Records without a key avoid that
+/// partition, so nothing else may trigger a refresh.
 const LEADERLESS_AGE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Sender {
@@ -50,9 +56,11 @@ pub(super) struct Sender {
     pub(super) identity: IdentityState,
     pub(super) partitions: BTreeMap<TopicPartition, PartitionSendState>,
     active: BTreeSet<TopicPartition>,
-    /// The end of the [`Sender::scan_interval`] that began with the last scan of all active partitions.
+    /// The end of the [`Sender::scan_interval`] that began with the last scan of all active
+    /// partitions.
     next_scan: Instant,
-    /// Whether something should not wait for `next_scan`, such as a full batch, `send_now` or a flush.
+    /// Whether something should not wait for `next_scan`, such as a full batch, `send_now` or a
+    /// flush.
     is_urgent: bool,
     brokers: BTreeMap<BrokerId, BrokerState>,
     tasks: JoinSet<TaskResult>,
@@ -60,7 +68,8 @@ pub(super) struct Sender {
     is_refreshing: bool,
     needs_refresh: bool,
     pub(super) requests_in_flight: usize,
-    /// The time of the last `send_now`. Batches opened before it do not linger, however long they are delayed for other reasons.
+    /// The time of the last `send_now`. Batches opened before it do not linger, however long they
+    /// are delayed for other reasons.
     send_requested: Option<Instant>,
     /// Supplies the producer id of a transactional producer.
     pub(super) transactions: Option<Arc<Transactions>>,
@@ -97,7 +106,8 @@ struct BrokerState {
     /// The error of the last connection attempt.
     failure: Option<ClientError>,
     in_flight: usize,
-    /// The partitions that the last scan skipped because of the in-flight limit, longest waiting first.
+    /// The partitions that the last scan skipped because of the in-flight limit, longest waiting
+    /// first.
     deferred: VecDeque<TopicPartition>,
     /// The number of the next request, counted over all connections.
     next_sent: u64,
@@ -153,11 +163,12 @@ impl Sender {
         on_delivery: DeliveryCallback,
         transactions: Option<Arc<Transactions>>,
     ) -> Sender {
-        let identity = match transactions.as_ref().and_then(|transactions| transactions.take_new_identity()) {
-            Some(identity) => IdentityState::Valid(identity),
-            None if accumulator.config.is_idempotent() => IdentityState::Needed,
-            None => IdentityState::None,
-        };
+        let identity =
+            match transactions.as_ref().and_then(|transactions| transactions.take_new_identity()) {
+                Some(identity) => IdentityState::Valid(identity),
+                None if accumulator.config.is_idempotent() => IdentityState::Needed,
+                None => IdentityState::None,
+            };
         Sender {
             client,
             accumulator,
@@ -183,7 +194,8 @@ impl Sender {
         let accumulator = Arc::clone(&self.accumulator);
         let mut refreshed = Instant::now();
         loop {
-            // The flag is read first, so that the announcements include every batch pushed before the close.
+            // The flag is read first, so that the announcements include every batch pushed before
+            // the close.
             let is_closed = accumulator.closed.load(Ordering::Acquire);
             for queue in accumulator.announcements() {
                 let tp = queue.tp.clone();
@@ -196,7 +208,11 @@ impl Sender {
             }
             let now = Instant::now();
             let age_max = self.client.config().metadata_age_max;
-            let age_max = if accumulator.leaderless.load(Ordering::Acquire) { age_max.min(LEADERLESS_AGE_MAX) } else { age_max };
+            let age_max = if accumulator.leaderless.load(Ordering::Acquire) {
+                age_max.min(LEADERLESS_AGE_MAX)
+            } else {
+                age_max
+            };
             if now >= refreshed + age_max {
                 self.needs_refresh = true;
                 refreshed = now;
@@ -225,7 +241,8 @@ impl Sender {
     }
 
     fn is_settled(&self) -> bool {
-        self.requests_in_flight == 0 && !self.partitions.values().any(PartitionSendState::has_in_doubt)
+        self.requests_in_flight == 0
+            && !self.partitions.values().any(PartitionSendState::has_in_doubt)
     }
 
     fn needs_identity(&self) -> bool {
@@ -239,7 +256,9 @@ impl Sender {
     /// Requests or adopts a new producer id if one is due.
     fn update_identity(&mut self) {
         if let Some(transactions) = &self.transactions {
-            if let Some(identity) = self.is_settled().then(|| transactions.take_new_identity()).flatten() {
+            if let Some(identity) =
+                self.is_settled().then(|| transactions.take_new_identity()).flatten()
+            {
                 self.adopt_identity(identity);
             }
             return;
@@ -250,11 +269,21 @@ impl Sender {
         self.identity = IdentityState::Requested;
         let client = self.client.clone();
         self.spawn(async move {
-            let request = InitProducerIdRequest { transaction_timeout_ms: i32::MAX, ..InitProducerIdRequest::default() };
-            let call = client.request(Target::Any, &request).class(ConnectionClass::Produce).retry(|response| response.error_code);
+            let request = InitProducerIdRequest {
+                transaction_timeout_ms: i32::MAX,
+                ..InitProducerIdRequest::default()
+            };
+            let call = client
+                .request(Target::Any, &request)
+                .class(ConnectionClass::Produce)
+                .retry(|response| response.error_code);
             TaskResult::ProducerId(call.send().await.and_then(|response| {
                 ClientError::check(|| "InitProducerId".to_owned(), response.error_code, None)?;
-                Ok(Identity { id: response.producer_id, epoch: response.producer_epoch, transactional: false })
+                Ok(Identity {
+                    id: response.producer_id,
+                    epoch: response.producer_epoch,
+                    transactional: false,
+                })
             }))
         });
     }
@@ -274,12 +303,23 @@ impl Sender {
         let resumes = !self.should_scan(now);
         let mut scan = if resumes { Vec::new() } else { self.start_scan(now) }.into_iter();
         loop {
-            let has_capacity = |broker, in_flight| in_flight + ready.get(&broker).map_or(0, |(len, _)| len / REQUEST_BYTES) < in_flight_max;
-            let mut open = self.brokers.iter_mut().filter(|(broker, node)| has_capacity(**broker, node.in_flight));
-            let Some(tp) = scan.next().or_else(|| open.find_map(|(_, node)| node.deferred.pop_front())) else { break };
+            let has_capacity = |broker, in_flight| {
+                in_flight + ready.get(&broker).map_or(0, |(len, _)| len / REQUEST_BYTES)
+                    < in_flight_max
+            };
+            let mut open = self
+                .brokers
+                .iter_mut()
+                .filter(|(broker, node)| has_capacity(**broker, node.in_flight));
+            let Some(tp) =
+                scan.next().or_else(|| open.find_map(|(_, node)| node.deferred.pop_front()))
+            else {
+                break;
+            };
             self.expire(&tp, now);
-            // Race: the partition is empty here, and then the caller ends its transaction, begins the next and pushes a record. That batch
-            // was not admitted and would be sent with the old epoch, so it must wait for the next round.
+            // Race: the partition is empty here, and then the caller ends its transaction, begins
+            // the next and pushes a record. That batch was not admitted and would be sent with the
+            // old epoch, so it must wait for the next round.
             let has_batches = self.partitions.get(&tp).is_some_and(PartitionSendState::has_batches);
             if has_batches && !self.admit(&tp, &mut to_add) {
                 continue;
@@ -304,11 +344,16 @@ impl Sender {
             }
             let next = match has_batches {
                 true => self.next_batch(&tp, leader, now, forced),
-                false if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) => Next::Nothing,
+                false if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) => {
+                    Next::Nothing
+                }
                 false => Next::Later,
             };
             if matches!(next, Next::Send(_) | Next::Later) && !self.is_urgent {
-                self.is_urgent = self.partitions.get(&tp).is_some_and(|send_state| send_state.queue.has_full_batch());
+                self.is_urgent = self
+                    .partitions
+                    .get(&tp)
+                    .is_some_and(|send_state| send_state.queue.has_full_batch());
             }
             match next {
                 Next::Send(batch) => {
@@ -343,33 +388,46 @@ impl Sender {
 
     fn in_flight_max(&self) -> usize {
         // Without responses, only this limit keeps the batches of a partition in order.
-        if self.accumulator.config.acks == Acks::None { 1 } else { self.accumulator.config.in_flight_max }
+        if self.accumulator.config.acks == Acks::None {
+            1
+        } else {
+            self.accumulator.config.in_flight_max
+        }
     }
 
-    /// Returns whether to visit all active partitions, instead of only the deferred ones. With many partitions, a scan after every
-    /// response would cost more than the requests do.
+    /// Returns whether to visit all active partitions, instead of only the deferred ones. With many
+    /// partitions, a scan after every response would cost more than the requests do.
     fn should_scan(&self, now: Instant) -> bool {
-        let needs_work = |node: &BrokerState| node.deferred.is_empty() && node.in_flight < self.in_flight_max();
+        let needs_work =
+            |node: &BrokerState| node.deferred.is_empty() && node.in_flight < self.in_flight_max();
         now >= self.next_scan || (self.is_urgent && self.brokers.values().any(needs_work))
     }
 
-    /// Returns the active partitions, longest waiting first, because the in-flight limit may not admit all of them.
+    /// Returns the active partitions, longest waiting first, because the in-flight limit may not
+    /// admit all of them.
     fn start_scan(&mut self, now: Instant) -> Vec<TopicPartition> {
         self.next_scan = now + self.scan_interval();
         self.is_urgent = false;
         self.brokers.values_mut().for_each(|node| node.deferred.clear());
         let mut active: Vec<TopicPartition> = self.active.iter().cloned().collect();
-        active.sort_by_cached_key(|tp| self.partitions.get(tp).and_then(|send_state| send_state.last_sent));
+        active.sort_by_cached_key(|tp| {
+            self.partitions.get(tp).and_then(|send_state| send_state.last_sent)
+        });
         active
     }
 
-    /// How long a scan may be postponed. It is zero for up to 50 active partitions, or if `linger.ms` is set.
+    /// How long a scan may be postponed. It is zero for up to 50 active partitions, or if
+    /// `linger.ms` is set.
     fn scan_interval(&self) -> Duration {
-        if self.accumulator.config.linger.is_some() { Duration::ZERO } else { (self.default_linger() - LINGER) / 4 }
+        if self.accumulator.config.linger.is_some() {
+            Duration::ZERO
+        } else {
+            (self.default_linger() - LINGER) / 4
+        }
     }
 
-    /// Returns whether the transaction and earlier failures allow sending to a partition. If it must first be added to the transaction, it
-    /// is inserted into `to_add`.
+    /// Returns whether the transaction and earlier failures allow sending to a partition. If it
+    /// must first be added to the transaction, it is inserted into `to_add`.
     fn admit(&mut self, tp: &TopicPartition, to_add: &mut BTreeSet<TopicPartition>) -> bool {
         let Some(send_state) = self.partitions.get(tp) else { return true };
         let admission = match (send_state.stopped_by(), &self.transactions) {
@@ -381,14 +439,19 @@ impl Sender {
             Admission::Allowed => return true,
             Admission::Later => (),
             Admission::NeedsAdding => drop(to_add.insert(tp.clone())),
-            Admission::Rejected(error) if !send_state.is_in_flight() => self.fail_partition(tp, None, &error),
+            Admission::Rejected(error) if !send_state.is_in_flight() => {
+                self.fail_partition(tp, None, &error)
+            }
             Admission::Rejected(_) => (),
         }
         false
     }
 
     fn add_partitions(&mut self, partitions: BTreeSet<TopicPartition>) {
-        let Some(transactions) = self.transactions.clone().filter(|_| !partitions.is_empty()) else { return };
+        let Some(transactions) = self.transactions.clone().filter(|_| !partitions.is_empty())
+        else {
+            return;
+        };
         if !transactions.start_adding_partitions() {
             return;
         }
@@ -399,10 +462,17 @@ impl Sender {
     }
 
     fn default_linger(&self) -> Duration {
-        (LINGER_PER_PARTITION * u32::try_from(self.active.len()).unwrap_or(u32::MAX)).clamp(LINGER, LINGER_MAX)
+        (LINGER_PER_PARTITION * u32::try_from(self.active.len()).unwrap_or(u32::MAX))
+            .clamp(LINGER, LINGER_MAX)
     }
 
-    fn next_batch(&mut self, tp: &TopicPartition, leader: BrokerId, now: Instant, forced: bool) -> Next {
+    fn next_batch(
+        &mut self,
+        tp: &TopicPartition,
+        leader: BrokerId,
+        now: Instant,
+        forced: bool,
+    ) -> Next {
         let (identity, only_in_doubt) = match &self.identity {
             IdentityState::None => (None, false),
             IdentityState::Valid(identity) => (Some(*identity), false),
@@ -444,7 +514,8 @@ impl Sender {
         match send_state.queue.head(&self.accumulator, now, due_at) {
             Head::Empty if !send_state.is_in_flight() => Next::Nothing,
             Head::Empty | Head::Compressing => Next::Later,
-            // Each scan visits all partitions, so batches that are due at about the same time are sent together.
+            // Each scan visits all partitions, so batches that are due at about the same time are
+            // sent together.
             Head::Lingers(at) => Next::At(at.max(now + self.scan_interval())),
             Head::Ready(open) => {
                 let sequence = send_state.take_sequence(open.builder.records_count());
@@ -460,7 +531,8 @@ impl Sender {
         let mut request = Vec::new();
         let mut bytes_len = 0;
         for (tp, batch) in batches {
-            let is_full = bytes_len + batch.bytes.len() > REQUEST_BYTES.min(self.accumulator.config.request_bytes_max);
+            let is_full = bytes_len + batch.bytes.len()
+                > REQUEST_BYTES.min(self.accumulator.config.request_bytes_max);
             if is_full && !request.is_empty() {
                 self.send_request(broker, std::mem::take(&mut request)).await;
                 bytes_len = 0;
@@ -485,7 +557,11 @@ impl Sender {
                     .and_then(PartitionSendState::pinned)
                     .or_else(|| cluster.topic_id(&tp.topic))
                     .unwrap_or(Uuid::ZERO);
-                RequestTopicData { name: tp.topic.as_str().to_owned(), topic_id, partition_data: Vec::new() }
+                RequestTopicData {
+                    name: tp.topic.as_str().to_owned(),
+                    topic_id,
+                    partition_data: Vec::new(),
+                }
             });
             all_ids &= topic.topic_id != Uuid::ZERO;
             let records = Records::Elsewhere { slot, bytes_len: batch.bytes.len() };
@@ -494,46 +570,71 @@ impl Sender {
         }
         let request_timeout = self.client.config().request_timeout;
         let request = ProduceRequest {
-            transactional_id: self.transactions.as_ref().map(|transactions| transactions.id().to_owned()),
+            transactional_id: self
+                .transactions
+                .as_ref()
+                .map(|transactions| transactions.id().to_owned()),
             acks: acks.wire(),
             timeout_ms: i32::try_from(request_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: topics.into_values().collect(),
         };
         // Produce v13 identifies topics only by id.
         let max_version = if all_ids { i16::MAX } else { 12 };
-        let max_version =
-            self.transactions.as_ref().map_or(max_version, |transactions| max_version.min(transactions.produce_max_version()));
+        let max_version = self.transactions.as_ref().map_or(max_version, |transactions| {
+            max_version.min(transactions.produce_max_version())
+        });
         let node = self.brokers.entry(broker).or_default();
         node.in_flight += 1;
         self.requests_in_flight += 1;
         let number = node.next_sent;
         node.next_sent += 1;
         let connection = node.connection.clone().ok_or(ClientError::Closed("connection"));
-        let connection = match connection.and_then(|connection| self.check_codec(&connection).map(|()| connection)) {
+        let connection = match connection
+            .and_then(|connection| self.check_codec(&connection).map(|()| connection))
+        {
             Ok(connection) => connection,
-            Err(error) => return self.on_task_result(TaskResult::Produced(broker, number, ProduceResult { result: Err(error), batches })),
+            Err(error) => {
+                return self.on_task_result(TaskResult::Produced(
+                    broker,
+                    number,
+                    ProduceResult { result: Err(error), batches },
+                ));
+            }
         };
         if acks == Acks::None {
             self.accumulator.unacknowledged.record(broker, &connection);
-            // A separate task sends it, so that a broker that stops reading does not delay the others.
+            // A separate task sends it, so that a broker that stops reading does not delay the
+            // others.
             self.spawn(async move {
                 let sent = connection.send_without_response(max_version, &request, slots).await;
-                TaskResult::Produced(broker, number, ProduceResult { result: sent.map(|()| None), batches })
+                TaskResult::Produced(
+                    broker,
+                    number,
+                    ProduceResult { result: sent.map(|()| None), batches },
+                )
             });
             return;
         }
         match connection.submit(max_version, &request, slots).await {
-            Err(error) => self.on_task_result(TaskResult::Produced(broker, number, ProduceResult { result: Err(error), batches })),
+            Err(error) => self.on_task_result(TaskResult::Produced(
+                broker,
+                number,
+                ProduceResult { result: Err(error), batches },
+            )),
             Ok(pending) => {
                 self.spawn(async move {
-                    let result = connection.receive(pending).await.map(|response| Some(with_topic_names(response, &request)));
+                    let result = connection
+                        .receive(pending)
+                        .await
+                        .map(|response| Some(with_topic_names(response, &request)));
                     TaskResult::Produced(broker, number, ProduceResult { result, batches })
                 });
             }
         }
     }
 
-    /// Checks for zstd support (KIP-110), because an older broker has no error code that would explain the rejection.
+    /// Checks for zstd support (KIP-110), because an older broker has no error code that would
+    /// explain the rejection.
     fn check_codec(&self, connection: &Connection) -> Result<(), ClientError> {
         let is_zstd = matches!(self.accumulator.config.compression, Codec::Zstd(_));
         if is_zstd && connection.version::<ProduceRequest>(i16::MAX)? < ZSTD_VERSION {
@@ -542,16 +643,23 @@ impl Sender {
         Ok(())
     }
 
-    /// Returns the partition's leader, if known. Fails its batches if the topic was recreated or has been missing for too long.
+    /// Returns the partition's leader, if known. Fails its batches if the topic was recreated or
+    /// has been missing for too long.
     fn leader_of(&mut self, tp: &TopicPartition, now: Instant) -> Option<BrokerId> {
         let cluster = self.client.cluster();
         let topic = cluster.topics.get(&tp.topic);
         let partition = topic.and_then(|topic| topic.partition(tp.partition));
-        let leader = partition.and_then(|partition| partition.leader).filter(|leader| cluster.brokers.contains_key(leader));
+        let leader = partition
+            .and_then(|partition| partition.leader)
+            .filter(|leader| cluster.brokers.contains_key(leader));
         let send_state = self.partitions.get_mut(tp)?;
         if cluster.is_recreated(&tp.topic, send_state.pinned()) {
             if !send_state.is_in_flight() {
-                self.fail_partition(tp, None, &ClientError::UnknownTopic { topic: tp.topic.clone() });
+                self.fail_partition(
+                    tp,
+                    None,
+                    &ClientError::UnknownTopic { topic: tp.topic.clone() },
+                );
             }
             return None;
         }
@@ -562,9 +670,14 @@ impl Sender {
         // Later batches wait as long as the first did, because the topic may reappear.
         let missing_since = *send_state.missing_since.get_or_insert(now);
         let waits_since = send_state.oldest().map(|oldest| oldest.max(missing_since));
-        if waits_since.is_some_and(|since| now.duration_since(since) >= MISSING_TOPIC_TIMEOUT) && !send_state.is_in_flight() {
+        if waits_since.is_some_and(|since| now.duration_since(since) >= MISSING_TOPIC_TIMEOUT)
+            && !send_state.is_in_flight()
+        {
             let error = match topic {
-                Some(topic) => ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() },
+                Some(topic) => ClientError::UnknownPartition {
+                    tp: tp.clone(),
+                    partitions_count: topic.partitions.len(),
+                },
                 None => ClientError::UnknownTopic { topic: tp.topic.clone() },
             };
             self.fail_partition(tp, now.checked_sub(MISSING_TOPIC_TIMEOUT), &error);
@@ -574,12 +687,23 @@ impl Sender {
 
     fn missing_topics(&self, now: Instant) -> BTreeSet<TopicName> {
         let cluster = self.client.cluster();
-        let missing = self.active.iter().filter(|tp| self.partitions.get(*tp).is_some_and(|send_state| send_state.stays_missing(now)));
-        missing.filter(|tp| !cluster.topics.contains_key(&tp.topic)).map(|tp| tp.topic.clone()).collect()
+        let missing = self.active.iter().filter(|tp| {
+            self.partitions.get(*tp).is_some_and(|send_state| send_state.stays_missing(now))
+        });
+        missing
+            .filter(|tp| !cluster.topics.contains_key(&tp.topic))
+            .map(|tp| tp.topic.clone())
+            .collect()
     }
 
-    /// Returns the cause if a partition's records have waited too long for a reachable leader or a producer id.
-    fn stall_cause(&self, tp: &TopicPartition, leader: Option<BrokerId>, now: Instant) -> Option<ClientError> {
+    /// Returns the cause if a partition's records have waited too long for a reachable leader or a
+    /// producer id.
+    fn stall_cause(
+        &self,
+        tp: &TopicPartition,
+        leader: Option<BrokerId>,
+        now: Instant,
+    ) -> Option<ClientError> {
         let send_state = self.partitions.get(tp)?;
         let since = send_state.last_sent.max(Some(send_state.oldest()?))?;
         if now < since + STALL_THRESHOLD {
@@ -587,21 +711,36 @@ impl Sender {
         }
         match leader {
             None => Some(ClientError::NoLeader { tp: tp.clone() }),
-            Some(leader) => self.brokers.get(&leader)?.failure.as_ref().map(ClientError::duplicate).or_else(|| {
-                let cause = "brokers need a controller to allocate one; set enable.idempotence=false to produce without it".to_owned();
-                let is_missing = self.transactions.is_none() && matches!(self.identity, IdentityState::Requested);
-                is_missing.then(|| ClientError::broker("cannot get a producer id", ErrorCode::RequestTimedOut, Some(cause)))
-            }),
+            Some(leader) => {
+                self.brokers.get(&leader)?.failure.as_ref().map(ClientError::duplicate).or_else(
+                    || {
+                        let cause = "brokers need a controller to allocate one; set \
+                     enable.idempotence=false to produce without it"
+                            .to_owned();
+                        let is_missing = self.transactions.is_none()
+                            && matches!(self.identity, IdentityState::Requested);
+                        is_missing.then(|| {
+                            ClientError::broker(
+                                "cannot get a producer id",
+                                ErrorCode::RequestTimedOut,
+                                Some(cause),
+                            )
+                        })
+                    },
+                )
+            }
         }
     }
 
-    /// Returns the number of requests in flight to a broker. If there is no connection, starts connecting and returns `None`.
+    /// Returns the number of requests in flight to a broker. If there is no connection, starts
+    /// connecting and returns `None`.
     fn ensure_connected(&mut self, broker: BrokerId) -> Option<usize> {
         let node = self.brokers.entry(broker).or_default();
         if node.connection.as_ref().is_some_and(|connection| connection.close_reason().is_none()) {
             return Some(node.in_flight);
         }
-        // With `acks=0`, closing the connection is the broker's only way to reject records, so the leader may have changed.
+        // With `acks=0`, closing the connection is the broker's only way to reject records, so the
+        // leader may have changed.
         self.needs_refresh |= node.connection.take().is_some();
         if !std::mem::replace(&mut node.connecting, true) {
             let client = self.client.clone();
@@ -634,37 +773,62 @@ impl Sender {
         });
     }
 
-    /// Fails the batches that have exceeded `delivery.timeout.ms`. The time counts from the last progress, so that batches do not expire
-    /// while earlier ones are being acknowledged, however slowly.
+    /// Fails the batches that have exceeded `delivery.timeout.ms`. The time counts from the last
+    /// progress, so that batches do not expire while earlier ones are being acknowledged, however
+    /// slowly.
     fn expire(&mut self, tp: &TopicPartition, now: Instant) {
         let limit = self.accumulator.config.delivery_timeout;
         let Some(send_state) = self.partitions.get(tp) else { return };
-        if send_state.oldest().is_none_or(|oldest| now < oldest + limit) || send_state.is_in_flight() {
+        if send_state.oldest().is_none_or(|oldest| now < oldest + limit)
+            || send_state.is_in_flight()
+        {
             return;
         }
         let leader = self.client.cluster().partition(tp).and_then(|partition| partition.leader);
-        // After a failure, only the partition's own progress counts, and the full timeout starts at that failure.
-        let node = leader.filter(|_| send_state.retries().next().is_none()).and_then(|leader| self.brokers.get(&leader));
-        let progress = send_state.last_acknowledged.max(send_state.failing_since).max(node.and_then(|node| node.last_response));
+        // After a failure, only the partition's own progress counts, and the full timeout starts at
+        // that failure.
+        let node = leader
+            .filter(|_| send_state.retries().next().is_none())
+            .and_then(|leader| self.brokers.get(&leader));
+        let progress = send_state
+            .last_acknowledged
+            .max(send_state.failing_since)
+            .max(node.and_then(|node| node.last_response));
         if progress.is_some_and(|at| now < at + limit) {
             return;
         }
-        let cause = self.stall_cause(tp, leader, now).or_else(|| send_state.last_error.as_ref().map(ClientError::duplicate));
-        let what = cause.map_or_else(|| format!("producing to {tp}"), |cause| format!("{cause}, so producing to {tp}"));
+        let cause = self
+            .stall_cause(tp, leader, now)
+            .or_else(|| send_state.last_error.as_ref().map(ClientError::duplicate));
+        let what = cause.map_or_else(
+            || format!("producing to {tp}"),
+            |cause| format!("{cause}, so producing to {tp}"),
+        );
         let error = ClientError::Timeout { what, after: limit, setting: "delivery.timeout.ms" };
         self.fail_partition(tp, now.checked_sub(limit), &error);
     }
 
-    /// Fails the batches of a partition that were opened at or before `before`, or all of them. None may be in flight.
-    pub(super) fn fail_partition(&mut self, tp: &TopicPartition, before: Option<Instant>, error: &ClientError) {
+    /// Fails the batches of a partition that were opened at or before `before`, or all of them.
+    /// None may be in flight.
+    pub(super) fn fail_partition(
+        &mut self,
+        tp: &TopicPartition,
+        before: Option<Instant>,
+        error: &ClientError,
+    ) {
         let Some(send_state) = self.partitions.get_mut(tp) else { return };
         let mut expired = send_state.take_older(before);
         for batch in &expired {
             send_state.record_gap(batch.sequence);
         }
-        let must_renew = expired.iter().any(|batch| batch.in_doubt) || send_state.is_acknowledged_past_gap();
+        let must_renew =
+            expired.iter().any(|batch| batch.in_doubt) || send_state.is_acknowledged_past_gap();
         // Unsent batches have no sequence, so they leave no gap.
-        let unsent = send_state.queue.take_older(before).into_iter().map(|open| Batch::seal(open, None, Sequence::ZERO));
+        let unsent = send_state
+            .queue
+            .take_older(before)
+            .into_iter()
+            .map(|open| Batch::seal(open, None, Sequence::ZERO));
         expired.extend(unsent);
         for mut batch in expired {
             // The batch's last error explains more than the timeout.
@@ -684,9 +848,12 @@ impl Sender {
         }
     }
 
-    /// Makes the open transaction abort-only after a failed record, and stops the partition of a gapless producer.
+    /// Makes the open transaction abort-only after a failed record, and stops the partition of a
+    /// gapless producer.
     pub(super) fn on_failure(&mut self, tp: &TopicPartition, error: &ClientError) {
-        if let (AfterFailure::Stop, Some(send_state)) = (self.after_failure, self.partitions.get_mut(tp)) {
+        if let (AfterFailure::Stop, Some(send_state)) =
+            (self.after_failure, self.partitions.get_mut(tp))
+        {
             send_state.stop(error);
         }
         if let Some(transactions) = &self.transactions {
@@ -694,7 +861,8 @@ impl Sender {
         }
     }
 
-    /// Marks the producer id for replacement. A transactional producer gets a new epoch when its transaction ends.
+    /// Marks the producer id for replacement. A transactional producer gets a new epoch when its
+    /// transaction ends.
     pub(super) fn renew(&mut self) {
         if self.transactions.is_some() {
             return;
@@ -717,7 +885,9 @@ impl Sender {
             }
             TaskResult::PartitionsAdded => (),
             TaskResult::ProducerId(Ok(identity)) => self.adopt_identity(identity),
-            TaskResult::ProducerId(Err(error)) if error.is_retriable() => self.identity = IdentityState::Needed,
+            TaskResult::ProducerId(Err(error)) if error.is_retriable() => {
+                self.identity = IdentityState::Needed
+            }
             TaskResult::ProducerId(Err(error)) => {
                 self.identity = IdentityState::Needed;
                 self.fail_all(&error);
@@ -727,7 +897,9 @@ impl Sender {
             TaskResult::Produced(broker, number, outcome) => {
                 self.brokers.entry(broker).or_default().completed.insert(number, outcome);
                 // Each request is awaited in its own task, and the tasks can finish in any order.
-                while let Some(ProduceResult { result, batches }) = self.brokers.get_mut(&broker).and_then(BrokerState::take_result) {
+                while let Some(ProduceResult { result, batches }) =
+                    self.brokers.get_mut(&broker).and_then(BrokerState::take_result)
+                {
                     self.requests_in_flight -= 1;
                     if matches!(result, Err(ClientError::Timeout { .. })) {
                         self.client.mark_unresponsive(broker);
@@ -748,7 +920,8 @@ impl Sender {
     /// Delays the partition's next attempt.
     pub(super) fn back_off(&mut self, tp: &TopicPartition, attempts: u32) {
         let config = self.client.config();
-        let wait = backoff(config.retry_backoff, config.retry_backoff_max, attempts.saturating_sub(1));
+        let wait =
+            backoff(config.retry_backoff, config.retry_backoff_max, attempts.saturating_sub(1));
         if let Some(send_state) = self.partitions.get_mut(tp) {
             send_state.backoff_until = Some(Instant::now() + wait);
         }
@@ -766,17 +939,21 @@ async fn wait_until(deadline: Instant) {
     }
 }
 
-/// Fills in the topic names, which v13 responses omit. They come from the request, because the metadata may have changed since.
+/// Fills in the topic names, which v13 responses omit. They come from the request, because the
+/// metadata may have changed since.
 fn with_topic_names(mut response: ProduceResponse, request: &ProduceRequest) -> ProduceResponse {
     for topic in response.responses.iter_mut().filter(|topic| topic.name.is_empty()) {
-        if let Some(requested) = request.topic_data.iter().find(|requested| requested.topic_id == topic.topic_id) {
+        if let Some(requested) =
+            request.topic_data.iter().find(|requested| requested.topic_id == topic.topic_id)
+        {
             topic.name.clone_from(&requested.name);
         }
     }
     response
 }
 
-/// Aborts the open transaction of a dropped producer, so that consumers need not wait for its timeout.
+/// Aborts the open transaction of a dropped producer, so that consumers need not wait for its
+/// timeout.
 async fn abort_open_transaction(transactions: Option<Arc<Transactions>>) {
     if let Some(transactions) = transactions.filter(|transactions| transactions.is_open()) {
         // If this fails, the transaction times out later.

@@ -11,7 +11,8 @@ impl NewRecord<'_> {
         record_len(self)
     }
 
-    /// Returns the size of the batch in which the producer sends this record alone. `otherwise` is the codec if the config sets none.
+    /// Returns the size of the batch in which the producer sends this record alone. `otherwise` is
+    /// the codec if the config sets none.
     pub(crate) fn sent_len(&self, config: &ProducerConfig, otherwise: Compression) -> usize {
         self.batch_len(batch_options(config, otherwise))
     }

@@ -1,10 +1,12 @@
-//! Tracks a producer's transaction and talks to its coordinator (KIP-98, KIP-360, KIP-447, KIP-890).
+//! Tracks a producer's transaction and talks to its coordinator (KIP-98, KIP-360, KIP-447,
+//! KIP-890).
 //!
-//! A transaction becomes abort-only when a record, an offset or the commit is rejected. Nothing more is sent for it then. Once the producer
-//! is fenced, it cannot start another.
+//! A transaction becomes abort-only when a record, an offset or the commit is rejected. Nothing
+//! more is sent for it then. Once the producer is fenced, it cannot start another.
 //!
-//! With `transaction.version` 2, the cluster adds partitions implicitly and bumps the epoch at the end of each transaction. With older
-//! versions, the producer adds each partition first, and requests a new epoch after an abort.
+//! With `transaction.version` 2, the cluster adds partitions implicitly and bumps the epoch at the
+//! end of each transaction. With older versions, the producer adds each partition first, and
+//! requests a new epoch after an abort.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
@@ -15,14 +17,20 @@ use super::batch::Identity;
 use crate::client::admin::by_topic;
 use crate::client::error::is_retriable;
 use crate::client::request::Outcome;
-use crate::client::{Client, ClientError, CommittedOffset, ConnectionClass, CoordinatorKey, GroupMetadata, Target, lock};
+use crate::client::{
+    Client, ClientError, CommittedOffset, ConnectionClass, CoordinatorKey, GroupMetadata, Target,
+    lock,
+};
 use crate::types::{LeaderEpoch, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k22_init_producer_id::InitProducerIdRequest;
-use crate::wire::api::k24_add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic as AddedTopic};
+use crate::wire::api::k24_add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic as AddedTopic,
+};
 use crate::wire::api::k25_add_offsets_to_txn::AddOffsetsToTxnRequest;
 use crate::wire::api::k26_end_txn::EndTxnRequest;
 use crate::wire::api::k28_txn_offset_commit::{
-    RequestPartition as CommitPartition, RequestTopic as CommitTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+    RequestPartition as CommitPartition, RequestTopic as CommitTopic, TxnOffsetCommitRequest,
+    TxnOffsetCommitResponse,
 };
 use crate::wire::api::{ApiKey, ApiRequest};
 use crate::wire::error::ErrorCode;
@@ -32,7 +40,8 @@ pub(super) struct Transactions {
     client: Client,
     id: String,
     state: Mutex<State>,
-    /// Signals that the transaction became abort-only or ended, or that a request to add to it has finished.
+    /// Signals that the transaction became abort-only or ended, or that a request to add to it has
+    /// finished.
     changed: Notify,
 }
 
@@ -85,21 +94,33 @@ pub(super) enum Admission {
     Rejected(ClientError),
 }
 
-/// The last versions that do not imply `transaction.version` 2. Later AddPartitionsToTxn versions are for brokers only.
+/// The last versions that do not imply `transaction.version` 2. Later AddPartitionsToTxn versions
+/// are for brokers only.
 const PRODUCE_EXPLICIT_MAX: i16 = 11;
 const ADD_PARTITIONS_OF_CLIENTS_MAX: i16 = 3;
 const END_EXPLICIT_MAX: i16 = 4;
 const OFFSETS_EXPLICIT_MAX: i16 = 4;
 
 impl Transactions {
-    /// Initializes the transactional id. This fences its previous producer and aborts that producer's open transaction.
+    /// Initializes the transactional id. This fences its previous producer and aborts that
+    /// producer's open transaction.
     pub(super) async fn open(client: &Client, id: &str) -> Result<Transactions, ClientError> {
-        let state = State { identity: Identity { id: -1, epoch: -1, transactional: true }, ..State::default() };
-        let transactions = Transactions { client: client.clone(), id: id.to_owned(), state: Mutex::new(state), changed: Notify::new() };
+        let state = State {
+            identity: Identity { id: -1, epoch: -1, transactional: true },
+            ..State::default()
+        };
+        let transactions = Transactions {
+            client: client.clone(),
+            id: id.to_owned(),
+            state: Mutex::new(state),
+            changed: Notify::new(),
+        };
         transactions.init_producer_id().await?;
         let coordinator = client.coordinator_of(&transactions.coordinator_key()).await?;
         let connection = client.connection_to(coordinator, ConnectionClass::General).await?;
-        let supports = |key: ApiKey, version| connection.ranges().get(&key).is_some_and(|(_, max)| version <= *max);
+        let supports = |key: ApiKey, version| {
+            connection.ranges().get(&key).is_some_and(|(_, max)| version <= *max)
+        };
         let is_implicit = connection.feature("transaction.version") >= 2
             && supports(ApiKey::Produce, PRODUCE_EXPLICIT_MAX + 1)
             && supports(ApiKey::EndTxn, END_EXPLICIT_MAX + 1)
@@ -136,7 +157,9 @@ impl Transactions {
                 return Err(error.duplicate());
             }
             if state.open {
-                return Err(ClientError::Usage("a transaction is already open; commit or abort it first"));
+                return Err(ClientError::Usage(
+                    "a transaction is already open; commit or abort it first",
+                ));
             }
             state.needs_new_epoch
         };
@@ -149,7 +172,8 @@ impl Transactions {
         Ok(())
     }
 
-    /// Returns the identity once after each change. The sender calls this when nothing is in flight.
+    /// Returns the identity once after each change. The sender calls this when nothing is in
+    /// flight.
     pub(super) fn take_new_identity(&self) -> Option<Identity> {
         let mut state = self.state();
         std::mem::take(&mut state.renewed).then_some(state.identity)
@@ -179,17 +203,20 @@ impl Transactions {
         if state.is_adding_partitions { Admission::Later } else { Admission::NeedsAdding }
     }
 
-    /// Marks [`Self::add_partitions`] as in progress. Returns `false` if there is no transaction to add to.
+    /// Marks [`Self::add_partitions`] as in progress. Returns `false` if there is no transaction to
+    /// add to.
     pub(super) fn start_adding_partitions(&self) -> bool {
         let mut state = self.state();
         state.is_adding_partitions = state.open && state.abort_error.is_none();
         state.is_adding_partitions
     }
 
-    /// Adds partitions to the transaction. A failure makes it abort-only. The request is cancelled when the transaction becomes abort-only,
-    /// because its retries could outlast the abort and add the partitions to the next transaction.
+    /// Adds partitions to the transaction. A failure makes it abort-only. The request is cancelled
+    /// when the transaction becomes abort-only, because its retries could outlast the abort and add
+    /// the partitions to the next transaction.
     pub(super) async fn add_partitions(&self, partitions: BTreeSet<TopicPartition>) {
-        let items: Vec<(TopicPartition, ())> = partitions.iter().map(|tp| (tp.clone(), ())).collect();
+        let items: Vec<(TopicPartition, ())> =
+            partitions.iter().map(|tp| (tp.clone(), ())).collect();
         let topic = |(name, partitions): (String, Vec<(i32, ())>)| AddedTopic {
             name,
             partitions: partitions.into_iter().map(|(number, ())| number).collect(),
@@ -236,13 +263,18 @@ impl Transactions {
         }
     }
 
-    /// Records an acknowledgement. Fails the transaction if the topic was recreated since its earlier records, because the brokers would
-    /// commit only the later ones.
+    /// Records an acknowledgement. Fails the transaction if the topic was recreated since its
+    /// earlier records, because the brokers would commit only the later ones.
     pub(super) fn on_acknowledged(&self, tp: &TopicPartition) {
         let Some(id) = self.client.cluster().topic_id(&tp.topic) else { return };
         if *self.state().topics.entry(tp.topic.clone()).or_insert(id) != id {
-            let message = "the topic was deleted and recreated after this transaction wrote to it".to_owned();
-            self.fail(&ClientError::broker(tp.to_string(), ErrorCode::InconsistentTopicId, Some(message)));
+            let message =
+                "the topic was deleted and recreated after this transaction wrote to it".to_owned();
+            self.fail(&ClientError::broker(
+                tp.to_string(),
+                ErrorCode::InconsistentTopicId,
+                Some(message),
+            ));
         }
     }
 
@@ -275,8 +307,9 @@ impl Transactions {
         state.abort_error.as_ref().map_or(Ok(()), |error| Err(error.duplicate()))
     }
 
-    /// Ends the transaction, which must have no batches in flight. After a rejected commit, it stays open and must be aborted. If an abort
-    /// gets no response, the coordinator aborts after `transaction.timeout.ms`.
+    /// Ends the transaction, which must have no batches in flight. After a rejected commit, it
+    /// stays open and must be aborted. If an abort gets no response, the coordinator aborts after
+    /// `transaction.timeout.ms`.
     pub(super) async fn end(&self, committed: bool) -> Result<(), ClientError> {
         let (identity, is_implicit) = {
             let mut state = self.state();
@@ -291,19 +324,30 @@ impl Transactions {
                 None if !state.is_registered => return Ok(()),
                 None => (),
             }
-            // Failed batches have left sequence gaps, and some may still reach a broker. A new epoch fences them.
+            // Failed batches have left sequence gaps, and some may still reach a broker. A new
+            // epoch fences them.
             state.needs_new_epoch = !committed;
             (state.identity, state.is_implicit)
         };
-        let request =
-            EndTxnRequest { transactional_id: self.id.clone(), producer_id: identity.id, producer_epoch: identity.epoch, committed };
+        let request = EndTxnRequest {
+            transactional_id: self.id.clone(),
+            producer_id: identity.id,
+            producer_epoch: identity.epoch,
+            committed,
+        };
         let max_version = if is_implicit { i16::MAX } else { END_EXPLICIT_MAX };
-        // Only a commit waits for an unreachable cluster, because the coordinator eventually aborts by itself.
+        // Only a commit waits for an unreachable cluster, because the coordinator eventually aborts
+        // by itself.
         let client = if committed { self.client.with_full_timeout() } else { self.client.clone() };
         let key = self.coordinator_key();
         let call = client.request(Target::Coordinator(&key), &request).max_version(max_version);
-        let Outcome { result, in_doubt } = call.retry(|response| response.error_code).retry_codes(is_retriable).send_tracked().await;
-        let ended = result.and_then(|response| self.check_code(&key, response.error_code).map(|()| response));
+        let Outcome { result, in_doubt } = call
+            .retry(|response| response.error_code)
+            .retry_codes(is_retriable)
+            .send_tracked()
+            .await;
+        let ended = result
+            .and_then(|response| self.check_code(&key, response.error_code).map(|()| response));
         let mut state = self.state();
         match ended {
             Ok(response) => {
@@ -319,9 +363,13 @@ impl Transactions {
                 state.is_registered = false;
                 Ok(())
             }
-            // An earlier attempt may have committed, even if a later one was rejected, for example because the producer was fenced since.
+            // An earlier attempt may have committed, even if a later one was rejected, for example
+            // because the producer was fenced since.
             Err(error) if committed && in_doubt => {
-                let undecided = ClientError::Undecided { transactional_id: self.id.clone(), reason: Box::new(error) };
+                let undecided = ClientError::Undecided {
+                    transactional_id: self.id.clone(),
+                    reason: Box::new(error),
+                };
                 state.fatal_error = Some(undecided.duplicate());
                 Err(undecided)
             }
@@ -358,14 +406,16 @@ impl Transactions {
         Ok(())
     }
 
-    /// Adds a group's offsets to the transaction. The retries stop when it ends, because they would add the offsets to the next one.
+    /// Adds a group's offsets to the transaction. The retries stop when it ends, because they would
+    /// add the offsets to the next one.
     pub(super) async fn send_offsets(
         &self,
         group: &GroupMetadata,
         offsets: &[(TopicPartition, CommittedOffset)],
     ) -> Result<(), ClientError> {
         self.check()?;
-        // No request would register the transaction, and the coordinator rejects the commit of an unknown one.
+        // No request would register the transaction, and the coordinator rejects the commit of an
+        // unknown one.
         if offsets.is_empty() {
             return Ok(());
         }
@@ -433,15 +483,16 @@ impl Transactions {
         }
     }
 
-    /// Sends a request to the transaction coordinator, with retries. During a transaction, it waits for an unreachable cluster, as records
-    /// do.
+    /// Sends a request to the transaction coordinator, with retries. During a transaction, it waits
+    /// for an unreachable cluster, as records do.
     async fn send<R: ApiRequest<Response: Send> + Sync>(
         &self,
         max_version: i16,
         request: &R,
         code: fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
-        let client = if self.is_open() { self.client.with_full_timeout() } else { self.client.clone() };
+        let client =
+            if self.is_open() { self.client.with_full_timeout() } else { self.client.clone() };
         let key = self.coordinator_key();
         let call = client.request(Target::Coordinator(&key), request).max_version(max_version);
         let response = call.retry(code).retry_codes(is_retriable).send().await?;
@@ -466,15 +517,23 @@ fn set_abort_error(state: &mut State, error: &ClientError) {
     state.abort_error.get_or_insert_with(|| error.duplicate());
 }
 
-/// Returns the error of the partition that failed. The other partitions report OPERATION_NOT_ATTEMPTED.
+/// Returns the error of the partition that failed. The other partitions report
+/// OPERATION_NOT_ATTEMPTED.
 fn add_partitions_error(response: &AddPartitionsToTxnResponse) -> i16 {
-    let codes = response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
-    let failed = |code: &i16| !matches!(ErrorCode::from(*code), ErrorCode::None | ErrorCode::OperationNotAttempted);
+    let codes =
+        response.results_by_topic_v3_and_below.iter().flat_map(|topic| &topic.results_by_partition);
+    let failed = |code: &i16| {
+        !matches!(ErrorCode::from(*code), ErrorCode::None | ErrorCode::OperationNotAttempted)
+    };
     codes.map(|partition| partition.partition_error_code).find(failed).unwrap_or(0)
 }
 
 fn offsets_error(response: &TxnOffsetCommitResponse) -> i16 {
-    let codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
+    let codes = response
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .map(|partition| partition.error_code);
     codes.into_iter().find(|code| *code != 0).unwrap_or(0)
 }
 
@@ -508,8 +567,13 @@ mod tests {
     #[tokio::test]
     async fn rejected_commit_can_be_aborted() {
         const DENIED: ErrorCode = ErrorCode::TransactionalIdAuthorizationFailed;
-        let script: Script =
-            |api, received| Some(if api == ApiKey::EndTxn && end_requests(received) < 3 { DENIED } else { ErrorCode::None });
+        let script: Script = |api, received| {
+            Some(if api == ApiKey::EndTxn && end_requests(received) < 3 {
+                DENIED
+            } else {
+                ErrorCode::None
+            })
+        };
         let (broker, transactions) = open(script).await;
         assert_eq!(transactions.end(true).await.expect_err("rejected").code(), Some(DENIED));
         assert_eq!(transactions.check().expect_err("abort-only").code(), Some(DENIED));
@@ -524,14 +588,22 @@ mod tests {
     async fn commit_waits_for_a_new_coordinator() {
         let script: Script = |api, received| {
             let nth = received.iter().filter(|api| **api == ApiKey::FindCoordinator).count();
-            Some(if api == ApiKey::FindCoordinator && nth == 2 { ErrorCode::BrokerNotAvailable } else { ErrorCode::None })
+            Some(if api == ApiKey::FindCoordinator && nth == 2 {
+                ErrorCode::BrokerNotAvailable
+            } else {
+                ErrorCode::None
+            })
         };
         let (broker, mut transactions) = open(script).await;
         // The first backoff outlasts the retries for a cluster without any reachable broker.
         let wait = UNREACHABLE_TIMEOUT;
-        transactions.client = broker.client(|config| (config.retry_backoff, config.retry_backoff_max) = (wait, wait));
+        transactions.client =
+            broker.client(|config| (config.retry_backoff, config.retry_backoff_max) = (wait, wait));
         transactions.end(true).await.expect("finds the new coordinator");
-        assert_eq!((broker.received(ApiKey::FindCoordinator), broker.received(ApiKey::EndTxn)), (3, 1));
+        assert_eq!(
+            (broker.received(ApiKey::FindCoordinator), broker.received(ApiKey::EndTxn)),
+            (3, 1)
+        );
     }
 
     /// The first attempt may have committed before another producer fenced this one.
@@ -594,7 +666,10 @@ mod tests {
         let late = TopicPartition { topic, partition: PartitionIndex::new(1).expect("valid") };
         tokio::join!(transactions.add_partitions(BTreeSet::from([late.clone()])), next);
         transactions.check().expect("the new transaction has not failed");
-        assert!(matches!(transactions.admit(&late), Admission::Later), "the sender must adopt the new epoch first");
+        assert!(
+            matches!(transactions.admit(&late), Admission::Later),
+            "the sender must adopt the new epoch first"
+        );
         assert!(transactions.take_new_identity().is_some());
         assert!(matches!(transactions.admit(&late), Admission::NeedsAdding));
     }
@@ -612,12 +687,18 @@ mod tests {
         let (broker, transactions) = open(script).await;
         let next = async {
             broker.wait_for(ApiKey::AddOffsetsToTxn, 1).await;
-            assert!(transactions.flush_offsets().now_or_never().is_none(), "a commit would not wait");
+            assert!(
+                transactions.flush_offsets().now_or_never().is_none(),
+                "a commit would not wait"
+            );
             transactions.stop_sending().await;
             transactions.end(false).await.expect("is aborted");
             transactions.begin().await.expect("begins");
         };
-        let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+        let tp = TopicPartition {
+            topic: TopicName::new("t").expect("valid"),
+            partition: PartitionIndex::new(0).expect("valid"),
+        };
         let offsets = [(tp, CommittedOffset::at(Offset::ZERO))];
         let group = GroupMetadata::of_group("g");
         let (sent, ()) = tokio::join!(transactions.send_offsets(&group, &offsets), next);
@@ -636,10 +717,17 @@ mod tests {
         assert_eq!(broker.received(ApiKey::EndTxn), 0);
     }
 
-    /// Each attempt may have started the commit, which would explain CONCURRENT_TRANSACTIONS for the next one.
+    /// Each attempt may have started the commit, which would explain CONCURRENT_TRANSACTIONS for
+    /// the next one.
     #[tokio::test]
     async fn commit_with_only_inconclusive_responses_is_undecided() {
-        let script: Script = |api, _| Some(if api == ApiKey::EndTxn { ErrorCode::ConcurrentTransactions } else { ErrorCode::None });
+        let script: Script = |api, _| {
+            Some(if api == ApiKey::EndTxn {
+                ErrorCode::ConcurrentTransactions
+            } else {
+                ErrorCode::None
+            })
+        };
         let (broker, mut transactions) = open(script).await;
         transactions.client = broker.client(|config| config.api_timeout = Duration::from_secs(1));
         assert!(matches!(transactions.end(true).await, Err(ClientError::Undecided { .. })));

@@ -1,4 +1,5 @@
-//! Detects that a broker closed a connection that carried `acks=0` requests. That is its only way to report a rejected batch.
+//! Detects that a broker closed a connection that carried `acks=0` requests. That is its only way
+//! to report a rejected batch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -27,13 +28,21 @@ impl UnacknowledgedSends {
         }
     }
 
-    /// A broker handles a connection's requests in order, so a response to one more request shows that it rejected none before.
+    /// A broker handles a connection's requests in order, so a response to one more request shows
+    /// that it rejected none before.
     pub(super) async fn disconnected_brokers(&self) -> BTreeSet<BrokerId> {
         let connections = lock(&self.connections).clone();
-        let probes = connections.values().map(|connection| async move { connection.call(&api_versions_request()).await });
+        let probes = connections
+            .values()
+            .map(|connection| async move { connection.call(&api_versions_request()).await });
         let _ = tokio::time::timeout(PROBE_TIMEOUT, futures_util::future::join_all(probes)).await;
         let mut brokers = lock(&self.disconnected).clone();
-        brokers.extend(connections.iter().filter(|(_, connection)| connection.close_reason().is_some()).map(|(broker, _)| *broker));
+        brokers.extend(
+            connections
+                .iter()
+                .filter(|(_, connection)| connection.close_reason().is_some())
+                .map(|(broker, _)| *broker),
+        );
         brokers
     }
 }

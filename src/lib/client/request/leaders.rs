@@ -12,7 +12,8 @@ use crate::wire::api::ApiRequest;
 
 type PartitionResults<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
 
-/// The routing and retry state of [`Client::send_to_leaders`]. It is not generic, so that it is compiled once.
+/// The routing and retry state of [`Client::send_to_leaders`]. It is not generic, so that it is
+/// compiled once.
 struct Routing<'a> {
     client: &'a Client,
     effect: Effect,
@@ -24,7 +25,8 @@ struct Routing<'a> {
     pending: BTreeSet<TopicPartition>,
     /// The last retriable error of each partition.
     last_errors: BTreeMap<TopicPartition, ClientError>,
-    /// For a write, the id of each topic when it was first routed. The requests name topics, so a retry could reach a recreated one.
+    /// For a write, the id of each topic when it was first routed. The requests name topics, so a
+    /// retry could reach a recreated one.
     topic_ids: BTreeMap<TopicName, Option<TopicId>>,
     /// The partitions that fresh metadata does not have.
     missing: PartitionErrors,
@@ -35,11 +37,17 @@ struct Routing<'a> {
 type PartitionErrors = Vec<(TopicPartition, ClientError)>;
 
 impl Client {
-    /// Sends one request to each leader of the partitions in `items`, concurrently, and retries partitions until `timeout`.
+    /// Sends one request to each leader of the partitions in `items`, concurrently, and retries
+    /// partitions until `timeout`.
     ///
-    /// `build` creates the request for one leader's items, and `parse` splits its response by partition. Returns one result for each
-    /// distinct partition, in the order of `items`. An unresponsive leader delays the call, but fails only its own partitions.
-    pub(crate) async fn send_to_leaders<R: ApiRequest<Response: Send> + Send + Sync, P: Clone, T>(
+    /// `build` creates the request for one leader's items, and `parse` splits its response by
+    /// partition. Returns one result for each distinct partition, in the order of `items`. An
+    /// unresponsive leader delays the call, but fails only its own partitions.
+    pub(crate) async fn send_to_leaders<
+        R: ApiRequest<Response: Send> + Send + Sync,
+        P: Clone,
+        T,
+    >(
         &self,
         items: &[(TopicPartition, P)],
         effect: Effect,
@@ -53,11 +61,20 @@ impl Client {
         loop {
             let mut requests = JoinSet::new();
             for (leader, partitions) in routing.group_by_leader().await? {
-                let request = build(&Vec::from_iter(partitions.iter().map(|tp| (tp.clone(), params[tp].clone()))));
+                let request = build(&Vec::from_iter(
+                    partitions.iter().map(|tp| (tp.clone(), params[tp].clone())),
+                ));
                 let client = self.clone();
                 let timeout = routing.time_left();
                 requests.spawn(async move {
-                    (partitions, client.request(Target::Broker(leader), &request).total_timeout(timeout).send().await)
+                    (
+                        partitions,
+                        client
+                            .request(Target::Broker(leader), &request)
+                            .total_timeout(timeout)
+                            .send()
+                            .await,
+                    )
                 });
             }
             while let Some(joined) = requests.join_next().await {
@@ -66,8 +83,11 @@ impl Client {
                 routing.record_attempt(partitions, response.as_ref().err())?;
                 for (tp, result) in response.map(&parse).unwrap_or_default() {
                     match result {
-                        // This includes a topic that was just deleted: the next metadata decides whether it exists.
-                        Err(error) if error.is_retriable() => drop(routing.last_errors.insert(tp, error)),
+                        // This includes a topic that was just deleted: the next metadata decides
+                        // whether it exists.
+                        Err(error) if error.is_retriable() => {
+                            drop(routing.last_errors.insert(tp, error))
+                        }
                         result => {
                             routing.pending.remove(&tp);
                             results.insert(tp, result);
@@ -80,15 +100,24 @@ impl Client {
             }
         }
         results.extend(routing.into_errors().into_iter().map(|(tp, error)| (tp, Err(error))));
-        let omitted = |tp: &TopicPartition| Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownServerError, None));
+        let omitted = |tp: &TopicPartition| {
+            Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownServerError, None))
+        };
         let mut seen = BTreeSet::new();
         let distinct = items.iter().map(|(tp, _)| tp).filter(|tp| seen.insert(*tp));
-        Ok(distinct.map(|tp| (tp.clone(), results.remove(tp).unwrap_or_else(|| omitted(tp)))).collect())
+        Ok(distinct
+            .map(|tp| (tp.clone(), results.remove(tp).unwrap_or_else(|| omitted(tp))))
+            .collect())
     }
 }
 
 impl Routing<'_> {
-    fn new(client: &Client, effect: Effect, timeout: Duration, pending: BTreeSet<TopicPartition>) -> Routing<'_> {
+    fn new(
+        client: &Client,
+        effect: Effect,
+        timeout: Duration,
+        pending: BTreeSet<TopicPartition>,
+    ) -> Routing<'_> {
         let mut topics: Vec<TopicName> = pending.iter().map(|tp| tp.topic.clone()).collect();
         topics.dedup();
         Routing {
@@ -120,10 +149,15 @@ impl Routing<'_> {
     }
 
     /// Refreshes the metadata if necessary, and returns the pending partitions of each leader.
-    async fn group_by_leader(&mut self) -> Result<BTreeMap<BrokerId, Vec<TopicPartition>>, ClientError> {
+    async fn group_by_leader(
+        &mut self,
+    ) -> Result<BTreeMap<BrokerId, Vec<TopicPartition>>, ClientError> {
         let is_fresh = self.needs_refresh();
         if is_fresh {
-            self.client.metadata(Topics::Named(&self.topics)).await.map_err(|error| error.in_doubt_if(!self.in_doubt.is_empty()))?;
+            self.client
+                .metadata(Topics::Named(&self.topics))
+                .await
+                .map_err(|error| error.in_doubt_if(!self.in_doubt.is_empty()))?;
         }
         let cluster = self.client.cluster();
         if self.effect == Effect::Write {
@@ -133,9 +167,13 @@ impl Routing<'_> {
         self.pending.retain(|tp| {
             match cluster.partition(tp).map(|partition| partition.leader) {
                 Some(Some(leader)) => leaders.entry(leader).or_default().push(tp.clone()),
-                Some(None) => drop(self.last_errors.insert(tp.clone(), ClientError::NoLeader { tp: tp.clone() })),
+                Some(None) => drop(
+                    self.last_errors.insert(tp.clone(), ClientError::NoLeader { tp: tp.clone() }),
+                ),
                 // Cached metadata may be older than the partition.
-                None if !is_fresh => drop(self.last_errors.insert(tp.clone(), missing_error(&cluster, tp))),
+                None if !is_fresh => {
+                    drop(self.last_errors.insert(tp.clone(), missing_error(&cluster, tp)))
+                }
                 None => {
                     self.missing.push((tp.clone(), missing_error(&cluster, tp)));
                     return false;
@@ -149,20 +187,32 @@ impl Routing<'_> {
     /// Fails the pending partitions whose topic was recreated since the first round.
     fn fail_recreated(&mut self, cluster: &Cluster) {
         for topic in &self.topics {
-            let first_id = *self.topic_ids.entry(topic.clone()).or_insert_with(|| cluster.topic_id(topic));
+            let first_id =
+                *self.topic_ids.entry(topic.clone()).or_insert_with(|| cluster.topic_id(topic));
             if !cluster.is_recreated(topic, first_id) {
                 continue;
             }
             for tp in self.pending.extract_if(.., |tp| tp.topic == *topic) {
-                let message = "the topic was deleted and recreated, so the request was not sent again".to_owned();
-                let error = ClientError::broker(tp.to_string(), ErrorCode::InconsistentTopicId, Some(message));
+                let message =
+                    "the topic was deleted and recreated, so the request was not sent again"
+                        .to_owned();
+                let error = ClientError::broker(
+                    tp.to_string(),
+                    ErrorCode::InconsistentTopicId,
+                    Some(message),
+                );
                 self.missing.push((tp, error));
             }
         }
     }
 
-    /// Records how the request to one leader ended. An error that is not retriable fails the whole call.
-    fn record_attempt(&mut self, partitions: Vec<TopicPartition>, error: Option<&ClientError>) -> Result<(), ClientError> {
+    /// Records how the request to one leader ended. An error that is not retriable fails the whole
+    /// call.
+    fn record_attempt(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+        error: Option<&ClientError>,
+    ) -> Result<(), ClientError> {
         if self.effect == Effect::Write && !error.is_some_and(ClientError::is_connect_error) {
             self.in_doubt.extend(partitions.iter().cloned());
         }
@@ -172,7 +222,8 @@ impl Routing<'_> {
         }
         for tp in partitions {
             // An earlier error explains more than a timeout of the last attempt.
-            if !matches!(error, ClientError::Timeout { .. }) || !self.last_errors.contains_key(&tp) {
+            if !matches!(error, ClientError::Timeout { .. }) || !self.last_errors.contains_key(&tp)
+            {
                 self.last_errors.insert(tp, error.duplicate());
             }
         }
@@ -194,7 +245,9 @@ impl Routing<'_> {
     fn into_errors(self) -> PartitionErrors {
         let Routing { pending, last_errors, mut missing, in_doubt, .. } = self;
         let failed = last_errors.into_iter().filter(|(tp, _)| pending.contains(tp));
-        missing.extend(failed.map(|(tp, error)| (tp.clone(), error.in_doubt_if(in_doubt.contains(&tp)))));
+        missing.extend(
+            failed.map(|(tp, error)| (tp.clone(), error.in_doubt_if(in_doubt.contains(&tp)))),
+        );
         missing
     }
 }
@@ -202,7 +255,10 @@ impl Routing<'_> {
 /// Returns the error for a partition that is not in the metadata.
 fn missing_error(cluster: &Cluster, tp: &TopicPartition) -> ClientError {
     match (cluster.topics.get(&tp.topic), cluster.failed.get(tp.topic.as_str())) {
-        (Some(topic), _) => ClientError::UnknownPartition { tp: tp.clone(), partitions_count: topic.partitions.len() },
+        (Some(topic), _) => ClientError::UnknownPartition {
+            tp: tp.clone(),
+            partitions_count: topic.partitions.len(),
+        },
         (None, Some(code)) if *code != ErrorCode::UnknownTopicOrPartition => {
             ClientError::broker(format!("topic '{}'", tp.topic), *code, None)
         }

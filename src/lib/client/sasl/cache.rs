@@ -1,4 +1,5 @@
-//! Caches a secret that is slow to obtain, and refreshes it before it expires: a provider's token, or the output of a command.
+//! Caches a secret that is slow to obtain, and refreshes it before it expires: a provider's token,
+//! or the output of a command.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -13,8 +14,8 @@ use crate::client::blocking::spawn_detached;
 
 /// The minimum backoff after a failed fetch.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
-/// A secret is not used this close to its expiry, because its times are whole seconds and a request follows the authentication. The margin
-/// is at most a third of the lifetime.
+/// A secret is not used this close to its expiry, because its times are whole seconds and a request
+/// follows the authentication. The margin is at most a third of the lifetime.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
 /// One secret, shared by all connections that use it. It needs no runtime.
@@ -24,7 +25,8 @@ pub struct SecretCache(watch::Sender<CacheState>);
 /// A password, a token or the output of the AWS CLI.
 pub struct Secret {
     pub text: Password,
-    /// Set if the secret was already cached when it was requested, so that its source may have a newer one.
+    /// Set if the secret was already cached when it was requested, so that its source may have a
+    /// newer one.
     cached_in: Option<Arc<SecretCache>>,
 }
 
@@ -54,15 +56,19 @@ pub struct FetchError {
 type Fetch = Box<dyn FnOnce() -> Result<Issued, FetchError> + Send>;
 
 impl SecretCache {
-    /// Calls `fetch` on another thread if a refresh is due, and waits for that only if the cached secret is unusable. `source` names the
-    /// origin in errors.
+    /// Calls `fetch` on another thread if a refresh is due, and waits for that only if the cached
+    /// secret is unusable. `source` names the origin in errors.
     pub async fn get(self: &Arc<Self>, source: &str, fetch: Fetch) -> Result<Secret, ClientError> {
         let now = Instant::now();
         let cached = self.0.borrow().usable(now).cloned();
         if self.0.send_if_modified(|state| state.start_refresh(now)) {
             let cache = Arc::clone(self);
             let panicked = no_token(source, "internal error");
-            let refresh = move || cache.finish_refresh(catch_unwind(AssertUnwindSafe(fetch)).unwrap_or_else(|_| Err(panicked.into())));
+            let refresh = move || {
+                cache.finish_refresh(
+                    catch_unwind(AssertUnwindSafe(fetch)).unwrap_or_else(|_| Err(panicked.into())),
+                )
+            };
             if let Err(error) = spawn_detached("credentials", Box::new(refresh)) {
                 self.finish_refresh(Err(no_token(source, error).into()));
             }
@@ -71,11 +77,14 @@ impl SecretCache {
             return Ok(Secret { text, cached_in: Some(Arc::clone(self)) });
         }
         let mut changes = self.0.subscribe();
-        let state = changes.wait_for(|state| !state.is_refreshing).await.expect("we hold the sender");
+        let state =
+            changes.wait_for(|state| !state.is_refreshing).await.expect("we hold the sender");
         match (&state.failure, &state.issued) {
             (Some((_, error)), _) => Err(error.duplicate()),
             (None, Some(issued)) => Ok(Secret::new(issued.text.clone())),
-            (None, None) => Err(no_token(source, "a server rejected the credentials that were just issued")),
+            (None, None) => {
+                Err(no_token(source, "a server rejected the credentials that were just issued"))
+            }
         }
     }
 
@@ -102,14 +111,22 @@ impl Secret {
 
 impl CacheState {
     fn usable(&self, now: Instant) -> Option<&Password> {
-        let is_valid = |issued: &&Issued| now - issued.requested_at < issued.lifetime - EXPIRY_MARGIN.min(issued.lifetime / 3);
+        let is_valid = |issued: &&Issued| {
+            now - issued.requested_at < issued.lifetime - EXPIRY_MARGIN.min(issued.lifetime / 3)
+        };
         self.issued.as_ref().filter(is_valid).map(|issued| &issued.text)
     }
 
-    /// Returns whether to start a refresh now. It is due after two thirds of the lifetime, which is before any session re-authenticates.
+    /// Returns whether to start a refresh now. It is due after two thirds of the lifetime, which is
+    /// before any session re-authenticates.
     fn start_refresh(&mut self, now: Instant) -> bool {
-        let is_fresh = self.issued.as_ref().is_some_and(|issued| now - issued.requested_at < issued.lifetime / 3 * 2);
-        let starts = !is_fresh && !self.is_refreshing && self.failure.as_ref().is_none_or(|(retry_at, _)| now >= *retry_at);
+        let is_fresh = self
+            .issued
+            .as_ref()
+            .is_some_and(|issued| now - issued.requested_at < issued.lifetime / 3 * 2);
+        let starts = !is_fresh
+            && !self.is_refreshing
+            && self.failure.as_ref().is_none_or(|(retry_at, _)| now >= *retry_at);
         self.is_refreshing |= starts;
         starts
     }
@@ -118,7 +135,12 @@ impl CacheState {
         self.is_refreshing = false;
         match result {
             Ok(issued) => (self.issued, self.failure) = (Some(issued), None),
-            Err(failure) => self.failure = Some((now + FAILURE_BACKOFF.max(failure.retry_after.unwrap_or_default()), *failure.error)),
+            Err(failure) => {
+                self.failure = Some((
+                    now + FAILURE_BACKOFF.max(failure.retry_after.unwrap_or_default()),
+                    *failure.error,
+                ))
+            }
         }
     }
 }
@@ -139,8 +161,8 @@ mod tests {
     fn a_token_is_refreshed_early_and_outlasts_a_provider_outage() {
         let mut state = CacheState::default();
         let started = Instant::now();
-        // The time, the usable token, whether a refresh starts, and the provider's response: a token for 90 s, `!` or `429` for a failure,
-        // or nothing yet.
+        // The time, the usable token, whether a refresh starts, and the provider's response: a
+        // token for 90 s, `!` or `429` for a failure, or nothing yet.
         for (second, usable, refreshes, response) in [
             (0, "", true, "!"),
             (0, "", false, ""),
@@ -162,10 +184,19 @@ mod tests {
                 "!" => state.finish_refresh(now, Err(no_token("it", "is away").into())),
                 "429" => state.finish_refresh(
                     now,
-                    Err(FetchError { retry_after: Some(Duration::from_secs(20)), ..no_token("it", "is busy").into() }),
+                    Err(FetchError {
+                        retry_after: Some(Duration::from_secs(20)),
+                        ..no_token("it", "is busy").into()
+                    }),
                 ),
-                text => state
-                    .finish_refresh(now, Ok(Issued { text: Password::new(text), requested_at: now, lifetime: Duration::from_secs(90) })),
+                text => state.finish_refresh(
+                    now,
+                    Ok(Issued {
+                        text: Password::new(text),
+                        requested_at: now,
+                        lifetime: Duration::from_secs(90),
+                    }),
+                ),
             }
         }
     }
@@ -175,10 +206,14 @@ mod tests {
         let cache = Arc::<SecretCache>::default();
         let lifetime = Duration::from_secs(400);
         let requested_at = Instant::now().checked_sub(lifetime / 4 * 3).expect("is a time");
-        cache.0.send_modify(|state| state.issued = Some(Issued { text: Password::new("old"), requested_at, lifetime }));
+        cache.0.send_modify(|state| {
+            state.issued = Some(Issued { text: Password::new("old"), requested_at, lifetime })
+        });
         let (_respond, response) = std::sync::mpsc::channel();
         let fetch = move || response.recv().map_err(|error| no_token("it", error).into());
         let token = cache.get("it", Box::new(fetch)).now_or_never().expect("does not wait");
-        assert!(token.is_ok_and(|token| token.text.reveal() == "old") && cache.0.borrow().is_refreshing);
+        assert!(
+            token.is_ok_and(|token| token.text.reveal() == "old") && cache.0.borrow().is_refreshing
+        );
     }
 }

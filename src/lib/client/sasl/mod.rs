@@ -1,4 +1,5 @@
-//! SASL authentication of a new connection (KIP-43, KIP-152), and re-authentication before its session expires (KIP-368).
+//! SASL authentication of a new connection (KIP-43, KIP-152), and re-authentication before its
+//! session expires (KIP-368).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,10 +29,12 @@ use aws::IamSigner;
 
 /// Kafka rejects a re-authentication that follows the previous one sooner.
 const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Amazon MSK reports its connection rate limit with the error code of a wrong password. Only this text tells them apart.
+/// Amazon MSK reports its connection rate limit with the error code of a wrong password. Only this
+/// text tells them apart.
 const MSK_RATE_LIMIT: &str = "Too many connects";
 /// The reason of the [`ClientError::Disconnected`] that results.
-pub(super) const RATE_LIMITED: &str = "the broker limits the rate of new connections (Too many connects)";
+pub(super) const RATE_LIMITED: &str =
+    "the broker limits the rate of new connections (Too many connects)";
 
 /// An authenticated session that expires.
 #[derive(Debug)]
@@ -45,12 +48,14 @@ pub struct SaslSession {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Reauth {
     Never,
-    /// From `due` on, requests wait for a re-authentication. In a very short session, that in turn waits until it is `allowed`.
+    /// From `due` on, requests wait for a re-authentication. In a very short session, that in turn
+    /// waits until it is `allowed`.
     At {
         due: Instant,
         allowed: Instant,
     },
-    /// A caller that finds this state knows that the exchange was cancelled halfway, so the connection is unusable.
+    /// A caller that finds this state knows that the exchange was cancelled halfway, so the
+    /// connection is unusable.
     Started,
 }
 
@@ -79,13 +84,22 @@ impl SaslSession {
         credentials: Credentials,
     ) -> Result<Option<SaslSession>, ClientError> {
         let reauth = authenticate(connection, config, credentials).await?;
-        Ok((reauth != Reauth::Never).then(|| SaslSession { config: config.clone(), provider: Arc::clone(provider), reauth: reauth.into() }))
+        Ok((reauth != Reauth::Never).then(|| SaslSession {
+            config: config.clone(),
+            provider: Arc::clone(provider),
+            reauth: reauth.into(),
+        }))
     }
 
-    /// Locks the session, and re-authenticates if that is due. Fails with a reason if the connection has become unusable.
+    /// Locks the session, and re-authenticates if that is due. Fails with a reason if the
+    /// connection has become unusable.
     ///
-    /// Hold the guard while queueing a request: the broker closes a connection that sends one in the middle of a SASL exchange.
-    pub fn lock_authenticated<'a>(&'a self, connection: &'a Connection) -> BoxFuture<'a, Result<MutexGuard<'a, Reauth>, String>> {
+    /// Hold the guard while queueing a request: the broker closes a connection that sends one in
+    /// the middle of a SASL exchange.
+    pub fn lock_authenticated<'a>(
+        &'a self,
+        connection: &'a Connection,
+    ) -> BoxFuture<'a, Result<MutexGuard<'a, Reauth>, String>> {
         // Boxed, so that the future of every request does not include the whole exchange.
         Box::pin(async move {
             let mut reauth = self.reauth.lock().await;
@@ -94,9 +108,13 @@ impl SaslSession {
                 Reauth::At { due, allowed } if Instant::now() >= due => {
                     tokio::time::sleep_until(allowed).await;
                     let credentials =
-                        Credentials::get(connection.address(), &self.config, &self.provider).await.map_err(|error| error.to_string())?;
+                        Credentials::get(connection.address(), &self.config, &self.provider)
+                            .await
+                            .map_err(|error| error.to_string())?;
                     *reauth = Reauth::Started;
-                    *reauth = authenticate(connection, &self.config, credentials).await.map_err(|error| error.to_string())?;
+                    *reauth = authenticate(connection, &self.config, credentials)
+                        .await
+                        .map_err(|error| error.to_string())?;
                 }
                 Reauth::At { .. } | Reauth::Never => (),
             }
@@ -107,17 +125,30 @@ impl SaslSession {
 
 impl Credentials {
     /// Returns the credentials for the broker at `address`.
-    pub fn get<'a>(address: &'a str, config: &'a SecurityConfig, provider: &'a CredentialProvider) -> Boxed<'a, Credentials> {
+    pub fn get<'a>(
+        address: &'a str,
+        config: &'a SecurityConfig,
+        provider: &'a CredentialProvider,
+    ) -> Boxed<'a, Credentials> {
         Box::pin(async move {
             Ok(match (config.mechanism, config.username.is_empty()) {
-                _ if provider.options.uses_iam(config) => Credentials::Iam(IamSigner::new(address, &provider.options).await?),
-                (Some(LoginMechanism::OAuthBearer), _) => Credentials::Token(provider.token(config).await?),
-                (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => Credentials::Plain(provider.password(config).await?),
+                _ if provider.options.uses_iam(config) => {
+                    Credentials::Iam(IamSigner::new(address, &provider.options).await?)
+                }
+                (Some(LoginMechanism::OAuthBearer), _) => {
+                    Credentials::Token(provider.token(config).await?)
+                }
+                (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => {
+                    Credentials::Plain(provider.password(config).await?)
+                }
                 (Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism))), false) => {
                     Credentials::Scram(mechanism, provider.password(config).await?)
                 }
                 (Some(LoginMechanism::Password(_)), true) | (None, _) => {
-                    return Err(ClientError::Usage(missing_properties(config, provider.options.command.is_some())));
+                    return Err(ClientError::Usage(missing_properties(
+                        config,
+                        provider.options.command.is_some(),
+                    )));
                 }
             })
         })
@@ -126,31 +157,57 @@ impl Credentials {
     /// See [`Secret::invalidate`].
     fn invalidate(&self) -> bool {
         match self {
-            Credentials::Plain(secret) | Credentials::Scram(_, secret) | Credentials::Token(secret) => secret.invalidate(),
-            Credentials::Iam(signer) => signer.credentials.output.as_ref().is_some_and(Secret::invalidate),
+            Credentials::Plain(secret)
+            | Credentials::Scram(_, secret)
+            | Credentials::Token(secret) => secret.invalidate(),
+            Credentials::Iam(signer) => {
+                signer.credentials.output.as_ref().is_some_and(Secret::invalidate)
+            }
         }
     }
 }
 
 /// Names the properties to set, given that the mechanism or the username is missing.
 fn missing_properties(config: &SecurityConfig, has_command: bool) -> &'static str {
-    match (config.mechanism.is_none(), config.username.is_empty(), config.password.reveal().is_empty() && !has_command) {
-        (true, true, true) => "security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and sasl.password",
-        (true, true, false) => "security.protocol requires SASL credentials: set sasl.mechanism and sasl.username",
-        (true, false, true) => "security.protocol requires SASL credentials: set sasl.mechanism and sasl.password",
+    match (
+        config.mechanism.is_none(),
+        config.username.is_empty(),
+        config.password.reveal().is_empty() && !has_command,
+    ) {
+        (true, true, true) => {
+            "security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and \
+             sasl.password"
+        }
+        (true, true, false) => {
+            "security.protocol requires SASL credentials: set sasl.mechanism and sasl.username"
+        }
+        (true, false, true) => {
+            "security.protocol requires SASL credentials: set sasl.mechanism and sasl.password"
+        }
         (true, false, false) => "security.protocol requires SASL credentials: set sasl.mechanism",
-        (false, _, true) => "security.protocol requires SASL credentials: set sasl.username and sasl.password",
+        (false, _, true) => {
+            "security.protocol requires SASL credentials: set sasl.username and sasl.password"
+        }
         (false, _, false) => "security.protocol requires SASL credentials: set sasl.username",
     }
 }
 
-async fn authenticate(connection: &Connection, config: &SecurityConfig, credentials: Credentials) -> Result<Reauth, ClientError> {
+async fn authenticate(
+    connection: &Connection,
+    config: &SecurityConfig,
+    credentials: Credentials,
+) -> Result<Reauth, ClientError> {
     let mut exchange = SaslExchange { connection, config, lifetime: None };
     exchange.handshake(config.mechanism.map_or(MSK_IAM, LoginMechanism::name)).await?;
     let started = Instant::now();
     let result = match &credentials {
-        Credentials::Plain(password) => exchange.send(format!("\0{}\0{}", config.username, password.text.reveal())).await.map(drop),
-        Credentials::Scram(mechanism, password) => exchange.scram(*mechanism, password.text.reveal()).await,
+        Credentials::Plain(password) => exchange
+            .send(format!("\0{}\0{}", config.username, password.text.reveal()))
+            .await
+            .map(drop),
+        Credentials::Scram(mechanism, password) => {
+            exchange.scram(*mechanism, password.text.reveal()).await
+        }
         Credentials::Token(token) => exchange.oauth_bearer(token.text.reveal().trim()).await,
         Credentials::Iam(signer) => exchange.iam(signer).await,
     };
@@ -162,20 +219,28 @@ async fn authenticate(connection: &Connection, config: &SecurityConfig, credenti
         }
         result => result?,
     }
-    // The last quarter is a margin for queued requests, because the broker checks the session when it reads them.
+    // The last quarter is a margin for queued requests, because the broker checks the session when
+    // it reads them.
     let due = exchange.lifetime.and_then(|lifetime| started.checked_add(lifetime / 4 * 3));
     Ok(due.map_or(Reauth::Never, |due| Reauth::At { due, allowed: started + REAUTH_INTERVAL_MIN }))
 }
 
 impl SaslExchange<'_> {
     async fn handshake(&self, mechanism: &str) -> Result<(), ClientError> {
-        let response = self.connection.call(&SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
+        let response =
+            self.connection.call(&SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
         let reason = match ErrorCode::from(response.error_code) {
             ErrorCode::None => return Ok(()),
             ErrorCode::UnsupportedSaslMechanism => {
-                format!("SASL mechanism {mechanism} is not enabled; the broker offers {}", response.mechanisms.join(", "))
+                format!(
+                    "SASL mechanism {mechanism} is not enabled; the broker offers {}",
+                    response.mechanisms.join(", ")
+                )
             }
-            ErrorCode::IllegalSaslState => "SASL is not enabled on this listener; use security.protocol=PLAINTEXT or SSL".to_owned(),
+            ErrorCode::IllegalSaslState => {
+                "SASL is not enabled on this listener; use security.protocol=PLAINTEXT or SSL"
+                    .to_owned()
+            }
             code => code.to_string(),
         };
         Err(self.error(reason, None))
@@ -186,24 +251,41 @@ impl SaslExchange<'_> {
         let mut nonce = [0; 24];
         getrandom::fill(&mut nonce).expect("the system always has randomness");
         let extension = if self.config.is_delegated { ",tokenauth=true" } else { "" };
-        let (exchange, client_first) =
-            ClientExchange::begin(mechanism, &self.config.username, password, &STANDARD.encode(nonce), extension);
+        let (exchange, client_first) = ClientExchange::begin(
+            mechanism,
+            &self.config.username,
+            password,
+            &STANDARD.encode(nonce),
+            extension,
+        );
         let server_first = self.send(client_first).await?;
-        let (client_final, server_proof) = exchange.answer(&server_first).map_err(|error| self.error(error.to_string(), None))?;
+        let (client_final, server_proof) =
+            exchange.answer(&server_first).map_err(|error| self.error(error.to_string(), None))?;
         let server_final = self.send(client_final).await?;
         server_proof.check(&server_final).map_err(|error| self.error(error.to_string(), None))
     }
 
     /// Runs the OAUTHBEARER exchange (RFC 7628), with the extensions of KIP-342.
     async fn oauth_bearer(&mut self, token: &str) -> Result<(), ClientError> {
-        let extensions: String = self.config.oauth.extensions.iter().map(|(key, value)| format!("{key}={value}\x01")).collect();
-        let challenge = self.send(format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01")).await?;
+        let extensions: String = self
+            .config
+            .oauth
+            .extensions
+            .iter()
+            .map(|(key, value)| format!("{key}={value}\x01"))
+            .collect();
+        let challenge =
+            self.send(format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01")).await?;
         if challenge.is_empty() {
             return Ok(());
         }
-        // The broker reports a failure as a challenge, which the client must acknowledge. The response to that has no more detail.
+        // The broker reports a failure as a challenge, which the client must acknowledge. The
+        // response to that has no more detail.
         drop(self.send("\x01".to_owned()).await);
-        Err(self.error(format!("the broker rejected the token: {}", token::sanitize(&challenge)), Some(AuthFailure::Token)))
+        Err(self.error(
+            format!("the broker rejected the token: {}", token::sanitize(&challenge)),
+            Some(AuthFailure::Token),
+        ))
     }
 
     /// Sends a signed request, as `AWS_MSK_IAM` or as an OAUTHBEARER token.
@@ -213,30 +295,50 @@ impl SaslExchange<'_> {
             Some(_) => self.oauth_bearer(&signer.token()).await,
         };
         result.map_err(|error| match error {
-            ClientError::Login { reason, .. } => self.error(signer.explain(&reason), Some(AuthFailure::AwsIam)),
+            ClientError::Login { reason, .. } => {
+                self.error(signer.explain(&reason), Some(AuthFailure::AwsIam))
+            }
             error => error,
         })
     }
 
     async fn send(&mut self, message: String) -> Result<String, ClientError> {
-        let response = self.connection.call(&SaslAuthenticateRequest { auth_bytes: message.into() }).await?;
-        self.lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+        let response =
+            self.connection.call(&SaslAuthenticateRequest { auth_bytes: message.into() }).await?;
+        self.lifetime = u64::try_from(response.session_lifetime_ms)
+            .ok()
+            .filter(|ms| *ms > 0)
+            .map(Duration::from_millis);
         let code = ErrorCode::from(response.error_code);
         if code == ErrorCode::None {
             return Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned());
         }
-        let reason = response.error_message.filter(|text| !text.is_empty()).unwrap_or_else(|| code.to_string());
+        let reason = response
+            .error_message
+            .filter(|text| !text.is_empty())
+            .unwrap_or_else(|| code.to_string());
         if reason.contains(MSK_RATE_LIMIT) {
             let address = self.connection.address().to_owned();
-            return Err(ClientError::Disconnected { address, api: "SaslAuthenticate", reason: RATE_LIMITED.to_owned() });
+            return Err(ClientError::Disconnected {
+                address,
+                api: "SaslAuthenticate",
+                reason: RATE_LIMITED.to_owned(),
+            });
         }
-        Err(self.error(reason, (code == ErrorCode::SaslAuthenticationFailed).then_some(AuthFailure::Credentials)))
+        Err(self.error(
+            reason,
+            (code == ErrorCode::SaslAuthenticationFailed).then_some(AuthFailure::Credentials),
+        ))
     }
 
     fn error(&self, reason: String, cause: Option<AuthFailure>) -> ClientError {
         let address = self.connection.address();
         self.connection.diagnostics().record_auth(address, cause);
-        ClientError::Login { address: address.to_owned(), user: self.config.user().to_owned(), reason }
+        ClientError::Login {
+            address: address.to_owned(),
+            user: self.config.user().to_owned(),
+            reason,
+        }
     }
 }
 
@@ -250,7 +352,12 @@ mod tests {
     async fn authenticated(script: Script) -> (Arc<FakeBroker>, Connection) {
         let broker = FakeBroker::start(script).await;
         let client = broker.sasl_client();
-        let connection = Connection::open(&client.config().bootstrap_servers[0], client.config(), &<_>::default()).await;
+        let connection = Connection::open(
+            &client.config().bootstrap_servers[0],
+            client.config(),
+            &<_>::default(),
+        )
+        .await;
         (broker, connection.expect("authenticates"))
     }
 
@@ -275,7 +382,8 @@ mod tests {
     async fn reauthentication_is_not_interleaved_with_requests() {
         let started = Instant::now();
         let (broker, connection) = authenticated(|api, received| {
-            let is_interleaved = api != ApiKey::SaslAuthenticate && received.ends_with(&[ApiKey::SaslHandshake, api]);
+            let is_interleaved = api != ApiKey::SaslAuthenticate
+                && received.ends_with(&[ApiKey::SaslHandshake, api]);
             Some(if is_interleaved { ErrorCode::IllegalSaslState } else { ErrorCode::None })
         })
         .await;
@@ -289,18 +397,28 @@ mod tests {
 
     #[tokio::test]
     async fn a_rejected_reauthentication_closes_the_connection() {
-        let script: Script = |api, received| match api == ApiKey::SaslAuthenticate && handshakes_count(received) == 2 {
+        let script: Script = |api, received| match api == ApiKey::SaslAuthenticate
+            && handshakes_count(received) == 2
+        {
             true => Some(ErrorCode::SaslAuthenticationFailed),
             false => Some(ErrorCode::None),
         };
         let (_, connection) = authenticated(script).await;
-        assert!(matches!(call_until_error(&connection).await, Some(ClientError::Disconnected { .. })));
-        assert!(connection.close_reason().is_some_and(|reason| reason.contains("cannot authenticate")));
+        assert!(matches!(
+            call_until_error(&connection).await,
+            Some(ClientError::Disconnected { .. })
+        ));
+        assert!(
+            connection.close_reason().is_some_and(|reason| reason.contains("cannot authenticate"))
+        );
     }
 
     #[tokio::test]
     async fn nothing_is_sent_after_a_cancelled_reauthentication() {
-        let (broker, connection) = authenticated(|_, received| (handshakes_count(received) < 2).then_some(ErrorCode::None)).await;
+        let (broker, connection) = authenticated(|_, received| {
+            (handshakes_count(received) < 2).then_some(ErrorCode::None)
+        })
+        .await;
         tokio::select! {
             error = call_until_error(&connection) => panic!("{error:?}"),
             () = broker.wait_for(ApiKey::SaslHandshake, 2) => (),

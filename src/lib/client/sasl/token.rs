@@ -1,5 +1,6 @@
-//! Obtains passwords and OAUTHBEARER tokens: from the configuration, from a command, from a file that another process refreshes, or from a
-//! provider with the client credentials grant (RFC 6749, section 4.4; KIP-768).
+//! Obtains passwords and OAUTHBEARER tokens: from the configuration, from a command, from a file
+//! that another process refreshes, or from a provider with the client credentials grant (RFC 6749,
+//! section 4.4; KIP-768).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,17 +14,23 @@ use super::command::{Invocation, first_line};
 use crate::access::Password;
 use crate::client::blocking::block_on;
 use crate::client::http::{HttpBody, HttpClient, HttpEndpoint, HttpPolicy, Method};
-use crate::client::{AuthFailure, ClientError, ConnectFailure, ConnectOptions, OAuthConfig, SecurityConfig};
+use crate::client::{
+    AuthFailure, ClientError, ConnectFailure, ConnectOptions, OAuthConfig, SecurityConfig,
+};
 use crate::config::text;
 
-const HTTP_POLICY: HttpPolicy =
-    HttpPolicy { timeout: Duration::from_secs(10), retries: 3, backoff: Duration::from_millis(250), response_bytes_max: 1 << 20 };
+const HTTP_POLICY: HttpPolicy = HttpPolicy {
+    timeout: Duration::from_secs(10),
+    retries: 3,
+    backoff: Duration::from_millis(250),
+    response_bytes_max: 1 << 20,
+};
 /// The lifetime of a token if neither the response nor the token states one.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(60);
-const NO_TOKEN_SOURCE: &str = "OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or a token in sasl.password or from \
-    sasl.password.command with no username or OAuth client id set";
-const NO_CLIENT_CREDENTIALS: &str =
-    "cannot request a token: set sasl.oauthbearer.client.id and sasl.oauthbearer.client.secret (or KLOG_SASL_PASSWORD)";
+const NO_TOKEN_SOURCE: &str = "OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url, or a token \
+     in sasl.password or from sasl.password.command with no username or OAuth client id set";
+const NO_CLIENT_CREDENTIALS: &str = "cannot request a token: set sasl.oauthbearer.client.id and \
+     sasl.oauthbearer.client.secret (or KLOG_SASL_PASSWORD)";
 
 /// Supplies the secrets of one client. [`ClientError::NoToken`] means that a retry may succeed.
 #[derive(Debug, Default)]
@@ -47,7 +54,8 @@ impl CredentialProvider {
     pub async fn token(&self, config: &SecurityConfig) -> Result<Secret, ClientError> {
         let Some(url) = &config.oauth.endpoint else { return self.password_as_token(config).await };
         if let Some(path) = url.strip_prefix("file:") {
-            return validate(&text::read(path).map_err(|error| no_token(url, error))?, url).map(Secret::new);
+            return validate(&text::read(path).map_err(|error| no_token(url, error))?, url)
+                .map(Secret::new);
         }
         let oauth = config.oauth.clone();
         let endpoint = url.clone();
@@ -57,11 +65,17 @@ impl CredentialProvider {
 
     async fn password_as_token(&self, config: &SecurityConfig) -> Result<Secret, ClientError> {
         let command = self.options.command.as_ref();
-        // Next to a username or client id, the password is a secret that must not be sent to the broker as a token.
-        if !config.username.is_empty() || !config.oauth.client_id.is_empty() || (command.is_none() && config.password.reveal().is_empty()) {
+        // Next to a username or client id, the password is a secret that must not be sent to the
+        // broker as a token.
+        if !config.username.is_empty()
+            || !config.oauth.client_id.is_empty()
+            || (command.is_none() && config.password.reveal().is_empty())
+        {
             return Err(ClientError::Usage(NO_TOKEN_SOURCE));
         }
-        let Some(command) = command else { return validate(config.password.reveal(), "sasl.password").map(Secret::new) };
+        let Some(command) = command else {
+            return validate(config.password.reveal(), "sasl.password").map(Secret::new);
+        };
         let token = self.password(config).await?;
         let source = command.to_string();
         validate(token.text.reveal(), &source).inspect_err(|_| {
@@ -73,15 +87,24 @@ impl CredentialProvider {
 }
 
 /// Returns the output of `sasl.password.command`, or `configured` if there is no command.
-async fn command_output_or(options: &ConnectOptions, configured: &Password) -> Result<Secret, ClientError> {
+async fn command_output_or(
+    options: &ConnectOptions,
+    configured: &Password,
+) -> Result<Secret, ClientError> {
     let Some(command) = &options.command else { return Ok(Secret::new(configured.clone())) };
     let timeout = options.command_timeout();
     let diagnostics = &options.diagnostics;
-    command.get(Invocation { timeout, parse: first_line, failure: AuthFailure::Command, diagnostics }).await
+    command
+        .get(Invocation { timeout, parse: first_line, failure: AuthFailure::Command, diagnostics })
+        .await
 }
 
 /// Requests a token with the client credentials grant. Blocks.
-fn request_token(oauth: &OAuthConfig, url: &str, options: &ConnectOptions) -> Result<Issued, FetchError> {
+fn request_token(
+    oauth: &OAuthConfig,
+    url: &str,
+    options: &ConnectOptions,
+) -> Result<Issued, FetchError> {
     let client_secret = match oauth.client_secret.reveal() {
         "" => block_on(command_output_or(options, &oauth.client_secret))?,
         _ => Secret::new(oauth.client_secret.clone()),
@@ -93,26 +116,43 @@ fn request_token(oauth: &OAuthConfig, url: &str, options: &ConnectOptions) -> Re
     if id.is_empty() || secret.is_empty() {
         return Err(ClientError::Usage(NO_CLIENT_CREDENTIALS).into());
     }
-    let encoded = |text: &str| if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() };
-    let authorization = format!("Basic {}", STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret))));
-    let scope = if oauth.scope.is_empty() { String::new() } else { format!("&scope={}", encoded(&oauth.scope)) };
+    let encoded =
+        |text: &str| if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() };
+    let authorization =
+        format!("Basic {}", STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret))));
+    let scope = if oauth.scope.is_empty() {
+        String::new()
+    } else {
+        format!("&scope={}", encoded(&oauth.scope))
+    };
     let form = format!("grant_type=client_credentials{scope}");
-    let headers = vec![("accept", Password::new("application/json")), ("authorization", Password::new(authorization))];
+    let headers = vec![
+        ("accept", Password::new("application/json")),
+        ("authorization", Password::new(authorization)),
+    ];
     let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
     let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers }];
-    let http = HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref()).map_err(|error| {
-        diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
-        no_token(url, error)
-    })?;
-    let response = http.send(&Method::POST, "", Some(HttpBody { content_type: "application/x-www-form-urlencoded", text: &form }));
+    let http = HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref())
+        .map_err(|error| {
+            diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
+            no_token(url, error)
+        })?;
+    let response = http.send(
+        &Method::POST,
+        "",
+        Some(HttpBody { content_type: "application/x-www-form-urlencoded", text: &form }),
+    );
     diagnostics.record_connect(url, response.as_ref().err().and_then(ConnectFailure::from_io));
     let response = response.map_err(|error| no_token(url, error))?;
     let status = response.status;
     let body = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
     if !status.is_success() {
         let words = ["error", "error_description"].into_iter().filter_map(|key| body[key].as_str());
-        let reason = words.fold(format!("HTTP {status}"), |reason, words| format!("{reason}: {}", sanitize(words)));
-        // Only these statuses reject the credentials (RFC 6749, section 5.2). Any other may come from a proxy during an outage.
+        let reason = words.fold(format!("HTTP {status}"), |reason, words| {
+            format!("{reason}: {}", sanitize(words))
+        });
+        // Only these statuses reject the credentials (RFC 6749, section 5.2). Any other may come
+        // from a proxy during an outage.
         let error = match status.as_u16() {
             400 | 401 if !client_secret.invalidate() => {
                 diagnostics.record_auth(url, Some(AuthFailure::TokenEndpoint));
@@ -122,8 +162,17 @@ fn request_token(oauth: &OAuthConfig, url: &str, options: &ConnectOptions) -> Re
         };
         return Err(FetchError { error: Box::new(error), retry_after: response.retry_after });
     }
-    let text = validate(body["access_token"].as_str().ok_or_else(|| no_token(url, "the response has no access_token"))?, url)?;
-    Ok(Issued { lifetime: lifetime(&body["expires_in"], text.reveal()).unwrap_or(DEFAULT_LIFETIME), text, requested_at })
+    let text = validate(
+        body["access_token"]
+            .as_str()
+            .ok_or_else(|| no_token(url, "the response has no access_token"))?,
+        url,
+    )?;
+    Ok(Issued {
+        lifetime: lifetime(&body["expires_in"], text.reveal()).unwrap_or(DEFAULT_LIFETIME),
+        text,
+        requested_at,
+    })
 }
 
 /// Prefers `expires_in`, which is independent of clocks, to the `exp` claim of a JWT.
@@ -134,23 +183,36 @@ fn lifetime(expires_in: &Value, token: &str) -> Option<Duration> {
     }
 }
 
-/// Returns the time until the `exp` claim, or `None` unless `token` is a JWT that expires in the future.
+/// Returns the time until the `exp` claim, or `None` unless `token` is a JWT that expires in the
+/// future.
 pub fn jwt_lifetime(token: &str) -> Option<Duration> {
-    let claims: Value = serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()?;
-    Duration::try_from_secs_f64(claims["exp"].as_f64()? - jiff::Timestamp::now().as_duration().as_secs_f64()).ok()
+    let claims: Value =
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()?;
+    Duration::try_from_secs_f64(
+        claims["exp"].as_f64()? - jiff::Timestamp::now().as_duration().as_secs_f64(),
+    )
+    .ok()
 }
 
-/// Allows only the characters of RFC 6750, section 2.1, so that the content of an unrelated file is not sent.
+/// Allows only the characters of RFC 6750, section 2.1, so that the content of an unrelated file is
+/// not sent.
 fn validate(text: &str, from: &str) -> Result<Password, ClientError> {
     let text = text.trim();
-    let is_token = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte));
-    if is_token { Ok(Password::new(text)) } else { Err(no_token(from, "invalid token: expected only letters, digits and -._~+/=")) }
+    let is_token = !text.is_empty()
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._~+/=".contains(&byte));
+    if is_token {
+        Ok(Password::new(text))
+    } else {
+        Err(no_token(from, "invalid token: expected only letters, digits and -._~+/="))
+    }
 }
 
 fn form_encoded(text: &str) -> String {
     let encoded = |byte: u8| match byte {
         b' ' => "+".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) => char::from(byte).to_string(),
+        _ if byte.is_ascii_alphanumeric() || b"-._*".contains(&byte) => {
+            char::from(byte).to_string()
+        }
         _ => format!("%{byte:02X}"),
     };
     text.bytes().map(encoded).collect()
@@ -172,13 +234,26 @@ mod tests {
     #[test]
     fn lifetime_comes_from_the_response_or_the_claims() {
         let jwt = |seconds: i64| {
-            format!("h.{}.s", URL_SAFE_NO_PAD.encode(format!(r#"{{"exp":{}}}"#, jiff::Timestamp::now().as_second() + seconds)))
+            format!(
+                "h.{}.s",
+                URL_SAFE_NO_PAD.encode(format!(
+                    r#"{{"exp":{}}}"#,
+                    jiff::Timestamp::now().as_second() + seconds
+                ))
+            )
         };
-        let hours = |expires_in: Value, token: &str| lifetime(&expires_in, token).map(|lifetime| lifetime.as_secs() / 3600);
+        let hours = |expires_in: Value, token: &str| {
+            lifetime(&expires_in, token).map(|lifetime| lifetime.as_secs() / 3600)
+        };
         assert_eq!(hours(7200.into(), &jwt(0)), Some(2));
         assert_eq!(hours("7200".into(), "opaque"), Some(2));
         assert_eq!(hours(Value::Null, &jwt(5400)), Some(1));
-        for (expires_in, token) in [(Value::Null, "opaque"), (Value::Null, &jwt(-1)), ((-1).into(), ""), (1e300.into(), "")] {
+        for (expires_in, token) in [
+            (Value::Null, "opaque"),
+            (Value::Null, &jwt(-1)),
+            ((-1).into(), ""),
+            (1e300.into(), ""),
+        ] {
             assert_eq!(hours(expires_in, token), None);
         }
     }

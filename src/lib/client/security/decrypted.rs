@@ -7,7 +7,8 @@ use sha2::{Digest as _, Sha256};
 
 const ENTRIES_MAX: usize = 16;
 
-/// Decrypted stores by the digest of their bytes and password. A replaced file has another digest, so certificates can still be rotated.
+/// Decrypted stores by the digest of their bytes and password. A replaced file has another digest,
+/// so certificates can still be rotated.
 pub(super) struct DecryptedCache<T>(Mutex<VecDeque<([u8; 32], Arc<T>)>>);
 
 impl<T> DecryptedCache<T> {
@@ -15,9 +16,19 @@ impl<T> DecryptedCache<T> {
         DecryptedCache(Mutex::new(VecDeque::new()))
     }
 
-    /// Returns the cached result, or calls `decrypt` with the bytes and the password. Errors are not cached.
-    pub fn get<E>(&self, bytes: &[u8], password: &str, decrypt: impl FnOnce(&[u8], &str) -> Result<T, E>) -> Result<Arc<T>, E> {
-        let digest: [u8; 32] = Sha256::new().chain_update(Sha256::digest(bytes)).chain_update(password).finalize().into();
+    /// Returns the cached result, or calls `decrypt` with the bytes and the password. Errors are
+    /// not cached.
+    pub fn get<E>(
+        &self,
+        bytes: &[u8],
+        password: &str,
+        decrypt: impl FnOnce(&[u8], &str) -> Result<T, E>,
+    ) -> Result<Arc<T>, E> {
+        let digest: [u8; 32] = Sha256::new()
+            .chain_update(Sha256::digest(bytes))
+            .chain_update(password)
+            .finalize()
+            .into();
         // Held while decrypting, so that connections that open together share the work.
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, decrypted)) = entries.iter().find(|(known, _)| *known == digest) {

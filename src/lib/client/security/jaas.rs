@@ -6,7 +6,8 @@ use super::{LoginMechanism, SecurityConfig};
 use crate::access::{Password, SaslMechanism, jaas_options};
 use crate::types::CollectMap as _;
 
-/// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start with `oauth.` are Strimzi's.
+/// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start
+/// with `oauth.` are Strimzi's.
 const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
     ("https.ca.location", &["ssl.truststore.location", "oauth.ssl.truststore.location"]),
     ("https.ca.password", &["ssl.truststore.password", "oauth.ssl.truststore.password"]),
@@ -21,51 +22,81 @@ const OAUTH_OPTIONS: [(&str, &[&str]); 7] = [
 const EXTENSION_PREFIXES: [&str; 2] = ["extension_", "oauth.sasl.extension."];
 /// Strimzi's option for a file that holds the token.
 const TOKEN_FILE_OPTION: &str = "oauth.access.token.location";
-/// The prefixes of Strimzi's options for grants that klog lacks. Without them, the client credentials would give another identity.
-const OTHER_GRANT_PREFIXES: [&str; 3] = ["oauth.password.grant.", "oauth.refresh.token", "oauth.client.assertion"];
+/// The prefixes of Strimzi's options for grants that klog lacks. Without them, the client
+/// credentials would give another identity.
+const OTHER_GRANT_PREFIXES: [&str; 3] =
+    ["oauth.password.grant.", "oauth.refresh.token", "oauth.client.assertion"];
 
-/// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is an `OAuthBearerLoginModule` whose way to
-/// authenticate klog supports.
+/// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is an
+/// `OAuthBearerLoginModule` whose way to authenticate klog supports.
 ///
-/// Code that merges properties from several sources must substitute these, so that each setting has one name. An empty value unsets a
-/// property.
+/// Code that merges properties from several sources must substitute these, so that each setting has
+/// one name. An empty value unsets a property.
 pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
-    let options = jaas_options(jaas).filter(|options| jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username"))?;
+    let options = jaas_options(jaas).filter(|options| {
+        jaas.contains("OAuthBearerLoginModule") && !options.contains_key("username")
+    })?;
     if unsupported_identity_option(jaas).is_some() {
         return None;
     }
     let mut properties: BTreeMap<&str, String> = OAUTH_OPTIONS
         .iter()
-        .filter_map(|(key, names)| Some((*key, names.iter().find_map(|name| options.get(name))?.clone())))
+        .filter_map(|(key, names)| {
+            Some((*key, names.iter().find_map(|name| options.get(name))?.clone()))
+        })
         .collect_map();
     // A module that sets any part of the identity replaces all of it.
-    let identity = ["sasl.oauthbearer.client.id", "sasl.oauthbearer.client.secret", "sasl.password", "sasl.username"];
+    let identity = [
+        "sasl.oauthbearer.client.id",
+        "sasl.oauthbearer.client.secret",
+        "sasl.password",
+        "sasl.username",
+    ];
     if identity.iter().any(|key| properties.contains_key(key)) {
-        let provider = properties.contains_key("sasl.password").then_some("sasl.oauthbearer.token.endpoint.url");
+        let provider = properties
+            .contains_key("sasl.password")
+            .then_some("sasl.oauthbearer.token.endpoint.url");
         identity.into_iter().chain(provider).for_each(|key| _ = properties.entry(key).or_default());
     }
     // As in Strimzi, a token file takes precedence over a token and over the token endpoint.
     if let Some(path) = options.get(TOKEN_FILE_OPTION).filter(|path| !path.is_empty()) {
-        properties.insert("sasl.oauthbearer.token.endpoint.url", format!("file:{}", std::path::absolute(path).ok()?.display()));
+        properties.insert(
+            "sasl.oauthbearer.token.endpoint.url",
+            format!("file:{}", std::path::absolute(path).ok()?.display()),
+        );
     }
-    let extension = |(name, value): (&&str, &String)| Some(format!("{}={value}", extension_name(name)?));
+    let extension =
+        |(name, value): (&&str, &String)| Some(format!("{}={value}", extension_name(name)?));
     let extensions: Vec<String> = options.iter().filter_map(extension).collect();
-    let extensions = (!extensions.is_empty()).then(|| ("sasl.oauthbearer.extensions", extensions.join(",")));
-    Some(properties.into_iter().chain(extensions).chain([("sasl.mechanism", LoginMechanism::OAuthBearer.name().to_owned())]).collect())
+    let extensions =
+        (!extensions.is_empty()).then(|| ("sasl.oauthbearer.extensions", extensions.join(",")));
+    Some(
+        properties
+            .into_iter()
+            .chain(extensions)
+            .chain([("sasl.mechanism", LoginMechanism::OAuthBearer.name().to_owned())])
+            .collect(),
+    )
 }
 
-/// Returns an option of a `sasl.jaas.config` value that selects the identity in a way that klog cannot apply.
+/// Returns an option of a `sasl.jaas.config` value that selects the identity in a way that klog
+/// cannot apply.
 pub fn unsupported_identity_option(jaas: &str) -> Option<&str> {
     let is_unsupported = |name: &str, value: &str| match name {
         "oauth.client.credentials.grant.type" => value != "client_credentials",
         _ => OTHER_GRANT_PREFIXES.iter().any(|prefix| name.starts_with(prefix)),
     };
-    jaas_options(jaas)?.into_iter().find(|(name, value)| !value.is_empty() && is_unsupported(name, value)).map(|(name, _)| name)
+    jaas_options(jaas)?
+        .into_iter()
+        .find(|(name, value)| !value.is_empty() && is_unsupported(name, value))
+        .map(|(name, _)| name)
 }
 
 /// Returns whether [`oauth_module_properties`] applies this option.
 pub fn is_oauth_option(name: &str) -> bool {
-    name == TOKEN_FILE_OPTION || extension_name(name).is_some() || OAUTH_OPTIONS.iter().any(|(_, names)| names.contains(&name))
+    name == TOKEN_FILE_OPTION
+        || extension_name(name).is_some()
+        || OAUTH_OPTIONS.iter().any(|(_, names)| names.contains(&name))
 }
 
 fn extension_name(option: &str) -> Option<&str> {
@@ -73,14 +104,17 @@ fn extension_name(option: &str) -> Option<&str> {
 }
 
 impl SecurityConfig {
-    /// Takes the credentials from a value of `sasl.jaas.config`, such as `ScramLoginModule required username="…" password="…";`. Returns
-    /// `None` if it is malformed or lacks either option.
+    /// Takes the credentials from a value of `sasl.jaas.config`, such as `ScramLoginModule required
+    /// username="…" password="…";`. Returns `None` if it is malformed or lacks either option.
     pub(in crate::client) fn set_jaas(&mut self, text: &str) -> Option<()> {
         let mut options = jaas_options(text)?;
         self.username = options.remove("username")?;
         self.password = Password::new(options.remove("password")?);
-        self.is_delegated = options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        self.mechanism.take_if(|mechanism| *mechanism == LoginMechanism::OAuthBearer && !text.contains("OAuth"));
+        self.is_delegated =
+            options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        self.mechanism.take_if(|mechanism| {
+            *mechanism == LoginMechanism::OAuthBearer && !text.contains("OAuth")
+        });
         if text.contains("PlainLoginModule") {
             self.mechanism.get_or_insert(LoginMechanism::Password(SaslMechanism::Plain));
         }
@@ -94,18 +128,26 @@ mod tests {
 
     fn check(jaas: &str, expected: Option<(&str, &str, Option<&str>)>) {
         let mut config = SecurityConfig::default();
-        let set = config
-            .set_jaas(jaas)
-            .map(|()| (config.username.as_str(), config.password.reveal(), config.mechanism.map(LoginMechanism::name)));
+        let set = config.set_jaas(jaas).map(|()| {
+            (
+                config.username.as_str(),
+                config.password.reveal(),
+                config.mechanism.map(LoginMechanism::name),
+            )
+        });
         assert_eq!(set, expected, "{jaas}");
     }
 
     #[test]
     fn login_modules() {
         let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required";
-        check(&format!("{scram} username=\"a\" password=\"b c\\\"d\";"), Some(("a", "b c\"d", None)));
+        check(
+            &format!("{scram} username=\"a\" password=\"b c\\\"d\";"),
+            Some(("a", "b c\"d", None)),
+        );
         check(&format!("{scram} username='a' password=b;"), Some(("a", "b", None)));
-        let plain = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"a\" password=\"b\";";
+        let plain = "org.apache.kafka.common.security.plain.PlainLoginModule required \
+             username=\"a\" password=\"b\";";
         check(plain, Some(("a", "b", Some("PLAIN"))));
         check(&format!("{scram} username=\"a\";"), None);
         check(&format!("{scram} username=\"a\" password=\"b"), None);

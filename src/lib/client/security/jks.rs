@@ -1,6 +1,7 @@
 //! Reads Java's JKS keystore format (OpenJDK's `JavaKeyStore` and `KeyProtector`).
 //!
-//! Integers are big-endian. A string has a 2-byte length prefix, and a blob a 4-byte one. Passwords are hashed as UTF-16.
+//! Integers are big-endian. A string has a 2-byte length prefix, and a blob a 4-byte one. Passwords
+//! are hashed as UTF-16.
 //!
 //! | Bytes | Field |
 //! |---|---|
@@ -30,7 +31,8 @@ pub struct Entry<'a> {
     pub certificates: Vec<&'a [u8]>,
 }
 
-/// Returns the entries of a file, which needs no password. Returns `None` if the file is truncated or not JKS.
+/// Returns the entries of a file, which needs no password. Returns `None` if the file is truncated
+/// or not JKS.
 pub fn entries(file: &[u8]) -> Option<Vec<Entry<'_>>> {
     let mut input = Input(file.strip_prefix(&MAGIC)?);
     let has_type_names = input.number(4).filter(|version| (1..=2).contains(version))? == 2;
@@ -51,26 +53,34 @@ pub fn entries(file: &[u8]) -> Option<Vec<Entry<'_>>> {
             }
             certificates.push(input.length_prefixed(4)?);
         }
-        entries.push(Entry { name: String::from_utf8_lossy(name).into_owned(), encrypted_key, certificates });
+        entries.push(Entry {
+            name: String::from_utf8_lossy(name).into_owned(),
+            encrypted_key,
+            certificates,
+        });
     }
     input.take(DIGEST_BYTES).map(|_| entries)
 }
 
 /// Returns whether the file is intact and was written with `password`.
 pub fn verify_checksum(file: &[u8], password: &str) -> bool {
-    file.split_last_chunk().is_some_and(|(body, checksum)| digest(password, &[CHECKSUM_SALT, body]) == *checksum)
+    file.split_last_chunk()
+        .is_some_and(|(body, checksum)| digest(password, &[CHECKSUM_SALT, body]) == *checksum)
 }
 
 /// Returns the key in PKCS #8, or `None` if the password is wrong.
 ///
-/// `encrypted` is an `EncryptedPrivateKeyInfo`. Its data is a salt, the key XORed with a chain of digests that starts at the salt, and the
-/// digest of the key.
+/// `encrypted` is an `EncryptedPrivateKeyInfo`. Its data is a salt, the key XORed with a chain of
+/// digests that starts at the salt, and the digest of the key.
 pub fn decrypt_key(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
     let data = Vec::<AnyRef<'_>>::from_der(encrypted).ok()?.get(1)?.value();
     let (salt, rest) = data.split_first_chunk::<DIGEST_BYTES>()?;
     let (ciphertext, check) = rest.split_last_chunk()?;
-    let keystream = std::iter::successors(Some(*salt), |before| Some(digest(password, &[before]))).skip(1).flatten();
-    let key: Vec<u8> = ciphertext.iter().zip(keystream).map(|(byte, keystream)| byte ^ keystream).collect();
+    let keystream = std::iter::successors(Some(*salt), |before| Some(digest(password, &[before])))
+        .skip(1)
+        .flatten();
+    let key: Vec<u8> =
+        ciphertext.iter().zip(keystream).map(|(byte, keystream)| byte ^ keystream).collect();
     (digest(password, &[&key]) == *check).then_some(key)
 }
 

@@ -30,7 +30,8 @@ pub struct SecurityConfig {
     pub username: String,
     /// `sasl.password`, or the `password` option of `sasl.jaas.config`.
     pub password: Password,
-    /// `tokenauth` of `sasl.jaas.config`: user and password are those of a delegation token (KIP-48).
+    /// `tokenauth` of `sasl.jaas.config`: user and password are those of a delegation token
+    /// (KIP-48).
     pub is_delegated: bool,
     /// For [`LoginMechanism::OAuthBearer`].
     pub oauth: OAuthConfig,
@@ -56,8 +57,8 @@ pub enum LoginMechanism {
 /// OAUTHBEARER configuration. Property names below omit the `sasl.oauthbearer.` prefix.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OAuthConfig {
-    /// `token.endpoint.url`: the provider's URL, or a `file:` URL that is read at each authentication. If unset, `sasl.password` is the
-    /// token.
+    /// `token.endpoint.url`: the provider's URL, or a `file:` URL that is read at each
+    /// authentication. If unset, `sasl.password` is the token.
     pub endpoint: Option<String>,
     /// `client.id`.
     pub client_id: String,
@@ -65,11 +66,13 @@ pub struct OAuthConfig {
     pub client_secret: Password,
     /// `scope`; may be empty.
     pub scope: String,
-    /// `header.urlencode`: URL-encodes the client id, secret and scope (RFC 6749). Default: false, as in Java and librdkafka.
+    /// `header.urlencode`: URL-encodes the client id, secret and scope (RFC 6749). Default: false,
+    /// as in Java and librdkafka.
     pub is_url_encoded: bool,
     /// `extensions`: SASL extensions sent with the token.
     pub extensions: BTreeMap<String, String>,
-    /// `https.ca.location` (no prefix): the truststore for the token endpoint. The broker truststore is not used for it.
+    /// `https.ca.location` (no prefix): the truststore for the token endpoint. The broker
+    /// truststore is not used for it.
     pub trusted: TrustStore,
 }
 
@@ -84,13 +87,17 @@ impl LoginMechanism {
 
     /// Parses a SASL mechanism name.
     pub fn of_name(name: &str) -> Option<LoginMechanism> {
-        SaslMechanism::ALL.map(LoginMechanism::Password).into_iter().chain([LoginMechanism::OAuthBearer]).find(|one| one.name() == name)
+        SaslMechanism::ALL
+            .map(LoginMechanism::Password)
+            .into_iter()
+            .chain([LoginMechanism::OAuthBearer])
+            .find(|one| one.name() == name)
     }
 }
 
 impl OAuthConfig {
-    /// Sets the token endpoint, or unsets it if `url` is empty. Returns `None` if `url` is invalid or contains credentials, which error
-    /// messages would reveal.
+    /// Sets the token endpoint, or unsets it if `url` is empty. Returns `None` if `url` is invalid
+    /// or contains credentials, which error messages would reveal.
     pub(super) fn set_endpoint(&mut self, url: &str) -> Option<()> {
         let is_http = ["https://", "http://"].iter().any(|scheme| url.starts_with(scheme));
         let has_credentials = url.split('/').nth(2).is_some_and(|host| host.contains('@'));
@@ -98,11 +105,18 @@ impl OAuthConfig {
         is_valid.then(|| self.endpoint = (!url.is_empty()).then(|| url.to_owned()))
     }
 
-    /// Sets the SASL extensions. Returns `None` if an item is `None`, or has a key or value that RFC 7628 does not allow (section 3.1).
-    pub(super) fn set_extensions<'a>(&mut self, all: impl Iterator<Item = Option<(&'a str, &'a str)>>) -> Option<()> {
+    /// Sets the SASL extensions. Returns `None` if an item is `None`, or has a key or value that
+    /// RFC 7628 does not allow (section 3.1).
+    pub(super) fn set_extensions<'a>(
+        &mut self,
+        all: impl Iterator<Item = Option<(&'a str, &'a str)>>,
+    ) -> Option<()> {
         let checked = |(key, value): (&str, &str)| {
-            let is_key = !key.is_empty() && key != "auth" && key.bytes().all(|byte| byte.is_ascii_alphabetic());
-            let is_value = !value.is_empty() && value.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
+            let is_key = !key.is_empty()
+                && key != "auth"
+                && key.bytes().all(|byte| byte.is_ascii_alphabetic());
+            let is_value = !value.is_empty()
+                && value.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
             (is_key && is_value).then(|| (key.to_owned(), value.to_owned()))
         };
         self.extensions = all.map(|one| checked(one?)).collect::<Option<_>>()?;
@@ -113,12 +127,18 @@ impl OAuthConfig {
 impl SecurityConfig {
     /// Returns the username or OAuth client id, which may be empty.
     pub(super) fn user(&self) -> &str {
-        if self.mechanism == Some(LoginMechanism::OAuthBearer) { &self.oauth.client_id } else { &self.username }
+        if self.mechanism == Some(LoginMechanism::OAuthBearer) {
+            &self.oauth.client_id
+        } else {
+            &self.username
+        }
     }
 
-    /// Checks that the truststore and keystore can be loaded, if TLS is enabled. The error names the file.
+    /// Checks that the truststore and keystore can be loaded, if TLS is enabled. The error names
+    /// the file.
     ///
-    /// The client loads them for each connection, so without this check a bad file is reported as unreachable brokers.
+    /// The client loads them for each connection, so without this check a bad file is reported as
+    /// unreachable brokers.
     pub fn check_files(&self) -> io::Result<()> {
         if !self.tls {
             return Ok(());

@@ -1,4 +1,5 @@
-//! The client side of TLS: the handshake, and verification of the server's certificate and host name.
+//! The client side of TLS: the handshake, and verification of the server's certificate and host
+//! name.
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -12,14 +13,21 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
-use tokio_rustls::rustls::{CertificateError, ClientConfig as TlsConfig, DigitallySignedStruct, Error, OtherError, SignatureScheme};
+use tokio_rustls::rustls::{
+    CertificateError, ClientConfig as TlsConfig, DigitallySignedStruct, Error, OtherError,
+    SignatureScheme,
+};
 use x509_parser::prelude::{GeneralName, X509Certificate};
 
 use super::trust::{self, SignatureResult, TrustedCertificates};
 use super::{SecurityConfig, invalid_input};
 
 /// Performs the TLS handshake with the broker at `address` (`host:port`).
-pub async fn connect_tls(stream: TcpStream, address: &str, config: &SecurityConfig) -> io::Result<TlsStream<TcpStream>> {
+pub async fn connect_tls(
+    stream: TcpStream,
+    address: &str,
+    config: &SecurityConfig,
+) -> io::Result<TlsStream<TcpStream>> {
     connect_tls_with(stream, address, config, trust::provider()).await
 }
 
@@ -60,7 +68,10 @@ struct ServerVerifier {
 
 impl ServerVerifier {
     fn new(config: &SecurityConfig) -> io::Result<ServerVerifier> {
-        Ok(ServerVerifier { trusted: (!config.any_certificate).then(|| config.trusted.read()).transpose()?, any_name: config.any_name })
+        Ok(ServerVerifier {
+            trusted: (!config.any_certificate).then(|| config.trusted.read()).transpose()?,
+            any_name: config.any_name,
+        })
     }
 }
 
@@ -76,11 +87,19 @@ impl ServerCertVerifier for ServerVerifier {
         let Some(trusted) = &self.trusted else { return Ok(ServerCertVerified::assertion()) };
         trusted.verify(end_entity, now, || {
             let parsed = ParsedCertificate::try_from(end_entity)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &trusted.authorities, intermediates, now, trust::algorithms().all)
-                .map_err(|error| CaUsedAsEndEntity::tag(error, end_entity))
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &trusted.authorities,
+                intermediates,
+                now,
+                trust::algorithms().all,
+            )
+            .map_err(|error| CaUsedAsEndEntity::tag(error, end_entity))
         })?;
         if !self.any_name {
-            verify_name(end_entity, host, || !trusted.has_name_constraints(end_entity, intermediates))?;
+            verify_name(end_entity, host, || {
+                !trusted.has_name_constraints(end_entity, intermediates)
+            })?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -108,15 +127,18 @@ impl ServerCertVerifier for ServerVerifier {
     }
 }
 
-/// webpki's error for a server that presents a CA certificate. rustls hides webpki's error type, so this wrapper makes the case
-/// recognizable. It prints like the original.
+/// webpki's error for a server that presents a CA certificate. rustls hides webpki's error type, so
+/// this wrapper makes the case recognizable. It prints like the original.
 pub struct CaUsedAsEndEntity(OtherError);
 
 impl CaUsedAsEndEntity {
     fn tag(error: Error, end_entity: &CertificateDer<'_>) -> Error {
         match error {
-            // webpki checks the basic constraints before it looks for an issuer, so this is the error that a CA certificate gets.
-            Error::InvalidCertificate(CertificateError::Other(other)) if trust::parsed(end_entity).is_some_and(|parsed| parsed.is_ca()) => {
+            // webpki checks the basic constraints before it looks for an issuer, so this is the
+            // error that a CA certificate gets.
+            Error::InvalidCertificate(CertificateError::Other(other))
+                if trust::parsed(end_entity).is_some_and(|parsed| parsed.is_ca()) =>
+            {
                 CertificateError::Other(OtherError(Arc::new(CaUsedAsEndEntity(other)))).into()
             }
             error => error,
@@ -138,27 +160,41 @@ impl fmt::Display for CaUsedAsEndEntity {
 
 impl std::error::Error for CaUsedAsEndEntity {}
 
-/// Verifies the host name. As in Java, the subject's common name is used if no alternative name applies (RFC 6125, section 6.4.4).
+/// Verifies the host name. As in Java, the subject's common name is used if no alternative name
+/// applies (RFC 6125, section 6.4.4).
 ///
-/// The common name never matches an IP address. It also requires `allows_common_name`, because rustls applies a CA's name constraints only
-/// to the alternative names.
-fn verify_name(end_entity: &CertificateDer<'_>, host: &ServerName<'_>, allows_common_name: impl Fn() -> bool) -> Result<(), Error> {
-    let is_no_host = |name: &GeneralName<'_>| matches!(name, GeneralName::IPAddress(_) | GeneralName::URI(_) | GeneralName::RFC822Name(_));
-    let names_no_host = |certificate: &X509Certificate<'_>| match certificate.subject_alternative_name() {
-        Ok(Some(names)) => matches!(host, ServerName::DnsName(_)) && names.value.general_names.iter().all(is_no_host),
-        Ok(None) => true,
-        Err(_) => false,
+/// The common name never matches an IP address. It also requires `allows_common_name`, because
+/// rustls applies a CA's name constraints only to the alternative names.
+fn verify_name(
+    end_entity: &CertificateDer<'_>,
+    host: &ServerName<'_>,
+    allows_common_name: impl Fn() -> bool,
+) -> Result<(), Error> {
+    let is_no_host = |name: &GeneralName<'_>| {
+        matches!(name, GeneralName::IPAddress(_) | GeneralName::URI(_) | GeneralName::RFC822Name(_))
     };
+    let names_no_host =
+        |certificate: &X509Certificate<'_>| match certificate.subject_alternative_name() {
+            Ok(Some(names)) => {
+                matches!(host, ServerName::DnsName(_))
+                    && names.value.general_names.iter().all(is_no_host)
+            }
+            Ok(None) => true,
+            Err(_) => false,
+        };
     let Some(certificate) = trust::parsed(end_entity).filter(names_no_host) else {
         return verify_server_name(&ParsedCertificate::try_from(end_entity)?, host);
     };
-    let presented = certificate.subject().iter_common_name().last().filter(|_| allows_common_name());
+    let presented =
+        certificate.subject().iter_common_name().last().filter(|_| allows_common_name());
     let presented = presented.and_then(|name| str::from_utf8(name.as_slice()).ok());
     match (presented, host) {
         (Some(name), ServerName::DnsName(host)) if matches_host(name, host.as_ref()) => Ok(()),
         _ => {
-            let presented = presented.map(|name| format!("CN={}", name.escape_debug())).into_iter().collect();
-            Err(CertificateError::NotValidForNameContext { expected: host.to_owned(), presented }.into())
+            let presented =
+                presented.map(|name| format!("CN={}", name.escape_debug())).into_iter().collect();
+            Err(CertificateError::NotValidForNameContext { expected: host.to_owned(), presented }
+                .into())
         }
     }
 }
@@ -166,7 +202,9 @@ fn verify_name(end_entity: &CertificateDer<'_>, host: &ServerName<'_>, allows_co
 /// A wildcard matches only the first label, and at least two labels must follow it.
 fn matches_host(name: &str, host: &str) -> bool {
     match name.strip_prefix("*.").filter(|domain| domain.contains('.')) {
-        Some(domain) => host.split_once('.').is_some_and(|(_, of_host)| of_host.eq_ignore_ascii_case(domain)),
+        Some(domain) => {
+            host.split_once('.').is_some_and(|(_, of_host)| of_host.eq_ignore_ascii_case(domain))
+        }
         None => name.eq_ignore_ascii_case(host),
     }
 }
@@ -183,10 +221,20 @@ mod tests {
         format!("{}/tests/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"))
     }
 
-    fn verify(trusted: &str, certificate: &CertificateDer<'_>, host: &str) -> Result<ServerCertVerified, Error> {
+    fn verify(
+        trusted: &str,
+        certificate: &CertificateDer<'_>,
+        host: &str,
+    ) -> Result<ServerCertVerified, Error> {
         let store = TrustStore { source: Some(StoreSource::File(file(trusted))), password: None };
-        let verifier = ServerVerifier::new(&SecurityConfig { trusted: store, any_name: host == "-", ..<_>::default() }).expect("loads");
-        let name = ServerName::try_from(if host == "-" { "anybody" } else { host }).expect("a name");
+        let verifier = ServerVerifier::new(&SecurityConfig {
+            trusted: store,
+            any_name: host == "-",
+            ..<_>::default()
+        })
+        .expect("loads");
+        let name =
+            ServerName::try_from(if host == "-" { "anybody" } else { host }).expect("a name");
         verifier.verify_server_cert(certificate, &[], &name, &[], UnixTime::now())
     }
 
@@ -194,14 +242,25 @@ mod tests {
     fn rejected_certificates_have_typed_causes() {
         for (trusted, presented, host, problem, message) in [
             ("ca", "old", "-", CertificateProblem::UnknownIssuer, "UnknownIssuer"),
-            ("ca", "self-signed", "-", CertificateProblem::SelfSigned, "Other(OtherError(CaUsedAsEndEntity))"),
+            (
+                "ca",
+                "self-signed",
+                "-",
+                CertificateProblem::SelfSigned,
+                "Other(OtherError(CaUsedAsEndEntity))",
+            ),
             ("ca", "broker", "localhost", CertificateProblem::WrongName, "not valid for name"),
             ("self-signed", "old-expired", "-", CertificateProblem::Expired, "certificate expired"),
             ("ca", "client", "-", CertificateProblem::Other, "extended key usage"),
         ] {
             let certificate = CertificateDer::from_pem_file(file(presented)).expect("loads");
-            let error = io::Error::other(verify(trusted, &certificate, host).expect_err("is rejected"));
-            assert_eq!(ConnectFailure::from_io(&error), Some(ConnectFailure::Certificate(problem)), "{error}");
+            let error =
+                io::Error::other(verify(trusted, &certificate, host).expect_err("is rejected"));
+            assert_eq!(
+                ConnectFailure::from_io(&error),
+                Some(ConnectFailure::Certificate(problem)),
+                "{error}"
+            );
             assert!(error.to_string().contains(message), "{error}");
         }
     }
@@ -210,7 +269,8 @@ mod tests {
     fn server_certificates_are_verified_as_in_java() {
         const WRONG_NAME: &str = "not valid for name";
         const UNKNOWN_ISSUER: &str = "UnknownIssuer";
-        // The truststore, the server's certificate, the host name (`-` skips that check), and the expected error.
+        // The truststore, the server's certificate, the host name (`-` skips that check), and the
+        // expected error.
         for (trusted, end_entity, host, expected) in [
             ("ca", "localhost", "127.0.0.1", ""),
             ("ca", "broker", "localhost", WRONG_NAME),
@@ -239,7 +299,10 @@ mod tests {
             let verify = |der: &CertificateDer<'_>| verify(trusted, der, host);
             let der = CertificateDer::from_pem_file(file(end_entity)).expect("is there");
             let message = verify(&der).err().map(|error| error.to_string()).unwrap_or_default();
-            assert!(message.contains(expected) && message.is_empty() == expected.is_empty(), "{trusted} {end_entity} {host}: {message}");
+            assert!(
+                message.contains(expected) && message.is_empty() == expected.is_empty(),
+                "{trusted} {end_entity} {host}: {message}"
+            );
             let mut changed = der.to_vec();
             *changed.last_mut().expect("has a signature") ^= 1;
             assert!(verify(&changed.into()).is_err(), "{trusted} {end_entity} {host}");

@@ -14,7 +14,9 @@ use der::asn1::AnyRef;
 use tokio_rustls::rustls::client::danger::HandshakeSignatureValid;
 use tokio_rustls::rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, ring};
 use tokio_rustls::rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
-use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore};
+use tokio_rustls::rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+};
 use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
 
 /// Java rejects handshake messages over 32 KiB.
@@ -32,8 +34,8 @@ pub struct TrustedCertificates {
     pub certificates: Vec<CertificateDer<'static>>,
 }
 
-/// Returns the ring provider, which needs only a C compiler to build. It is deprecated because it lacks post-quantum key exchange, which no
-/// broker requires.
+/// Returns the ring provider, which needs only a C compiler to build. It is deprecated because it
+/// lacks post-quantum key exchange, which no broker requires.
 #[allow(deprecated)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
@@ -45,33 +47,63 @@ pub fn algorithms() -> WebPkiSupportedAlgorithms {
 }
 
 impl TrustedCertificates {
-    /// Returns `None` if no certificate can be parsed. Others are skipped, because system and Java truststores contain some very old ones.
-    pub(super) fn new(mut certificates: Vec<CertificateDer<'static>>) -> Option<TrustedCertificates> {
+    /// Returns `None` if no certificate can be parsed. Others are skipped, because system and Java
+    /// truststores contain some very old ones.
+    pub(super) fn new(
+        mut certificates: Vec<CertificateDer<'static>>,
+    ) -> Option<TrustedCertificates> {
         certificates.retain(|der| parsed(der).is_some());
         let mut authorities = RootCertStore::empty();
-        authorities.add_parsable_certificates(certificates.iter().filter(|der| parsed(der).is_some_and(|one| is_authority(&one))).cloned());
-        (!certificates.is_empty()).then(|| TrustedCertificates { authorities: Arc::new(authorities), certificates })
+        authorities.add_parsable_certificates(
+            certificates
+                .iter()
+                .filter(|der| parsed(der).is_some_and(|one| is_authority(&one)))
+                .cloned(),
+        );
+        (!certificates.is_empty())
+            .then(|| TrustedCertificates { authorities: Arc::new(authorities), certificates })
     }
 
-    /// Returns the subjects, from which a client chooses its certificate. If they are too large, returns none, which allows any
-    /// certificate.
+    /// Returns the subjects, from which a client chooses its certificate. If they are too large,
+    /// returns none, which allows any certificate.
     pub fn subjects(&self) -> Vec<DistinguishedName> {
-        let all: Vec<DistinguishedName> = self.all().map(|one| one.subject().as_raw().to_vec().into()).collect();
-        if all.iter().map(|name| 2 + name.as_ref().len()).sum::<usize>() <= SUBJECTS_BYTES_MAX { all } else { Vec::new() }
+        let all: Vec<DistinguishedName> =
+            self.all().map(|one| one.subject().as_raw().to_vec().into()).collect();
+        if all.iter().map(|name| 2 + name.as_ref().len()).sum::<usize>() <= SUBJECTS_BYTES_MAX {
+            all
+        } else {
+            Vec::new()
+        }
     }
 
-    /// Returns whether any certificate in the chain, or any trusted issuer of one, has name constraints.
-    pub(super) fn has_name_constraints(&self, end_entity: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>]) -> bool {
-        let Some(chain) = intermediates.iter().chain([end_entity]).map(|der| parsed(der)).collect::<Option<Vec<_>>>() else { return true };
-        let is_issuer = |authority: &X509Certificate<'_>| chain.iter().any(|one| one.issuer().as_raw() == authority.subject().as_raw());
-        chain.iter().any(is_constrained) || self.all().any(|authority| is_issuer(&authority) && is_constrained(&authority))
+    /// Returns whether any certificate in the chain, or any trusted issuer of one, has name
+    /// constraints.
+    pub(super) fn has_name_constraints(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> bool {
+        let Some(chain) = intermediates
+            .iter()
+            .chain([end_entity])
+            .map(|der| parsed(der))
+            .collect::<Option<Vec<_>>>()
+        else {
+            return true;
+        };
+        let is_issuer = |authority: &X509Certificate<'_>| {
+            chain.iter().any(|one| one.issuer().as_raw() == authority.subject().as_raw())
+        };
+        chain.iter().any(is_constrained)
+            || self.all().any(|authority| is_issuer(&authority) && is_constrained(&authority))
     }
 
     fn all(&self) -> impl Iterator<Item = X509Certificate<'_>> {
         self.certificates.iter().filter_map(|der| parsed(der))
     }
 
-    /// Verifies that `end_entity` is trusted at `now`. `verify_chain` handles the certificates that need no special rule.
+    /// Verifies that `end_entity` is trusted at `now`. `verify_chain` handles the certificates that
+    /// need no special rule.
     pub fn verify(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -85,13 +117,16 @@ impl TrustedCertificates {
         if certificate.version() != X509Version::V1 || !certificate.extensions().is_empty() {
             return verify_chain();
         }
-        // A v1 certificate has no extensions to check. Only rustls can apply name constraints, so a CA that has them is not accepted here.
+        // A v1 certificate has no extensions to check. Only rustls can apply name constraints, so a
+        // CA that has them is not accepted here.
         let has_signed = |authority: X509Certificate<'_>| {
             let is_its_issuer = authority.subject().as_raw() == certificate.issuer().as_raw();
             let may_sign = is_authority(&authority) && !is_constrained(&authority);
             let message = certificate.tbs_certificate.as_ref();
             let signature = &certificate.signature_value.data;
-            is_its_issuer && may_sign && verify_signature(&authority, algorithms().all, message, signature)
+            is_its_issuer
+                && may_sign
+                && verify_signature(&authority, algorithms().all, message, signature)
         };
         match self.all().any(has_signed) {
             true => verify_dates(&certificate, now),
@@ -101,9 +136,19 @@ impl TrustedCertificates {
 }
 
 /// Verifies a TLS 1.2 handshake signature.
-pub fn verify_tls12(message: &[u8], end_entity: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> SignatureResult {
-    let Some(certificate) = parse_v1(end_entity) else { return crypto::verify_tls12_signature(message, end_entity, signed, &algorithms()) };
-    let of_scheme = algorithms().mapping.iter().find(|(scheme, _)| *scheme == signed.scheme).map_or(&[][..], |(_, algorithms)| algorithms);
+pub fn verify_tls12(
+    message: &[u8],
+    end_entity: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> SignatureResult {
+    let Some(certificate) = parse_v1(end_entity) else {
+        return crypto::verify_tls12_signature(message, end_entity, signed, &algorithms());
+    };
+    let of_scheme = algorithms()
+        .mapping
+        .iter()
+        .find(|(scheme, _)| *scheme == signed.scheme)
+        .map_or(&[][..], |(_, algorithms)| algorithms);
     match verify_signature(&certificate, of_scheme, message, signed.signature()) {
         true => Ok(HandshakeSignatureValid::assertion()),
         false => Err(CertificateError::BadSignature.into()),
@@ -111,29 +156,45 @@ pub fn verify_tls12(message: &[u8], end_entity: &CertificateDer<'_>, signed: &Di
 }
 
 /// Verifies a TLS 1.3 handshake signature.
-pub fn verify_tls13(message: &[u8], end_entity: &CertificateDer<'_>, signed: &DigitallySignedStruct) -> SignatureResult {
+pub fn verify_tls13(
+    message: &[u8],
+    end_entity: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> SignatureResult {
     match parse_v1(end_entity) {
-        Some(certificate) => {
-            crypto::verify_tls13_signature_with_raw_key(message, &certificate.public_key().raw.into(), signed, &algorithms())
-        }
+        Some(certificate) => crypto::verify_tls13_signature_with_raw_key(
+            message,
+            &certificate.public_key().raw.into(),
+            signed,
+            &algorithms(),
+        ),
         None => crypto::verify_tls13_signature(message, end_entity, signed, &algorithms()),
     }
 }
 
 pub(super) fn parsed(der: &[u8]) -> Option<X509Certificate<'_>> {
-    X509Certificate::from_der(der).ok().filter(|(rest, _)| rest.is_empty()).map(|(_, certificate)| certificate)
+    X509Certificate::from_der(der)
+        .ok()
+        .filter(|(rest, _)| rest.is_empty())
+        .map(|(_, certificate)| certificate)
 }
 
 fn parse_v1(der: &[u8]) -> Option<X509Certificate<'_>> {
     parsed(der).filter(|certificate| certificate.version() == X509Version::V1)
 }
 
-/// Follows OpenSSL's rules. Without this check, a client whose own certificate is trusted could issue one for any name.
+/// Follows OpenSSL's rules. Without this check, a client whose own certificate is trusted could
+/// issue one for any name.
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
     match (certificate.basic_constraints(), certificate.key_usage()) {
-        (Ok(Some(constraints)), Ok(usage)) => constraints.value.ca && usage.is_none_or(|usage| usage.value.key_cert_sign()),
+        (Ok(Some(constraints)), Ok(usage)) => {
+            constraints.value.ca && usage.is_none_or(|usage| usage.value.key_cert_sign())
+        }
         (Ok(None), Ok(Some(usage))) => usage.value.key_cert_sign(),
-        (Ok(None), Ok(None)) => certificate.version() == X509Version::V1 && certificate.subject().as_raw() == certificate.issuer().as_raw(),
+        (Ok(None), Ok(None)) => {
+            certificate.version() == X509Version::V1
+                && certificate.subject().as_raw() == certificate.issuer().as_raw()
+        }
         (Err(_), _) | (_, Err(_)) => false,
     }
 }
@@ -144,12 +205,19 @@ fn is_constrained(authority: &X509Certificate<'_>) -> bool {
 
 fn verify_dates(certificate: &X509Certificate<'_>, time: UnixTime) -> Result<(), Error> {
     let validity = certificate.validity();
-    let [not_before, not_after] = [validity.not_before, validity.not_after]
-        .map(|date| UnixTime::since_unix_epoch(Duration::from_secs(u64::try_from(date.timestamp()).unwrap_or(0))));
+    let [not_before, not_after] = [validity.not_before, validity.not_after].map(|date| {
+        UnixTime::since_unix_epoch(Duration::from_secs(
+            u64::try_from(date.timestamp()).unwrap_or(0),
+        ))
+    });
     if time < not_before {
         return Err(CertificateError::NotValidYetContext { time, not_before }.into());
     }
-    if time > not_after { Err(CertificateError::ExpiredContext { time, not_after }.into()) } else { Ok(()) }
+    if time > not_after {
+        Err(CertificateError::ExpiredContext { time, not_after }.into())
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns whether `signature` was made with the key of `signer`, using one of `algorithms`.
@@ -160,9 +228,17 @@ fn verify_signature(
     signature: &[u8],
 ) -> bool {
     let key = signer.public_key();
-    let Some(kind) = Vec::<AnyRef<'_>>::from_der(key.raw).ok().and_then(|parts| parts.first().copied()) else { return false };
-    let mut of_kind = algorithms.iter().filter(|algorithm| algorithm.public_key_alg_id().as_ref() == kind.value());
-    of_kind.any(|algorithm| algorithm.verify_signature(&key.subject_public_key.data, message, signature).is_ok())
+    let Some(kind) =
+        Vec::<AnyRef<'_>>::from_der(key.raw).ok().and_then(|parts| parts.first().copied())
+    else {
+        return false;
+    };
+    let mut of_kind = algorithms
+        .iter()
+        .filter(|algorithm| algorithm.public_key_alg_id().as_ref() == kind.value());
+    of_kind.any(|algorithm| {
+        algorithm.verify_signature(&key.subject_public_key.data, message, signature).is_ok()
+    })
 }
 
 #[cfg(test)]
@@ -172,12 +248,21 @@ mod tests {
     use super::*;
 
     fn certificate(name: &str) -> CertificateDer<'static> {
-        CertificateDer::from_pem_file(format!("{}/tests/tls/{name}.pem", env!("CARGO_MANIFEST_DIR"))).expect("is there")
+        CertificateDer::from_pem_file(format!(
+            "{}/tests/tls/{name}.pem",
+            env!("CARGO_MANIFEST_DIR")
+        ))
+        .expect("is there")
     }
 
     #[test]
     fn subjects_are_omitted_if_they_exceed_a_handshake_message() {
-        let named = |count| TrustedCertificates::new(vec![certificate("ca"); count]).expect("are some").subjects().len();
+        let named = |count| {
+            TrustedCertificates::new(vec![certificate("ca"); count])
+                .expect("are some")
+                .subjects()
+                .len()
+        };
         assert_eq!([3, 3000].map(named), [3, 0]);
     }
 

@@ -1,7 +1,9 @@
-//! What a cluster saves about the Compose project that defines it: the project's identity, and the listeners that it publishes.
+//! What a cluster saves about the Compose project that defines it: the project's identity, and the
+//! listeners that it publishes.
 //!
-//! A node's client listener is the first published one if the project has no security. Otherwise the node keeps a listener for the
-//! generated user, so that the launcher and the services work without the project's passwords and certificates.
+//! A node's client listener is the first published one if the project has no security. Otherwise
+//! the node keeps a listener for the generated user, so that the launcher and the services work
+//! without the project's passwords and certificates.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -62,7 +64,8 @@ impl fmt::Debug for PublishedListener {
 }
 
 impl PublishedListener {
-    /// The most published listeners of one node. Each takes a descriptor below those of the launcher's sockets.
+    /// The most published listeners of one node. Each takes a descriptor below those of the
+    /// launcher's sockets.
     pub const PER_NODE_MAX: usize = 8;
 
     /// Returns the advertised `host:port`.
@@ -70,7 +73,8 @@ impl PublishedListener {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Returns whether the listener is for containers, and binds the exposed address instead of loopback.
+    /// Returns whether the listener is for containers, and binds the exposed address instead of
+    /// loopback.
     pub fn is_exposed(&self) -> bool {
         !["127.0.0.1", "localhost"].contains(&self.host.as_str())
     }
@@ -79,7 +83,9 @@ impl PublishedListener {
 impl ComposeProject {
     /// Moves the listeners for containers to another host, or removes them.
     pub(super) fn set_exposed_host(&mut self, host: Option<&str>) {
-        let Some(host) = host else { return self.listeners.retain(|listener| !listener.is_exposed()) };
+        let Some(host) = host else {
+            return self.listeners.retain(|listener| !listener.is_exposed());
+        };
         for listener in self.listeners.iter_mut().filter(|listener| listener.is_exposed()) {
             host.clone_into(&mut listener.host);
         }
@@ -88,17 +94,31 @@ impl ComposeProject {
     /// Keeps the automatic ports that `saved` has for the same listeners.
     pub(super) fn keep_ports(&mut self, saved: &ComposeProject) {
         for listener in self.listeners.iter_mut().filter(|listener| !listener.port_fixed) {
-            let same = saved.listeners.iter().find(|old| old.node == listener.node && old.name == listener.name && !old.port_fixed);
+            let same = saved.listeners.iter().find(|old| {
+                old.node == listener.node && old.name == listener.name && !old.port_fixed
+            });
             listener.port = same.map_or(0, |old| old.port);
         }
     }
 
-    /// Returns the listeners of a node. One that the project does not define gets those of the first node, on automatic ports.
-    pub(in crate::cluster) fn listeners_mut(&mut self, id: BrokerId) -> impl Iterator<Item = &mut PublishedListener> {
+    /// Returns the listeners of a node. One that the project does not define gets those of the
+    /// first node, on automatic ports.
+    pub(in crate::cluster) fn listeners_mut(
+        &mut self,
+        id: BrokerId,
+    ) -> impl Iterator<Item = &mut PublishedListener> {
         let node = id.get();
         if self.listeners.iter().all(|listener| listener.node != node) {
-            let first = self.listeners.iter().filter(|listener| listener.node == self.listeners[0].node);
-            let copies: Vec<_> = first.map(|listener| PublishedListener { node, port: 0, port_fixed: false, ..listener.clone() }).collect();
+            let first =
+                self.listeners.iter().filter(|listener| listener.node == self.listeners[0].node);
+            let copies: Vec<_> = first
+                .map(|listener| PublishedListener {
+                    node,
+                    port: 0,
+                    port_fixed: false,
+                    ..listener.clone()
+                })
+                .collect();
             self.listeners.extend(copies);
         }
         self.listeners.iter_mut().filter(move |listener| listener.node == node)
@@ -112,7 +132,8 @@ impl ClusterState {
         self.options.published_listeners(node)
     }
 
-    /// Returns the `bootstrap.servers` of applications. They differ from [`ClusterState::brokers`] in a secured Compose project.
+    /// Returns the `bootstrap.servers` of applications. They differ from [`ClusterState::brokers`]
+    /// in a secured Compose project.
     #[doc(hidden)]
     pub fn application_brokers(&self) -> String {
         let address = |node: &NodeState| match self.published_listeners(node).first() {
@@ -124,7 +145,8 @@ impl ClusterState {
 }
 
 impl Home {
-    /// Checks that a loopback port is free, or that this cluster holds it. `what` names its purpose in the error.
+    /// Checks that a loopback port is free, or that this cluster holds it. `what` names its purpose
+    /// in the error.
     #[doc(hidden)]
     pub fn check_port(&self, port: u16, what: &str) -> Result<(), ClusterError> {
         let holders = || {
@@ -133,28 +155,48 @@ impl Home {
         };
         match self.take_port(HOST, port) {
             Ok(_) => Ok(()),
-            Err(PortError::Taken { .. }) if holders().any(|pid| ports::listening_ports_of(pid).contains(&port)) => Ok(()),
-            Err(PortError::Taken { holder }) => Err(ClusterError::PortTaken { port, what: what.to_owned(), holder }),
-            Err(PortError::Io(source)) => Err(ClusterError::Io { path: format!("port {port} ({what})").into(), source }),
+            Err(PortError::Taken { .. })
+                if holders().any(|pid| ports::listening_ports_of(pid).contains(&port)) =>
+            {
+                Ok(())
+            }
+            Err(PortError::Taken { holder }) => {
+                Err(ClusterError::PortTaken { port, what: what.to_owned(), holder })
+            }
+            Err(PortError::Io(source)) => {
+                Err(ClusterError::Io { path: format!("port {port} ({what})").into(), source })
+            }
         }
     }
 }
 
 impl Environment {
-    /// Creates the environment of the Compose file at `path`. `users` are the names and passwords of its SCRAM users.
+    /// Creates the environment of the Compose file at `path`. `users` are the names and passwords
+    /// of its SCRAM users.
     #[doc(hidden)]
-    pub fn of_compose_file(path: &Path, changes: Vec<OptionChange>, users: &Settings) -> Result<Environment, ClusterError> {
+    pub fn of_compose_file(
+        path: &Path,
+        changes: Vec<OptionChange>,
+        users: &Settings,
+    ) -> Result<Environment, ClusterError> {
         if users.contains_key(USER) {
             let reason = format!("the user name '{USER}' is reserved for the generated super user");
             return Err(ClusterError::Description { path: path.to_owned(), reason });
         }
-        let users = users.iter().map(|(name, password)| User { name: name.clone(), password: Password::new(password) }).collect();
+        let users = users
+            .iter()
+            .map(|(name, password)| User { name: name.clone(), password: Password::new(password) })
+            .collect();
         Ok(Environment { changes, path: path.to_owned(), users, ..Environment::default() })
     }
 }
 
-/// In a node of a local cluster, returns the sensitive broker configs, which the launcher keeps off the command line.
+/// In a node of a local cluster, returns the sensitive broker configs, which the launcher keeps off
+/// the command line.
 #[doc(hidden)]
 pub fn sensitive_node_configs() -> Settings {
-    std::env::var(spawn::SENSITIVE_CONFIGS).ok().and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
+    std::env::var(spawn::SENSITIVE_CONFIGS)
+        .ok()
+        .and_then(|json| serde_json::from_str(&json).ok())
+        .unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Parses the nodes, configs and topics of `cluster.yaml`, and `topics.yaml`, which has only the `topics` key.
+//! Parses the nodes, configs and topics of `cluster.yaml`, and `topics.yaml`, which has only the
+//! `topics` key.
 //!
 //! Values are validated during deserialization, so that an error names the line.
 //!
@@ -92,27 +93,35 @@ impl PortChoice {
         match (text, text.parse()) {
             ("auto", _) | (_, Ok(0)) => Ok(PortChoice::Auto),
             (_, Ok(port)) => Ok(PortChoice::From(port)),
-            (_, Err(_)) => Err(format!("invalid port '{text}': expected a number up to 65535, or 'auto'")),
+            (_, Err(_)) => {
+                Err(format!("invalid port '{text}': expected a number up to 65535, or 'auto'"))
+            }
         }
     }
 
-    /// Returns the port of the node at the zero-based `index`, or `None` for any free port. Fails if the port would exceed 65535.
+    /// Returns the port of the node at the zero-based `index`, or `None` for any free port. Fails
+    /// if the port would exceed 65535.
     pub fn of(self, index: usize) -> Result<Option<u16>, String> {
         match self {
             PortChoice::Auto => Ok(None),
-            PortChoice::From(first) => match u16::try_from(index).ok().and_then(|index| first.checked_add(index)) {
-                Some(port) => Ok(Some(port)),
-                None => Err(format!("not enough ports for all nodes starting at {first}")),
-            },
+            PortChoice::From(first) => {
+                match u16::try_from(index).ok().and_then(|index| first.checked_add(index)) {
+                    Some(port) => Ok(Some(port)),
+                    None => Err(format!("not enough ports for all nodes starting at {first}")),
+                }
+            }
         }
     }
 }
 
 impl Description {
-    /// Reads a file that has only these keys. [`crate::cluster::Environment::read`] accepts all keys.
+    /// Reads a file that has only these keys. [`crate::cluster::Environment::read`] accepts all
+    /// keys.
     pub fn read(path: &Path) -> Result<Description, ClusterError> {
-        let text = config::text::read(path).map_err(|source| ClusterError::Io { path: path.to_owned(), source })?;
-        Description::parse(&text).map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
+        let text = config::text::read(path)
+            .map_err(|source| ClusterError::Io { path: path.to_owned(), source })?;
+        Description::parse(&text)
+            .map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
     }
 
     fn parse(text: &str) -> Result<Description, String> {
@@ -120,7 +129,9 @@ impl Description {
     }
 }
 
-pub(in crate::cluster) fn parse_yaml<T: Default + serde::de::DeserializeOwned>(text: &str) -> Result<T, String> {
+pub(in crate::cluster) fn parse_yaml<T: Default + serde::de::DeserializeOwned>(
+    text: &str,
+) -> Result<T, String> {
     if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
         return Ok(T::default());
     }
@@ -141,32 +152,44 @@ impl<'de> Deserialize<'de> for PortChoice {
 
 fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BrokerId, D::Error> {
     let id = |text: &str| {
-        text.parse().ok().and_then(BrokerId::new).ok_or_else(|| format!("invalid node id '{text}': expected a non-negative number"))
+        text.parse()
+            .ok()
+            .and_then(BrokerId::new)
+            .ok_or_else(|| format!("invalid node id '{text}': expected a non-negative number"))
     };
     parsed("id", id).deserialize(deserializer)
 }
 
-pub(in crate::cluster) fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<DescribedNode>>, D::Error> {
+pub(in crate::cluster) fn nodes<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Vec<DescribedNode>>, D::Error> {
     deserializer.deserialize_any(NodesVisitor).map(Some)
 }
 
-/// Accepts a node count or a list of nodes. An untagged enum would report every mistake as "no variant matched".
+/// Accepts a node count or a list of nodes. An untagged enum would report every mistake as "no
+/// variant matched".
 struct NodesVisitor;
 
 impl<'de> Visitor<'de> for NodesVisitor {
     type Value = Vec<DescribedNode>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a number of nodes from 1 to {NODES_MAX}, or a list such as [{{id: 1}}, {{id: 2}}]")
+        write!(
+            f,
+            "a number of nodes from 1 to {NODES_MAX}, or a list such as [{{id: 1}}, {{id: 2}}]"
+        )
     }
 
     fn visit_u64<E: Error>(self, count: u64) -> Result<Self::Value, E> {
         let valid = usize::try_from(count).ok().filter(|count| (1..=NODES_MAX).contains(count));
-        valid.map(numbered).ok_or_else(|| E::invalid_value(serde::de::Unexpected::Unsigned(count), &self))
+        valid
+            .map(numbered)
+            .ok_or_else(|| E::invalid_value(serde::de::Unexpected::Unsigned(count), &self))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
-        let count = text.parse().map_err(|_| E::invalid_type(serde::de::Unexpected::Str(text), &self))?;
+        let count =
+            text.parse().map_err(|_| E::invalid_type(serde::de::Unexpected::Str(text), &self))?;
         self.visit_u64(count)
     }
 
@@ -186,7 +209,9 @@ impl<'de> Visitor<'de> for NodesVisitor {
     }
 }
 
-pub(in crate::cluster) fn broker_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+pub(in crate::cluster) fn broker_keys<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, String>, D::Error> {
     deserializer.deserialize_any(ConfigsVisitor { scope: Some(Scope::Broker) })
 }
 
@@ -209,16 +234,24 @@ impl<'de> Visitor<'de> for ConfigsVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut settings = BTreeMap::new();
-        while let Some(name) = map.next_key_seed(NameSeed(|name: &str| reject_duplicate(name, settings.contains_key(name))))? {
+        while let Some(name) = map.next_key_seed(NameSeed(|name: &str| {
+            reject_duplicate(name, settings.contains_key(name))
+        }))? {
             let checked = |text: &str| {
                 let checked = match self.scope {
                     Some(Scope::Broker) => config::check_start(&name, text),
-                    Some(scope @ (Scope::Topic | Scope::Group)) => config::check(scope, &name, text).map(drop),
+                    Some(scope @ (Scope::Topic | Scope::Group)) => {
+                        config::check(scope, &name, text).map(drop)
+                    }
                     None => Ok(()),
                 };
                 checked.map(|()| text.to_owned()).map_err(|error| error.to_string())
             };
-            let value = map.next_value_seed(Scalar { name: &name, is_text: config::is_text(&name), parse: checked })?;
+            let value = map.next_value_seed(Scalar {
+                name: &name,
+                is_text: config::is_text(&name),
+                parse: checked,
+            })?;
             settings.insert(name, value);
         }
         Ok(settings)
@@ -244,10 +277,14 @@ pub fn declared_topics(text: &str) -> Result<Vec<Topic>, String> {
         #[serde(deserialize_with = "topics::<_, false>")]
         topics: Vec<Topic>,
     }
-    serde_yaml::from_str(text).map(|Declared { topics }| topics).map_err(|error| config::yaml::problem(text, &error))
+    serde_yaml::from_str(text)
+        .map(|Declared { topics }| topics)
+        .map_err(|error| config::yaml::problem(text, &error))
 }
 
-pub(in crate::cluster) fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<Vec<Topic>, D::Error> {
+pub(in crate::cluster) fn topics<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(
+    deserializer: D,
+) -> Result<Vec<Topic>, D::Error> {
     deserializer.deserialize_any(TopicsVisitor::<IS_FOR_KLOG>)
 }
 
@@ -267,7 +304,12 @@ impl<'de, const IS_FOR_KLOG: bool> Visitor<'de> for TopicsVisitor<IS_FOR_KLOG> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut topics = Vec::new();
         let mut names = BTreeSet::new();
-        let mut name_of = |name: &str| reject_duplicate(name, !names.insert(TopicName::new(name).map_err(|error| error.to_string())?));
+        let mut name_of = |name: &str| {
+            reject_duplicate(
+                name,
+                !names.insert(TopicName::new(name).map_err(|error| error.to_string())?),
+            )
+        };
         while let Some(name) = map.next_key_seed(NameSeed(&mut name_of))? {
             let DescribedTopic { partitions, replicas, configs } =
                 map.next_value::<Option<DescribedTopic<IS_FOR_KLOG>>>()?.unwrap_or_default();
@@ -288,11 +330,15 @@ struct DescribedTopic<const IS_FOR_KLOG: bool> {
     configs: BTreeMap<String, String>,
 }
 
-fn topic_keys<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+fn topic_keys<'de, D: Deserializer<'de>, const IS_FOR_KLOG: bool>(
+    deserializer: D,
+) -> Result<BTreeMap<String, String>, D::Error> {
     deserializer.deserialize_any(ConfigsVisitor { scope: IS_FOR_KLOG.then_some(Scope::Topic) })
 }
 
-fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(deserializer: D) -> Result<Option<T>, D::Error> {
+fn at_least_one<'de, D: Deserializer<'de>, T: FromStr + PartialOrd + From<u8>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
     let count = |text: &str| {
         let valid = text.parse().ok().filter(|count| *count >= T::from(1));
         valid.map(Some).ok_or_else(|| format!("invalid count '{text}': expected at least 1"))
@@ -323,21 +369,35 @@ mod tests {
 
     #[test]
     fn parses_every_key() {
-        let text = "name: shop\nnodes: [{id: 3}, {id: 1, port: 9099, settings: {broker.rack: a}}]\nport: auto\ndata: /srv/shop\n\
-                    settings: {num.partitions: 3, auto.create.topics.enable: false}\n\
-                    topics:\n  orders: {partitions: 6, replicas: 2, configs: {retention.ms: 1000}}\n  plain:\n";
+        let text = "name: shop\nnodes: [{id: 3}, {id: 1, port: 9099, settings: {broker.rack: a}}]\n\
+             port: auto\ndata: /srv/shop\nsettings: {num.partitions: 3, \
+             auto.create.topics.enable: false}\n\
+             topics:\n  orders: {partitions: 6, replicas: 2, configs: {retention.ms: 1000}}\n  \
+             plain:\n";
         let read = Description::parse(text).unwrap();
         assert_eq!(read.name.as_deref(), Some("shop"));
         let nodes = read.nodes.unwrap();
-        assert_eq!(nodes.iter().map(|node| (node.id.get(), node.port)).collect::<Vec<_>>(), [(1, Some(PortChoice::From(9099))), (3, None)]);
+        assert_eq!(
+            nodes.iter().map(|node| (node.id.get(), node.port)).collect::<Vec<_>>(),
+            [(1, Some(PortChoice::From(9099))), (3, None)]
+        );
         assert_eq!(nodes[0].settings["broker.rack"], "a");
         assert_eq!(read.port, Some(PortChoice::Auto));
         assert_eq!(read.settings["auto.create.topics.enable"], "false");
-        assert_eq!(read.topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>(), ["orders", "plain"]);
+        assert_eq!(
+            read.topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>(),
+            ["orders", "plain"]
+        );
         assert_eq!(read.topics[0].partitions, Some(6));
         assert_eq!(Description::parse("# nothing yet\n").unwrap(), Description::default());
-        for text in ["1.10", "12345678901234567890123456789012", "-12345678901234567890123456789012"] {
-            assert!(Description::parse(&format!("settings: {{broker.rack: {text}}}")).unwrap_err().contains("put it in quotes"));
+        for text in
+            ["1.10", "12345678901234567890123456789012", "-12345678901234567890123456789012"]
+        {
+            assert!(
+                Description::parse(&format!("settings: {{broker.rack: {text}}}"))
+                    .unwrap_err()
+                    .contains("put it in quotes")
+            );
         }
         assert_eq!(Description::parse("nodes: 3").unwrap().nodes.unwrap(), numbered(3));
     }
@@ -362,19 +422,32 @@ mod tests {
             let error = Description::parse(text).unwrap_err();
             assert!(error.contains(args), "{text:?}: {error}");
             // An error about a whole list has no line.
-            assert!(error.contains("line") || args == "duplicate node id 1" || text.starts_with("- "), "{text:?}: {error}");
+            assert!(
+                error.contains("line") || args == "duplicate node id 1" || text.starts_with("- "),
+                "{text:?}: {error}"
+            );
         }
     }
 
     #[test]
     fn declared_topics_accept_unknown_configs() {
-        let read = declared_topics("topics:\n  1.50:\n    replicas: 3\n    configs:\n      of.others: 1000\n  b: {}\n").unwrap();
+        let read = declared_topics(
+            "topics:\n  1.50:\n    replicas: 3\n    configs:\n      of.others: 1000\n  b: {}\n",
+        )
+        .unwrap();
         let configs = BTreeMap::from([("of.others".to_owned(), "1000".to_owned())]);
-        assert_eq!(read[0], Topic { name: "1.50".to_owned(), partitions: None, replicas: Some(3), configs });
+        assert_eq!(
+            read[0],
+            Topic { name: "1.50".to_owned(), partitions: None, replicas: Some(3), configs }
+        );
         assert_eq!((read.len(), declared_topics("topics:\n")), (2, Ok(Vec::new())));
         // Generated files write an empty mapping as null.
         assert_eq!(declared_topics("topics: null"), Ok(Vec::new()));
-        assert!(declared_topics(r#"{"topics": {"x": {"configs": null}}}"#).unwrap()[0].configs.is_empty());
+        assert!(
+            declared_topics(r#"{"topics": {"x": {"configs": null}}}"#).unwrap()[0]
+                .configs
+                .is_empty()
+        );
         for (text, line, expected) in [
             ("topics:\n  a:\n    partition: 6\n", "line 3", "unknown field `partition`"),
             ("topics:\n  a:\n    replicas: 1\n    partitions: -2\n", "line 4", "at least 1"),
@@ -388,7 +461,10 @@ mod tests {
             ("sasl.password=s3cret\n", "line 1", "found a string"),
         ] {
             let error = declared_topics(text).unwrap_err();
-            assert!(error.contains(line) && error.contains(expected) && !error.contains("s3cret"), "{text:?}: {error}");
+            assert!(
+                error.contains(line) && error.contains(expected) && !error.contains("s3cret"),
+                "{text:?}: {error}"
+            );
         }
     }
 

@@ -1,4 +1,5 @@
-//! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas, seed files and request faults.
+//! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas, seed files
+//! and request faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,14 +11,17 @@ use super::description::{self, NameSeed};
 use crate::client::Password;
 use crate::cluster::security::credentials::USER;
 use crate::cluster::store::home::io_error_at;
-use crate::cluster::{ClusterError, DescribedNode, Description, OptionChange, PortChoice, Service, Topic};
+use crate::cluster::{
+    ClusterError, DescribedNode, Description, OptionChange, PortChoice, Service, Topic,
+};
 use crate::config;
 use crate::fault::FaultSpec;
 use crate::types::TopicName;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
 
-/// The options, users, ACLs, schemas and seed records that [`Plan::up_with`](crate::cluster::Plan::up_with) sets up.
+/// The options, users, ACLs, schemas and seed records that
+/// [`Plan::up_with`](crate::cluster::Plan::up_with) sets up.
 #[derive(Debug, Default)]
 pub struct Environment {
     /// Changes to the saved options, applied in order.
@@ -133,10 +137,12 @@ enum Input {
 }
 
 impl Environment {
-    /// Reads a complete `cluster.yaml`. Seeds imply their topics, schemas imply the registry, and ACLs imply the authorizer.
+    /// Reads a complete `cluster.yaml`. Seeds imply their topics, schemas imply the registry, and
+    /// ACLs imply the authorizer.
     pub fn read(path: &Path) -> Result<(Description, Environment), ClusterError> {
         let text = config::text::read(path).map_err(io_error_at(path))?;
-        Environment::parse(&text, path).map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
+        Environment::parse(&text, path)
+            .map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
     }
 
     fn parse(text: &str, path: &Path) -> Result<(Description, Environment), String> {
@@ -154,11 +160,18 @@ impl Environment {
         environment.validate()?;
         let ClusterFile { name, nodes, port, data, mut settings, mut topics, .. } = file;
         if has_acls {
-            settings.entry(AUTHORIZER.to_owned()).or_insert_with(|| "StandardAuthorizer".to_owned());
+            settings
+                .entry(AUTHORIZER.to_owned())
+                .or_insert_with(|| "StandardAuthorizer".to_owned());
         }
         for seed in &environment.seeds {
             if !topics.iter().any(|topic| topic.name == seed.topic.as_str()) {
-                topics.push(Topic { name: seed.topic.to_string(), partitions: None, replicas: None, configs: BTreeMap::new() });
+                topics.push(Topic {
+                    name: seed.topic.to_string(),
+                    partitions: None,
+                    replicas: None,
+                    configs: BTreeMap::new(),
+                });
             }
         }
         Ok((Description { name, nodes, port, data, settings, topics }, environment))
@@ -169,30 +182,52 @@ impl Environment {
         for (index, User { name, .. }) in self.users.iter().enumerate() {
             match name.as_str() {
                 "" => return Err(format!("users[{index}]: the name is empty")),
-                USER => return Err(format!("users[{index}]: the name '{USER}' is reserved for the generated super user")),
-                _ if !seen.insert(name) => return Err(format!("users[{index}]: duplicate user '{name}'")),
+                USER => {
+                    return Err(format!(
+                        "users[{index}]: the name '{USER}' is reserved for the generated super user"
+                    ));
+                }
+                _ if !seen.insert(name) => {
+                    return Err(format!("users[{index}]: duplicate user '{name}'"));
+                }
                 _ => (),
             }
         }
-        if let Some(index) = self.acls.iter().position(|acl| names(&acl.allow).is_empty() == names(&acl.deny).is_empty()) {
+        if let Some(index) = self
+            .acls
+            .iter()
+            .position(|acl| names(&acl.allow).is_empty() == names(&acl.deny).is_empty())
+        {
             return Err(format!("acls[{index}]: list the operations in either 'allow' or 'deny'"));
         }
         for (index, fault) in self.faults.iter().enumerate() {
             fault.parse().map_err(|reason| format!("faults[{index}]: {reason}"))?;
         }
-        for file in self.schemas.iter().map(|schema| &schema.file).chain(self.seeds.iter().map(|seed| &seed.file)) {
+        for file in self
+            .schemas
+            .iter()
+            .map(|schema| &schema.file)
+            .chain(self.seeds.iter().map(|seed| &seed.file))
+        {
             let path = self.directory().join(file);
             path.metadata().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         }
         Ok(())
     }
 
-    /// Replaces each password with the result of `resolve`, which receives the user name and the password as written.
-    pub fn resolve_passwords(&mut self, resolve: &dyn Fn(&str, &str) -> Result<String, String>) -> Result<(), ClusterError> {
+    /// Replaces each password with the result of `resolve`, which receives the user name and the
+    /// password as written.
+    pub fn resolve_passwords(
+        &mut self,
+        resolve: &dyn Fn(&str, &str) -> Result<String, String>,
+    ) -> Result<(), ClusterError> {
         for (index, user) in self.users.iter_mut().enumerate() {
-            let invalid =
-                |why: &str| ClusterError::Description { path: self.path.clone(), reason: format!("users[{index}].password: {why}") };
-            let password = resolve(&user.name, user.password.reveal()).map_err(|why| invalid(&why))?;
+            let invalid = |why: &str| ClusterError::Description {
+                path: self.path.clone(),
+                reason: format!("users[{index}].password: {why}"),
+            };
+            let password =
+                resolve(&user.name, user.password.reveal()).map_err(|why| invalid(&why))?;
             if password.is_empty() {
                 return Err(invalid("the referenced secret is empty"));
             }
@@ -218,7 +253,13 @@ impl ClusterFile {
         for service in names(&self.with).iter().flat_map(|list| config::items(list)) {
             changes.push(OptionChange::with(service)?);
         }
-        changes.extend(self.schemas.iter().flatten().next().map(|_| OptionChange::With(Service::Registry, None)));
+        changes.extend(
+            self.schemas
+                .iter()
+                .flatten()
+                .next()
+                .map(|_| OptionChange::With(Service::Registry, None)),
+        );
         changes.extend(self.registry_authorize.map(OptionChange::RegistryAuthorize));
         Ok(changes)
     }
@@ -257,7 +298,11 @@ impl Seed {
             Input::JsonLines => (Some("--json-lines"), "lines"),
             Input::Whole => (None, "whole"),
         };
-        let args: Vec<&str> = ["produce"].into_iter().chain(input).chain(self.tombstones.then_some("--null")).collect();
+        let args: Vec<&str> = ["produce"]
+            .into_iter()
+            .chain(input)
+            .chain(self.tombstones.then_some("--null"))
+            .collect();
         let flags = [
             (source, std::slice::from_ref(&self.file)),
             ("format", self.format.as_slice()),
@@ -278,7 +323,12 @@ impl Seed {
 
     fn default_input(&self) -> Input {
         match self.file.to_ascii_lowercase().trim_end_matches(".gz").rsplit('.').next() {
-            _ if self.format.is_some() || self.delimiter.is_some() || self.key_delimiter.is_some() => Input::Lines,
+            _ if self.format.is_some()
+                || self.delimiter.is_some()
+                || self.key_delimiter.is_some() =>
+            {
+                Input::Lines
+            }
             Some("json" | "jsonl" | "ndjson") => Input::Json,
             Some("csv") => Input::Csv,
             Some("tsv") => Input::Tsv,
@@ -288,9 +338,20 @@ impl Seed {
 }
 
 /// Builds arguments in which no value can be mistaken for a flag.
-pub fn command_line(args: &[&str], flags: &[(&str, &[String])], operands: &[String]) -> Vec<String> {
-    let flags = flags.iter().flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
-    args.iter().map(ToString::to_string).chain(flags).chain(["--".to_owned()]).chain(operands.iter().cloned()).collect()
+pub fn command_line(
+    args: &[&str],
+    flags: &[(&str, &[String])],
+    operands: &[String],
+) -> Vec<String> {
+    let flags = flags
+        .iter()
+        .flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
+    args.iter()
+        .map(ToString::to_string)
+        .chain(flags)
+        .chain(["--".to_owned()])
+        .chain(operands.iter().cloned())
+        .collect()
 }
 
 fn names(names: &Option<Names>) -> &[String] {
@@ -307,5 +368,6 @@ fn password<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Password, D::E
 }
 
 fn topic_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TopicName, D::Error> {
-    NameSeed(|name: &str| TopicName::new(name).map_err(|error| error.to_string())).deserialize(deserializer)
+    NameSeed(|name: &str| TopicName::new(name).map_err(|error| error.to_string()))
+        .deserialize(deserializer)
 }

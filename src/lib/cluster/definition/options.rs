@@ -1,4 +1,5 @@
-//! The optional parts of a local cluster (TLS, SASL, an exposed listener, services) and the broker configs that implement them.
+//! The optional parts of a local cluster (TLS, SASL, an exposed listener, services) and the broker
+//! configs that implement them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -10,13 +11,16 @@ use crate::client::{LoginMechanism, Mechanism};
 use crate::cluster::security::credentials::{BROKER_KEYSTORE, JWKS};
 use crate::cluster::security::issuer;
 use crate::cluster::system::spawn;
-use crate::cluster::{ClusterError, ClusterState, ComposeProject, NodeState, PublishedListener, Service};
+use crate::cluster::{
+    ClusterError, ClusterState, ComposeProject, NodeState, PublishedListener, Service,
+};
 use crate::types::CollectMap as _;
 
 pub(in crate::cluster) const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
-/// The saved options of a cluster. They have their own file, so a cluster that loses its state file stays secured.
+/// The saved options of a cluster. They have their own file, so a cluster that loses its state file
+/// stays secured.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -63,38 +67,46 @@ impl OptionChange {
     /// Parses a SASL mechanism in any case, or `none`.
     pub fn sasl(name: &str) -> Result<OptionChange, String> {
         match LoginMechanism::of_name(&name.to_ascii_uppercase()) {
-            None if name != "none" => {
-                Err(format!("invalid SASL mechanism '{name}': expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"))
-            }
+            None if name != "none" => Err(format!(
+                "invalid SASL mechanism '{name}': expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or \
+                 OAUTHBEARER"
+            )),
             mechanism => Ok(OptionChange::Sasl(mechanism)),
         }
     }
 
     /// Parses an IPv4 address, a host name, or `none`.
     pub fn expose(host: &str) -> Result<OptionChange, String> {
-        let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-        // A name opens all interfaces, so a mistyped address or a YAML boolean must not pass for one.
+        let is_label = |label: &str| {
+            !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+        };
+        // A name opens all interfaces, so a mistyped address or a YAML boolean must not pass for
+        // one.
         let is_name = host.split('.').all(is_label)
             && host.rsplit('.').next().is_some_and(|last| last.starts_with(char::is_alphabetic))
-            && !["true", "false", "yes", "no", "on", "off", "null", "none", "localhost"].contains(&host.to_ascii_lowercase().as_str());
+            && !["true", "false", "yes", "no", "on", "off", "null", "none", "localhost"]
+                .contains(&host.to_ascii_lowercase().as_str());
         match host {
             "none" | "false" => Ok(OptionChange::Expose(None)),
             _ if is_name || host.parse::<Ipv4Addr>().is_ok_and(|ip| !ip.is_unspecified()) => {
                 Ok(OptionChange::Expose(Some(host.to_owned())))
             }
             _ => Err(format!(
-                "invalid host '{host}': expected the IPv4 address or name at which containers reach this machine, \
-                 such as 172.17.0.1 or host.docker.internal"
+                "invalid host '{host}': expected the IPv4 address or name at which containers \
+                 reach this machine, such as 172.17.0.1 or host.docker.internal"
             )),
         }
     }
 
     /// Parses `SERVICE[:PORT]`.
     pub fn with(text: &str) -> Result<OptionChange, String> {
-        let (name, port) = text.split_once(':').map_or((text, None), |(name, port)| (name, Some(port)));
+        let (name, port) =
+            text.split_once(':').map_or((text, None), |(name, port)| (name, Some(port)));
         match (optional_service(name), port.map(str::parse).transpose()) {
             (Some(service), Ok(port)) => Ok(OptionChange::With(service, port)),
-            _ => Err(format!("invalid service '{text}': expected registry or console, optionally with :PORT")),
+            _ => Err(format!(
+                "invalid service '{text}': expected registry or console, optionally with :PORT"
+            )),
         }
     }
 
@@ -105,9 +117,12 @@ impl OptionChange {
             "sasl" => Ok(OptionChange::Sasl(None)),
             "expose" => Ok(OptionChange::Expose(None)),
             "registry-authorize" => Ok(OptionChange::RegistryAuthorize(false)),
-            _ => optional_service(name)
-                .map(OptionChange::Without)
-                .ok_or_else(|| format!("invalid option '{name}': expected tls, sasl, expose, registry, registry-authorize or console")),
+            _ => optional_service(name).map(OptionChange::Without).ok_or_else(|| {
+                format!(
+                    "invalid option '{name}': expected tls, sasl, expose, registry, \
+                     registry-authorize or console"
+                )
+            }),
         }
     }
 }
@@ -144,11 +159,13 @@ impl Options {
             }
             OptionChange::Compose(project) => {
                 let was_secured = self.has_secured_project();
-                let saved = std::mem::replace(&mut self.compose, project.clone()).unwrap_or_default();
+                let saved =
+                    std::mem::replace(&mut self.compose, project.clone()).unwrap_or_default();
                 let Some(project) = &mut self.compose else { return };
                 project.keep_ports(&saved);
                 if project.is_secured || was_secured {
-                    let mechanism = LoginMechanism::of_name(Mechanism::Sha256.name()).filter(|_| project.is_secured);
+                    let mechanism = LoginMechanism::of_name(Mechanism::Sha256.name())
+                        .filter(|_| project.is_secured);
                     self.apply(&OptionChange::Sasl(mechanism));
                 }
             }
@@ -159,13 +176,21 @@ impl Options {
         self.compose.as_ref().is_some_and(|project| project.is_secured)
     }
 
-    pub(in crate::cluster) fn published_listeners(&self, node: &NodeState) -> Vec<&PublishedListener> {
-        self.compose.iter().flat_map(|project| &project.listeners).filter(|listener| listener.node == node.id().get()).collect()
+    pub(in crate::cluster) fn published_listeners(
+        &self,
+        node: &NodeState,
+    ) -> Vec<&PublishedListener> {
+        self.compose
+            .iter()
+            .flat_map(|project| &project.listeners)
+            .filter(|listener| listener.node == node.id().get())
+            .collect()
     }
 
     /// Returns the `security.protocol` of the client listeners.
     pub fn protocol(&self) -> &'static str {
-        let [plaintext, encrypted] = if self.sasl.is_some() { ["SASL_PLAINTEXT", "SASL_SSL"] } else { ["PLAINTEXT", "SSL"] };
+        let [plaintext, encrypted] =
+            if self.sasl.is_some() { ["SASL_PLAINTEXT", "SASL_SSL"] } else { ["PLAINTEXT", "SSL"] };
         if self.tls { encrypted } else { plaintext }
     }
 
@@ -178,52 +203,80 @@ impl Options {
         if self.uses_oauth() { Some(Mechanism::Sha256.name()) } else { self.sasl.as_deref() }
     }
 
-    /// Returns the address that exposed listeners bind. A name may resolve only inside containers, so it means all interfaces.
+    /// Returns the address that exposed listeners bind. A name may resolve only inside containers,
+    /// so it means all interfaces.
     pub fn exposed_ip(&self) -> Option<IpAddr> {
         self.expose.as_ref().map(|host| host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()))
     }
 
     /// The broker configs that the launcher controls, apart from [`MECHANISMS`].
     pub(in crate::cluster) fn broker_configs(&self, node: &NodeState) -> BTreeMap<String, String> {
-        let path = |name| node.log.parent().unwrap_or(Path::new("")).join(name).display().to_string();
+        let path =
+            |name| node.log.parent().unwrap_or(Path::new("")).join(name).display().to_string();
         let mut configs = Vec::new();
         if self.tls {
             configs.push(("ssl.keystore.location", path(BROKER_KEYSTORE)));
         }
         if self.uses_oauth() {
-            configs.push(("sasl.oauthbearer.jwks.endpoint.url", format!("file:{}", path(JWKS).replace('%', "%25"))));
+            configs.push((
+                "sasl.oauthbearer.jwks.endpoint.url",
+                format!("file:{}", path(JWKS).replace('%', "%25")),
+            ));
             configs.push(("sasl.oauthbearer.expected.issuer", issuer::ISSUER.to_owned()));
             configs.push(("sasl.oauthbearer.expected.audience", issuer::AUDIENCE.to_owned()));
         }
-        configs.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(self.listener_configs(node)).collect_map()
+        configs
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value))
+            .chain(self.listener_configs(node))
+            .collect_map()
     }
 
-    /// The configs of the listeners that follow the client listener: the exposed one, then the published ones.
+    /// The configs of the listeners that follow the client listener: the exposed one, then the
+    /// published ones.
     fn listener_configs(&self, node: &NodeState) -> Vec<(String, String)> {
         let protocol = self.protocol();
         let published = self.published_listeners(node);
         let mut configs = Vec::new();
         let mut more: Vec<(&str, &str, String)> = Vec::new();
-        more.extend(self.expose.iter().map(|host| ("EXPOSED", protocol, format!("{host}:{}", node.exposed_port.unwrap_or(0)))));
+        more.extend(self.expose.iter().map(|host| {
+            ("EXPOSED", protocol, format!("{host}:{}", node.exposed_port.unwrap_or(0)))
+        }));
         for listener in &published {
-            let protocol = if self.has_secured_project() { listener.protocol.as_str() } else { protocol };
+            let protocol =
+                if self.has_secured_project() { listener.protocol.as_str() } else { protocol };
             more.push((listener.name.as_str(), protocol, listener.address()));
             let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
-            configs.extend(listener.configs.iter().map(|(key, value)| (format!("{prefix}{key}"), value.clone())));
+            configs.extend(
+                listener
+                    .configs
+                    .iter()
+                    .map(|(key, value)| (format!("{prefix}{key}"), value.clone())),
+            );
         }
         if more.is_empty() {
             return configs;
         }
         // A published listener may be named after the client listener's protocol.
-        let (first, mut protocols) = if published.is_empty() { (protocol, Vec::new()) } else { ("KLOG", vec![format!("KLOG:{protocol}")]) };
+        let (first, mut protocols) = if published.is_empty() {
+            (protocol, Vec::new())
+        } else {
+            ("KLOG", vec![format!("KLOG:{protocol}")])
+        };
         let mut listeners = vec![format!("{first}://fd:{}", spawn::CLIENT_LISTENER_FD)];
         let mut advertised = Vec::new();
-        for ((name, protocol, address), descriptor) in more.into_iter().zip(spawn::EXPOSED_LISTENER_FD..) {
+        for ((name, protocol, address), descriptor) in
+            more.into_iter().zip(spawn::EXPOSED_LISTENER_FD..)
+        {
             listeners.push(format!("{name}://fd:{descriptor}"));
             advertised.push(format!("{name}://{address}"));
             protocols.push(format!("{name}:{protocol}"));
         }
-        let lists = [("listeners", listeners), ("advertised.listeners", advertised), (PROTOCOL_MAP, protocols)];
+        let lists = [
+            ("listeners", listeners),
+            ("advertised.listeners", advertised),
+            (PROTOCOL_MAP, protocols),
+        ];
         configs.extend(lists.map(|(key, list)| (key.to_owned(), list.join(","))));
         configs
     }
@@ -238,38 +291,68 @@ impl ClusterState {
     /// Returns the `bootstrap.servers` for containers, if the cluster is exposed.
     pub fn exposed_brokers(&self) -> Option<String> {
         let host = self.options.expose.as_ref()?;
-        Some(self.nodes.iter().filter_map(|node| Some(format!("{host}:{}", node.exposed_port?))).collect::<Vec<_>>().join(","))
+        Some(
+            self.nodes
+                .iter()
+                .filter_map(|node| Some(format!("{host}:{}", node.exposed_port?)))
+                .collect::<Vec<_>>()
+                .join(","),
+        )
     }
 
-    pub(in crate::cluster) fn change_options(&mut self, changes: &[OptionChange]) -> Result<(), ClusterError> {
-        let listeners = |options: &Options| (options.tls, options.sasl.clone(), options.expose.clone());
+    pub(in crate::cluster) fn change_options(
+        &mut self,
+        changes: &[OptionChange],
+    ) -> Result<(), ClusterError> {
+        let listeners =
+            |options: &Options| (options.tls, options.sasl.clone(), options.expose.clone());
         let before = self.options.clone();
         changes.iter().for_each(|change| self.options.apply(change));
-        let is_changed = |node: &NodeState| before.published_listeners(node) != self.options.published_listeners(node);
+        let is_changed = |node: &NodeState| {
+            before.published_listeners(node) != self.options.published_listeners(node)
+        };
         if self.nodes.iter().any(is_changed) && !self.living().is_empty() {
-            return Err(
-                self.invalid("cannot change the listeners of a compose file while nodes are running; run 'klog cluster down' first")
-            );
+            return Err(self.invalid(
+                "cannot change the listeners of a compose file while nodes are running; run 'klog \
+                 cluster down' first",
+            ));
         }
         if listeners(&self.options) != listeners(&before) && !self.living().is_empty() {
-            return Err(self.invalid("cannot change tls, sasl or expose while nodes are running; run 'klog cluster down' first"));
+            return Err(self.invalid(
+                "cannot change tls, sasl or expose while nodes are running; run 'klog cluster \
+                 down' first",
+            ));
         }
-        if self.options.registry_authorizes && self.options.sasl.is_none() && self.options.services.contains_key(&Service::Registry) {
-            return Err(self.invalid("registry-authorize needs SASL: add --sasl SCRAM-SHA-512, or --without registry-authorize"));
+        if self.options.registry_authorizes
+            && self.options.sasl.is_none()
+            && self.options.services.contains_key(&Service::Registry)
+        {
+            return Err(self.invalid(
+                "registry-authorize needs SASL: add --sasl SCRAM-SHA-512, or --without \
+                 registry-authorize",
+            ));
         }
         let is_secured = self.options.tls || self.options.sasl.is_some();
         for node in &self.nodes {
             let controlled = self.options.broker_configs(node);
-            let conflicts =
-                |key: &&String| controlled.contains_key(*key) || is_secured && ["listeners", PROTOCOL_MAP].contains(&key.as_str());
+            let conflicts = |key: &&String| {
+                controlled.contains_key(*key)
+                    || is_secured && ["listeners", PROTOCOL_MAP].contains(&key.as_str())
+            };
             if let Some(key) = self.settings.keys().chain(node.settings.keys()).find(conflicts) {
-                return Err(self.invalid(&format!("{key} conflicts with tls, sasl or expose; omit it, or remove it with --unset {key}")));
+                return Err(self.invalid(&format!(
+                    "{key} conflicts with tls, sasl or expose; omit it, or remove it with --unset \
+                     {key}"
+                )));
             }
         }
         Ok(())
     }
 
     pub(in crate::cluster) fn invalid(&self, reason: &str) -> ClusterError {
-        ClusterError::Description { path: PathBuf::from(format!("cluster '{}'", self.name)), reason: reason.to_owned() }
+        ClusterError::Description {
+            path: PathBuf::from(format!("cluster '{}'", self.name)),
+            reason: reason.to_owned(),
+        }
     }
 }

@@ -1,12 +1,15 @@
-//! Lets `heal` run while another command waits for replicas, because that wait may end only once the network is healed.
+//! Lets `heal` run while another command waits for replicas, because that wait may end only once
+//! the network is healed.
 
 use crate::cluster::store::home::LockScope;
 use crate::cluster::{Cluster, ClusterError, ClusterState, Home};
 use crate::types::BrokerId;
 
-/// Clears the network faults of `ids`, or all network and request faults if `ids` is empty, and returns the new state.
+/// Clears the network faults of `ids`, or all network and request faults if `ids` is empty, and
+/// returns the new state.
 ///
-/// Unlike [`Cluster::open`], this does not wait for a restart or decommission in another process to finish.
+/// Unlike [`Cluster::open`], this does not wait for a restart or decommission in another process to
+/// finish.
 pub async fn heal(home: &Home, ids: &[BrokerId]) -> Result<ClusterState, ClusterError> {
     let lock = home.lock(LockScope::Faults).await?;
     let mut cluster = Cluster { home: home.clone(), state: Cluster::peek(home)?, lock };
@@ -16,7 +19,8 @@ pub async fn heal(home: &Home, ids: &[BrokerId]) -> Result<ClusterState, Cluster
 }
 
 impl Cluster {
-    /// Awaits `wait` while [`heal`] may change the state file. Call [`ClusterState::drop_healed_faults`] before the next write or start.
+    /// Awaits `wait` while [`heal`] may change the state file. Call
+    /// [`ClusterState::drop_healed_faults`] before the next write or start.
     pub(in crate::cluster) async fn allowing_heal<T>(&self, wait: impl Future<Output = T>) -> T {
         let _unlocked = self.lock.unlock_faults();
         wait.await

@@ -1,7 +1,8 @@
 //! Disconnects the clients of a paused node, so that they fail over quickly.
 //!
-//! The kernel keeps accepting data for a paused process. Its clients would wait for their request timeout, long after another node has
-//! become the leader. The launcher therefore borrows the node's sockets and shuts them down, which only Linux allows.
+//! The kernel keeps accepting data for a paused process. Its clients would wait for their request
+//! timeout, long after another node has become the leader. The launcher therefore borrows the
+//! node's sockets and shuts them down, which only Linux allows.
 
 use std::io;
 use std::net::{Shutdown, TcpStream};
@@ -17,35 +18,57 @@ use crate::os::{stop_listening, sys};
 use crate::types::BrokerId;
 use crate::wire::api::k60_describe_cluster::DescribeClusterRequest;
 
-/// How long the cluster may take to fence a paused node. Kafka's default session timeout is 9 s, and a controller election may come first.
+/// How long the cluster may take to fence a paused node. Kafka's default session timeout is 9 s,
+/// and a controller election may come first.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Cluster {
-    /// Waits until a paused node is fenced, then closes its client connections so that clients move to the new leaders.
+    /// Waits until a paused node is fenced, then closes its client connections so that clients move
+    /// to the new leaders.
     ///
-    /// Returns `false`, and closes nothing, if too few other voters are running or the node is not fenced within 15 seconds.
+    /// Returns `false`, and closes nothing, if too few other voters are running or the node is not
+    /// fenced within 15 seconds.
     pub async fn let_clients_go(&self, id: BrokerId) -> Result<bool, ClusterError> {
         let node = self.state.node(id)?;
-        let process = node.alive().cloned().ok_or_else(|| ClusterError::WrongState { id, is: node.state() })?;
+        let process = node
+            .alive()
+            .cloned()
+            .ok_or_else(|| ClusterError::WrongState { id, is: node.state() })?;
         if !others_can_elect(&self.state) || !self.wait_until_fenced(id).await {
             return Ok(false);
         }
-        let failed = |source| ClusterError::Io { path: format!("the sockets of process {}", process.pid).into(), source };
+        let failed = |source| ClusterError::Io {
+            path: format!("the sockets of process {}", process.pid).into(),
+            source,
+        };
         // The node's configs may add more listeners.
-        let other_ports = ports::listening_ports_of(process.pid).into_iter().filter(|port| *port != node.internal_port);
-        close_clients(&process, &other_ports.chain([node.port]).collect::<Vec<_>>()).map(|()| true).map_err(failed)
+        let other_ports = ports::listening_ports_of(process.pid)
+            .into_iter()
+            .filter(|port| *port != node.internal_port);
+        close_clients(&process, &other_ports.chain([node.port]).collect::<Vec<_>>())
+            .map(|()| true)
+            .map_err(failed)
     }
 
     /// Waits until another node stops listing node `id` as a broker. Returns `false` on timeout.
     async fn wait_until_fenced(&self, id: BrokerId) -> bool {
-        let others = self.state.nodes.iter().filter(|node| node.id() != id && node.state() == State::Running);
+        let others = self
+            .state
+            .nodes
+            .iter()
+            .filter(|node| node.id() != id && node.state() == State::Running);
         let others: Vec<&NodeState> = others.collect();
         let deadline = Instant::now() + FENCE_TIMEOUT;
         while Instant::now() < deadline {
             for other in &others {
-                if timeout(REQUEST_TIMEOUT, reports_fenced(&self.state, other, id)).await.ok().flatten() == Some(true) {
+                if timeout(REQUEST_TIMEOUT, reports_fenced(&self.state, other, id))
+                    .await
+                    .ok()
+                    .flatten()
+                    == Some(true)
+                {
                     return true;
                 }
             }
@@ -57,7 +80,9 @@ impl Cluster {
 
 /// The paused node is not in the running state, so it does not count towards a majority.
 fn others_can_elect(state: &ClusterState) -> bool {
-    state.nodes.iter().any(|node| node.voter && node.state() == State::Running && state.reaches_majority(node.id()))
+    state.nodes.iter().any(|node| {
+        node.voter && node.state() == State::Running && state.reaches_majority(node.id())
+    })
 }
 
 async fn reports_fenced(state: &ClusterState, other: &NodeState, id: BrokerId) -> Option<bool> {
@@ -67,7 +92,8 @@ async fn reports_fenced(state: &ClusterState, other: &NodeState, id: BrokerId) -
     Some(response.brokers.iter().all(|broker| broker.broker_id != id.get()))
 }
 
-/// Shuts down the listeners and accepted connections of a paused process on `client_ports`. The node listens again when it resumes.
+/// Shuts down the listeners and accepted connections of a paused process on `client_ports`. The
+/// node listens again when it resumes.
 fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
     let Some(handle) = process.handle()? else { return Ok(()) };
     let mut sockets = sys::sockets_of(process.pid);
@@ -78,20 +104,23 @@ fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
             return Ok(());
         }
         let socket = TcpStream::from(sys::borrow_descriptor(&handle, descriptor)?);
-        // Closing a listener also resets the clients that have just reconnected to it. Non-IP sockets fail `local_addr`.
+        // Closing a listener also resets the clients that have just reconnected to it. Non-IP
+        // sockets fail `local_addr`.
         if socket.local_addr().is_ok_and(|local| client_ports.contains(&local.port())) {
             let is_listener = sys::is_listening(&socket) == Ok(true);
             // The client may have closed the connection already.
-            if is_listener { stop_listening(&socket) } else { socket.shutdown(Shutdown::Both) }.unwrap_or_default();
+            if is_listener { stop_listening(&socket) } else { socket.shutdown(Shutdown::Both) }
+                .unwrap_or_default();
         }
     }
     Ok(())
 }
 
-/// Allows `klog cluster` commands to access this node's sockets, for [`Cluster::let_clients_go`]. Does nothing outside a local cluster's
-/// node.
+/// Allows `klog cluster` commands to access this node's sockets, for [`Cluster::let_clients_go`].
+/// Does nothing outside a local cluster's node.
 ///
-/// Under the Yama security module only an ancestor has that access by default, and each `klog cluster` command is a separate process.
+/// Under the Yama security module only an ancestor has that access by default, and each
+/// `klog cluster` command is a separate process.
 pub fn admit_launcher() {
     if std::env::var_os(spawn::NODE_OF).is_some() {
         sys::lend_descriptors();

@@ -24,28 +24,39 @@ pub fn request_faults(home: &Home) -> Result<Vec<StoredFault>, ClusterError> {
             Ok(fault) => faults.push(fault),
             // Another command has just removed it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => (),
-            Err(error) => return Err(failed(format!("cannot read fault {id}"), format!("{error}; run 'klog cluster fault remove {id}'"))),
+            Err(error) => {
+                return Err(failed(
+                    format!("cannot read fault {id}"),
+                    format!("{error}; run 'klog cluster fault remove {id}'"),
+                ));
+            }
         }
     }
     Ok(faults)
 }
 
-/// Adds a request fault, and returns when it is active on every running node. If a node fails to load it, it is removed again.
+/// Adds a request fault, and returns when it is active on every running node. If a node fails to
+/// load it, it is removed again.
 pub async fn add_request_fault(home: &Home, spec: &FaultSpec) -> Result<StoredFault, ClusterError> {
     let _lock = home.lock(LockScope::Faults).await?;
     add(home, &Cluster::peek(home)?, spec, false).await
 }
 
-/// Removes the request faults with these ids, or all of them if `ids` is empty. Returns the removed ids. An unknown id removes nothing.
+/// Removes the request faults with these ids, or all of them if `ids` is empty. Returns the removed
+/// ids. An unknown id removes nothing.
 pub async fn remove_request_faults(home: &Home, ids: &[u64]) -> Result<Vec<u64>, ClusterError> {
     let _lock = home.lock(LockScope::Faults).await?;
     let state = Cluster::peek(home)?;
     let existing = store::ids(home.folder()).map_err(io_error_at(home.folder()))?;
     if let Some(id) = ids.iter().find(|id| !existing.contains(id)) {
-        return Err(failed(format!("cannot remove fault {id}"), "it does not exist; see 'klog cluster fault list'".to_owned()));
+        return Err(failed(
+            format!("cannot remove fault {id}"),
+            "it does not exist; see 'klog cluster fault list'".to_owned(),
+        ));
     }
     let removed = remove(home, &|id| ids.is_empty() || ids.contains(&id))?;
-    // The faults have ended with their files. This only releases delayed requests, so a failure does not matter.
+    // The faults have ended with their files. This only releases delayed requests, so a failure
+    // does not matter.
     load_on_nodes(home, &state, None).await.unwrap_or_default();
     Ok(removed)
 }
@@ -56,12 +67,18 @@ impl Cluster {
         remove(&self.home, &|_| true).map(drop)
     }
 
-    /// Replaces the faults of an earlier `cluster.yaml` with those of this one. Without a file, nothing changes.
-    pub(in crate::cluster) async fn declare_request_faults(&self, environment: &Environment) -> Result<(), ClusterError> {
+    /// Replaces the faults of an earlier `cluster.yaml` with those of this one. Without a file,
+    /// nothing changes.
+    pub(in crate::cluster) async fn declare_request_faults(
+        &self,
+        environment: &Environment,
+    ) -> Result<(), ClusterError> {
         if environment.path.as_os_str().is_empty() {
             return Ok(());
         }
-        remove(&self.home, &|id| StoredFault::read(self.home.folder(), id).is_ok_and(|fault| fault.is_declared))?;
+        remove(&self.home, &|id| {
+            StoredFault::read(self.home.folder(), id).is_ok_and(|fault| fault.is_declared)
+        })?;
         for spec in &environment.faults {
             add(&self.home, &self.state, spec, true).await?;
         }
@@ -70,7 +87,8 @@ impl Cluster {
 }
 
 impl ClusterState {
-    /// Like [`ClusterState::client_config`], for the launcher's own requests, which match no request fault.
+    /// Like [`ClusterState::client_config`], for the launcher's own requests, which match no
+    /// request fault.
     #[doc(hidden)]
     pub fn launcher_config(&self, brokers: &str) -> ClientConfig {
         let mut config = self.client_config(brokers);
@@ -80,7 +98,12 @@ impl ClusterState {
 
     /// The same as flags, for the klog processes that the launcher starts.
     pub(in crate::cluster) fn launcher_flags(&self) -> [String; 4] {
-        ["-b".to_owned(), self.brokers(), "-X".to_owned(), format!("client.id={LAUNCHER_CLIENT_ID}")]
+        [
+            "-b".to_owned(),
+            self.brokers(),
+            "-X".to_owned(),
+            format!("client.id={LAUNCHER_CLIENT_ID}"),
+        ]
     }
 
     /// Fails if `spec` selects a node that does not exist.
@@ -90,7 +113,12 @@ impl ClusterState {
     }
 }
 
-async fn add(home: &Home, state: &ClusterState, spec: &FaultSpec, is_declared: bool) -> Result<StoredFault, ClusterError> {
+async fn add(
+    home: &Home,
+    state: &ClusterState,
+    spec: &FaultSpec,
+    is_declared: bool,
+) -> Result<StoredFault, ClusterError> {
     let dir = home.folder();
     spec.parse().map_err(|reason| state.invalid(&reason))?;
     state.check_selected_node(spec)?;
@@ -108,20 +136,39 @@ fn remove(home: &Home, is_selected: &dyn Fn(u64) -> bool) -> Result<Vec<u64>, Cl
     Ok(ids)
 }
 
-/// Makes every running node read the faults. Returns the first failure, which includes a node that has not found the fault `expected`.
-async fn load_on_nodes(home: &Home, state: &ClusterState, expected: Option<u64>) -> Result<(), ClusterError> {
+/// Makes every running node read the faults. Returns the first failure, which includes a node that
+/// has not found the fault `expected`.
+async fn load_on_nodes(
+    home: &Home,
+    state: &ClusterState,
+    expected: Option<u64>,
+) -> Result<(), ClusterError> {
     let secret = home.secret()?;
     let mut outcome = Ok(());
     let is_running = |node: &&NodeState| node.state() == State::Running;
     for node in state.nodes.iter().filter(is_running) {
         let load = async {
-            let connection = probe::connect_internal(&node.internal_address(), node.id(), &secret, REQUEST_TIMEOUT).await?;
+            let connection = probe::connect_internal(
+                &node.internal_address(),
+                node.id(),
+                &secret,
+                REQUEST_TIMEOUT,
+            )
+            .await?;
             connection.call(0, &LoadFaultsRequest {}).await
         };
         let context = format!("cannot add the fault to node {}", node.id());
-        let error = match tokio::time::timeout(REQUEST_TIMEOUT, load).await.unwrap_or(Err(PeerError::TimedOut)) {
-            Ok(response) if expected.is_none_or(|id| response.ids.contains(&id.cast_signed())) => continue,
-            Ok(_) => failed(context, format!("it cannot read the fault; run 'klog cluster restart {}'", node.id())),
+        let error = match tokio::time::timeout(REQUEST_TIMEOUT, load)
+            .await
+            .unwrap_or(Err(PeerError::TimedOut))
+        {
+            Ok(response) if expected.is_none_or(|id| response.ids.contains(&id.cast_signed())) => {
+                continue;
+            }
+            Ok(_) => failed(
+                context,
+                format!("it cannot read the fault; run 'klog cluster restart {}'", node.id()),
+            ),
             // It has just died, and reads the faults at its next start.
             Err(_) if !is_running(&node) => continue,
             Err(error) => node_failed(context, node.id(), &error),
@@ -134,7 +181,13 @@ async fn load_on_nodes(home: &Home, state: &ClusterState, expected: Option<u64>)
 /// A node closes the connection if it does not know an API.
 pub(super) fn node_failed(context: String, id: BrokerId, error: &PeerError) -> ClusterError {
     match error {
-        PeerError::Ended => failed(context, format!("it closed the connection; if it runs an older klog, run 'klog cluster restart {id}'")),
+        PeerError::Ended => failed(
+            context,
+            format!(
+                "it closed the connection; if it runs an older klog, run 'klog cluster restart \
+                 {id}'"
+            ),
+        ),
         error => failed(context, error.to_string()),
     }
 }

@@ -1,4 +1,5 @@
-//! Collects the client requests of all nodes. Each node queues them for as long as a connection from here exists.
+//! Collects the client requests of all nodes. Each node queues them for as long as a connection
+//! from here exists.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::fault::FaultSpec;
 use crate::types::BrokerId;
 use crate::wire::api::k30008_trace::{TraceRequest, TraceResponse, TracedRequest};
 
-/// How long a node holds a poll while it has no requests. This also bounds the time that stopping takes.
+/// How long a node holds a poll while it has no requests. This also bounds the time that stopping
+/// takes.
 const POLL_WAIT_MS: i32 = 100;
 /// How often the cluster's state is read, to attach to nodes that have started.
 const STATE_INTERVAL: Duration = Duration::from_millis(25);
@@ -21,7 +23,8 @@ const STATE_INTERVAL: Duration = Duration::from_millis(25);
 /// What a [`RequestTrace`] reports.
 #[derive(Debug)]
 pub enum TraceEvent {
-    /// The requests that a node has completed, and the number of later ones that it dropped because the reader was too slow.
+    /// The requests that a node has completed, and the number of later ones that it dropped because
+    /// the reader was too slow.
     Requests(BrokerId, Vec<TracedRequest>, u64),
     /// A node has started or resumed, and is traced from now on.
     Attached(BrokerId),
@@ -29,7 +32,8 @@ pub enum TraceEvent {
     Detached(BrokerId),
 }
 
-/// A trace of the client requests of a local cluster. It takes no lock, and follows nodes across restarts.
+/// A trace of the client requests of a local cluster. It takes no lock, and follows nodes across
+/// restarts.
 pub struct RequestTrace {
     home: Home,
     secret: String,
@@ -51,14 +55,22 @@ struct Poll {
 
 impl RequestTrace {
     /// Attaches to all running nodes. Only the fields of `filter` that select requests are used.
-    pub async fn attach(home: &Home, filter: &FaultSpec, shows_all: bool) -> Result<RequestTrace, ClusterError> {
+    pub async fn attach(
+        home: &Home,
+        filter: &FaultSpec,
+        shows_all: bool,
+    ) -> Result<RequestTrace, ClusterError> {
         let state = Cluster::peek(home)?;
         filter.filter().map_err(|reason| state.invalid(&reason))?;
         state.check_selected_node(filter)?;
         let mut trace = RequestTrace {
             home: home.clone(),
             secret: home.secret()?,
-            request: TraceRequest { filter: serde_json::json!(filter).to_string(), shows_all, max_wait_ms: POLL_WAIT_MS },
+            request: TraceRequest {
+                filter: serde_json::json!(filter).to_string(),
+                shows_all,
+                max_wait_ms: POLL_WAIT_MS,
+            },
             polls: JoinSet::new(),
             polled: Vec::new(),
             next_state_read: Instant::now(),
@@ -67,9 +79,12 @@ impl RequestTrace {
         for node in state.nodes.iter().filter(|node| node.state() == State::Running) {
             let id = node.id();
             let context = format!("cannot trace node {}", node.id());
-            let result = Ok(trace.connect(node).await.map_err(|error| node_failed(context, id, &error))?);
+            let result =
+                Ok(trace.connect(node).await.map_err(|error| node_failed(context, id, &error))?);
             trace.polled.push(id);
-            trace.polls.spawn(Box::pin(async move { Poll { id, is_first: false, is_last: false, result } }) as PollFuture);
+            trace.polls.spawn(Box::pin(async move {
+                Poll { id, is_first: false, is_last: false, result }
+            }) as PollFuture);
         }
         match state.nodes.first().filter(|_| trace.polled.is_empty()) {
             Some(node) => Err(ClusterError::WrongState { id: node.id(), is: node.state() }),
@@ -82,8 +97,8 @@ impl RequestTrace {
         &self.polled
     }
 
-    /// Returns the next events, which may be none. Returns `None` when the cluster has been removed, or when `is_stopped` was given and the
-    /// requests until then have been returned.
+    /// Returns the next events, which may be none. Returns `None` when the cluster has been
+    /// removed, or when `is_stopped` was given and the requests until then have been returned.
     pub async fn next(&mut self, is_stopped: bool) -> Option<Vec<TraceEvent>> {
         self.is_stopping |= is_stopped;
         if Instant::now() >= self.next_state_read {
@@ -97,7 +112,9 @@ impl RequestTrace {
             tokio::time::sleep_until(self.next_state_read).await;
             return Some(Vec::new());
         }
-        let Ok(joined) = timeout_at(self.next_state_read, self.polls.join_next()).await else { return Some(Vec::new()) };
+        let Ok(joined) = timeout_at(self.next_state_read, self.polls.join_next()).await else {
+            return Some(Vec::new());
+        };
         let Poll { id, is_first, is_last, result } = joined?.ok()?;
         let Ok((connection, response)) = result else {
             self.polled.retain(|other| *other != id);
@@ -107,42 +124,65 @@ impl RequestTrace {
             self.polled.retain(|other| *other != id);
         } else {
             let is_last = self.is_stopping;
-            let request = TraceRequest { max_wait_ms: if is_last { 0 } else { POLL_WAIT_MS }, ..self.request.clone() };
+            let request = TraceRequest {
+                max_wait_ms: if is_last { 0 } else { POLL_WAIT_MS },
+                ..self.request.clone()
+            };
             self.polls.spawn(Box::pin(async move {
                 let result = connection.call(0, &request).await;
-                Poll { id, is_first: false, is_last, result: result.map(|response| (connection, response)) }
+                Poll {
+                    id,
+                    is_first: false,
+                    is_last,
+                    result: result.map(|response| (connection, response)),
+                }
             }) as PollFuture);
         }
-        let requests = TraceEvent::Requests(id, response.requests, response.lost_count.unsigned_abs());
+        let requests =
+            TraceEvent::Requests(id, response.requests, response.lost_count.unsigned_abs());
         Some(is_first.then_some(TraceEvent::Attached(id)).into_iter().chain([requests]).collect())
     }
 
-    /// Attaches to the nodes that have started. While stopping, returns `None` if only paused nodes remain, which would never respond.
+    /// Attaches to the nodes that have started. While stopping, returns `None` if only paused nodes
+    /// remain, which would never respond.
     fn follow(&mut self, state: &ClusterState) -> Option<()> {
         let is_running = |node: &NodeState| node.state() == State::Running;
         if self.is_stopping {
-            return state.nodes.iter().any(|node| self.polled.contains(&node.id()) && is_running(node)).then_some(());
+            return state
+                .nodes
+                .iter()
+                .any(|node| self.polled.contains(&node.id()) && is_running(node))
+                .then_some(());
         }
         for node in &state.nodes {
             if !self.polled.contains(&node.id()) && is_running(node) {
                 let id = node.id();
                 let connect = self.connect(node);
                 self.polled.push(id);
-                self.polls.spawn(Box::pin(async move { Poll { id, is_first: true, is_last: false, result: connect.await } }) as PollFuture);
+                self.polls.spawn(Box::pin(async move {
+                    Poll { id, is_first: true, is_last: false, result: connect.await }
+                }) as PollFuture);
             }
         }
         Some(())
     }
 
     /// Connects to a node and makes the first poll, which does not wait.
-    fn connect(&self, node: &NodeState) -> impl Future<Output = Result<(PeerConnection, TraceResponse), PeerError>> + Send + use<> {
+    fn connect(
+        &self,
+        node: &NodeState,
+    ) -> impl Future<Output = Result<(PeerConnection, TraceResponse), PeerError>> + Send + use<>
+    {
         let id = node.id();
         let address = node.internal_address();
         let secret = self.secret.clone();
         let request = TraceRequest { max_wait_ms: 0, ..self.request.clone() };
         async move {
-            let connection = probe::connect_internal(&address, id, &secret, REQUEST_TIMEOUT).await?;
-            let response = tokio::time::timeout(REQUEST_TIMEOUT, connection.call(0, &request)).await.map_err(|_| PeerError::TimedOut)??;
+            let connection =
+                probe::connect_internal(&address, id, &secret, REQUEST_TIMEOUT).await?;
+            let response = tokio::time::timeout(REQUEST_TIMEOUT, connection.call(0, &request))
+                .await
+                .map_err(|_| PeerError::TimedOut)??;
             Ok((connection, response))
         }
     }

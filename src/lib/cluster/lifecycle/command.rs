@@ -1,4 +1,5 @@
-//! Runs a user's command against a temporary cluster (`klog cluster run`), forwards signals to it and reports nodes that die.
+//! Runs a user's command against a temporary cluster (`klog cluster run`), forwards signals to it
+//! and reports nodes that die.
 
 use std::ffi::OsString;
 use std::io;
@@ -27,26 +28,31 @@ use crate::os::sys::{HAS_PARENT_DEATH_SIGNAL, end_with_us, is_from_terminal};
 
 /// How long the command gets to exit after each signal before a stronger one is sent.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
-/// How many times to search for orphans and kill them. An orphan can start another process just before it is killed.
+/// How many times to search for orphans and kill them. An orphan can start another process just
+/// before it is killed.
 const KILL_ROUNDS_MAX: usize = 5;
 
 /// The result of [`run`].
 #[derive(Debug)]
 pub struct CommandOutcome {
-    /// The exit code as a shell reports it: 128 plus the signal number if a signal ended the command.
+    /// The exit code as a shell reports it: 128 plus the signal number if a signal ended the
+    /// command.
     pub code: u8,
-    /// The nodes that exited unexpectedly while the command ran. Nodes that were stopped or killed on request are not included.
+    /// The nodes that exited unexpectedly while the command ran. Nodes that were stopped or killed
+    /// on request are not included.
     pub died: Vec<Died>,
 }
 
 /// Runs the command line `args` against a cluster and waits for it to exit.
 ///
-/// The command finds the bootstrap servers in `KLOG_BROKERS` and `BOOTSTRAP_SERVERS`, and the cluster's directory in `KLOG_CLUSTER`. A link
-/// to `program` comes first in its `PATH`, so `klog cluster kill 1` runs this binary against this cluster. `on_death` is called shortly
-/// after a node exits unexpectedly.
+/// The command finds the bootstrap servers in `KLOG_BROKERS` and `BOOTSTRAP_SERVERS`, and the
+/// cluster's directory in `KLOG_CLUSTER`. A link to `program` comes first in its `PATH`, so
+/// `klog cluster kill 1` runs this binary against this cluster. `on_death` is called shortly after
+/// a node exits unexpectedly.
 ///
-/// A signal from `signals` terminates the command instead of this process. Ctrl-C at a terminal is left to the command. If the command is
-/// terminated, or fails after a signal, the processes that it started are terminated too.
+/// A signal from `signals` terminates the command instead of this process. Ctrl-C at a terminal is
+/// left to the command. If the command is terminated, or fails after a signal, the processes that
+/// it started are terminated too.
 ///
 /// # Errors
 ///
@@ -65,7 +71,8 @@ pub async fn run(
     };
     let mut watch = Watch::new(home, state);
     let mut interrupts = SignalsInfo::<WithRawSiginfo>::new([SIGINT])?;
-    // SIGQUIT (Ctrl-\) is also meant for the command. A JVM, for example, prints its threads and continues.
+    // SIGQUIT (Ctrl-\) is also meant for the command. A JVM, for example, prints its threads and
+    // continues.
     let mut quits = SignalsInfo::<WithRawSiginfo>::new([SIGQUIT])?;
     let mut quit = signal(SignalKind::quit())?;
     // If SIGCHLD was inherited as ignored, the kernel would discard the command's exit status.
@@ -78,7 +85,9 @@ pub async fn run(
     }
     command.args(args).envs(home.variables(state)).env("PATH", path_with(&link_to(program, home)?));
     let mut child = command.kill_on_drop(true).spawn()?;
-    if !HAS_PARENT_DEATH_SIGNAL && let Some(command) = child.id().and_then(|id| Process::of(id.cast_signed())) {
+    if !HAS_PARENT_DEATH_SIGNAL
+        && let Some(command) = child.id().and_then(|id| Process::of(id.cast_signed()))
+    {
         temporary::terminate_with_owner(home, &command)?;
     }
     let mut outcome = CommandOutcome { code: 0, died: Vec::new() };
@@ -107,18 +116,21 @@ pub async fn run(
                 }
             }
             asked = signals.next() => {
-                // The terminal sent SIGINT to the command too. It may continue, as an interpreter does, or take time to clean up.
+                // The terminal sent SIGINT to the command too. It may continue, as an interpreter
+                // does, or take time to clean up.
                 if asked == ShutdownSignal::Interrupt && interrupts.pending().last().is_some_and(|sent| is_from_terminal(&sent)) {
                     continue;
                 }
-                // The command may have received this SIGINT too. Many programs skip their cleanup on a second one, so do not forward it.
+                // The command may have received this SIGINT too. Many programs skip their cleanup
+                // on a second one, so do not forward it.
                 let first = (asked != ShutdownSignal::Interrupt).then_some(Signal::SIGTERM);
                 was_terminated = true;
                 break terminate(&mut child, first).await?;
             }
         }
     };
-    // A command that succeeds after Ctrl-C has handled the signal, and is responsible for its own children.
+    // A command that succeeds after Ctrl-C has handled the signal, and is responsible for its own
+    // children.
     if was_terminated || was_signalled.load(Ordering::SeqCst) && !status.success() {
         terminate_orphans(home).await;
     }
@@ -126,30 +138,50 @@ pub async fn run(
 }
 
 impl Home {
-    /// Returns the environment variables that tell an application where to find this cluster and its services.
+    /// Returns the environment variables that tell an application where to find this cluster and
+    /// its services.
     #[doc(hidden)]
     pub fn variables(&self, state: &ClusterState) -> Vec<(&'static str, OsString)> {
         let brokers = state.brokers().into();
         let published = state.application_brokers().into();
-        let mut variables = vec![("KLOG_BROKERS", brokers), ("BOOTSTRAP_SERVERS", published), (VARIABLE, self.folder().into())];
-        variables.extend(self.services().into_iter().filter_map(|status| Some((status.service.url_variable(), status.url?.into()))));
+        let mut variables = vec![
+            ("KLOG_BROKERS", brokers),
+            ("BOOTSTRAP_SERVERS", published),
+            (VARIABLE, self.folder().into()),
+        ];
+        variables.extend(
+            self.services()
+                .into_iter()
+                .filter_map(|status| Some((status.service.url_variable(), status.url?.into()))),
+        );
         if let Some([java, librdkafka]) = state.client_files() {
-            variables.extend([("KLOG_JAVA_PROPERTIES", java.into()), ("KLOG_LIBRDKAFKA_PROPERTIES", librdkafka.into())]);
+            variables.extend([
+                ("KLOG_JAVA_PROPERTIES", java.into()),
+                ("KLOG_LIBRDKAFKA_PROPERTIES", librdkafka.into()),
+            ]);
         }
-        variables.extend(state.exposed_brokers().map(|brokers| ("KLOG_EXPOSED_BROKERS", brokers.into())));
+        variables.extend(
+            state.exposed_brokers().map(|brokers| ("KLOG_EXPOSED_BROKERS", brokers.into())),
+        );
         variables
     }
 }
 
 /// Terminates the processes that the command left behind.
 ///
-/// A shell does not forward SIGTERM, so its children would wait forever for the removed cluster. Processes in another session (daemons and
-/// nodes) are spared, and so are those that ignore SIGHUP, as under `nohup`.
+/// A shell does not forward SIGTERM, so its children would wait forever for the removed cluster.
+/// Processes in another session (daemons and nodes) are spared, and so are those that ignore
+/// SIGHUP, as under `nohup`.
 async fn terminate_orphans(home: &Home) {
-    let is_spared = |pid: Pid| getsid(Some(pid)) != getsid(None) || ignores_hangup(pid) && !ignores_hangup(Pid::this());
+    let is_spared = |pid: Pid| {
+        getsid(Some(pid)) != getsid(None) || ignores_hangup(pid) && !ignores_hangup(Pid::this())
+    };
     // Search again at each step, because a script that received no signal keeps starting processes.
     let orphans = || -> Vec<Process> {
-        process::started_with(VARIABLE, home.folder()).filter(|pid| !is_spared(Pid::from_raw(*pid))).filter_map(Process::of).collect()
+        process::started_with(VARIABLE, home.folder())
+            .filter(|pid| !is_spared(Pid::from_raw(*pid)))
+            .filter_map(Process::of)
+            .collect()
     };
     // They may have received the signal too and still be cleaning up.
     wait_for_all(&orphans()).await;
@@ -157,7 +189,10 @@ async fn terminate_orphans(home: &Home) {
     // An orphan may have exited already.
     remaining.iter().for_each(|orphan| _ = orphan.signal(rustix::process::Signal::TERM));
     wait_for_all(&remaining).await;
-    std::iter::repeat_with(orphans).take(KILL_ROUNDS_MAX).take_while(|left| !left.is_empty()).for_each(|left| start::kill(&left));
+    std::iter::repeat_with(orphans)
+        .take(KILL_ROUNDS_MAX)
+        .take_while(|left| !left.is_empty())
+        .for_each(|left| start::kill(&left));
 }
 
 async fn wait_for_all(processes: &[Process]) {
@@ -187,8 +222,8 @@ fn exit_code(status: ExitStatus) -> u8 {
     u8::try_from(code).unwrap_or(1)
 }
 
-/// Creates a directory that contains only a `klog` link. Putting the binary's own directory first in `PATH` could shadow other programs,
-/// such as `python`.
+/// Creates a directory that contains only a `klog` link. Putting the binary's own directory first
+/// in `PATH` could shadow other programs, such as `python`.
 fn link_to(program: &Path, home: &Home) -> io::Result<PathBuf> {
     let dir = home.folder().join("bin");
     std::fs::create_dir(&dir)?;

@@ -1,6 +1,7 @@
 //! Adds nodes to a running cluster and decommissions them.
 //!
-//! Decommissioning has three steps: reassign the node's replicas (drain it), remove it from the metadata quorum, and stop it.
+//! Decommissioning has three steps: reassign the node's replicas (drain it), remove it from the
+//! metadata quorum, and stop it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -14,7 +15,9 @@ use crate::cluster::monitor::probe::{self, NodeAddress};
 use crate::cluster::security::credentials;
 use crate::cluster::store::data_dir;
 use crate::cluster::store::recovery::log_path;
-use crate::cluster::{Cluster, ClusterError, ClusterState, Home, NODES_MAX, NodeState, State, error};
+use crate::cluster::{
+    Cluster, ClusterError, ClusterState, Home, NODES_MAX, NodeState, State, error,
+};
 use crate::types::limits::VOTERS_MIN;
 use crate::types::{BrokerId, Host, Placement, TopicName, TopicPartition, Voting};
 
@@ -39,7 +42,8 @@ pub type PlannedReassignment = (TopicPartition, Vec<BrokerId>);
 pub struct DrainProgress {
     /// All reassignments that the drain has started or waited for.
     pub moves: Vec<PlannedReassignment>,
-    /// The previous replicas, or previous reassignment target, of each partition that this drain reassigned.
+    /// The previous replicas, or previous reassignment target, of each partition that this drain
+    /// reassigned.
     previous_replicas: BTreeMap<TopicPartition, Vec<BrokerId>>,
     /// Whether the request to unregister the node may have been sent.
     pub is_leaving: bool,
@@ -50,44 +54,79 @@ impl ClusterState {
     ///
     /// # Errors
     ///
-    /// Fails if the node cannot be removed, for example because too few nodes would remain or a needed node is down.
+    /// Fails if the node cannot be removed, for example because too few nodes would remain or a
+    /// needed node is down.
     pub async fn moves_off(&self, id: BrokerId) -> Result<Vec<PlannedReassignment>, ClusterError> {
         Ok(self.plan(id).await?.0)
     }
 
-    /// Like [`ClusterState::moves_off`], but also returns the metadata as it will be once the reassignments in progress complete.
-    async fn plan(&self, id: BrokerId) -> Result<(Vec<PlannedReassignment>, crate::client::Cluster), ClusterError> {
+    /// Like [`ClusterState::moves_off`], but also returns the metadata as it will be once the
+    /// reassignments in progress complete.
+    async fn plan(
+        &self,
+        id: BrokerId,
+    ) -> Result<(Vec<PlannedReassignment>, crate::client::Cluster), ClusterError> {
         self.node(id)?;
         let client = self.client_without(id).await?;
         let quorum = timeout(QUORUM_TIMEOUT, client.admin().describe_quorum()).await;
-        let quorum = quorum.map_err(|_| ClusterError::NoController { within: QUORUM_TIMEOUT })??;
+        let quorum =
+            quorum.map_err(|_| ClusterError::NoController { within: QUORUM_TIMEOUT })??;
         let (cluster, moving) = client.admin().after_reassignments().await?;
-        let available = cluster.brokers.keys().copied().filter(|other| *other != id && self.is_available(*other));
+        let available = cluster
+            .brokers
+            .keys()
+            .copied()
+            .filter(|other| *other != id && self.is_available(*other));
         let cordoned = client.admin().cordoned_brokers(available).await;
-        let others: Vec<BrokerId> = self.ids().into_iter().filter(|other| *other != id && !cordoned.contains(other)).collect();
-        // Both checks are needed: metadata still lists a node that just died, and a running node may be isolated, fenced or unregistered.
-        let serves = |other: BrokerId| self.is_available(other) && cluster.brokers.contains_key(&other);
+        let others: Vec<BrokerId> = self
+            .ids()
+            .into_iter()
+            .filter(|other| *other != id && !cordoned.contains(other))
+            .collect();
+        // Both checks are needed: metadata still lists a node that just died, and a running node
+        // may be isolated, fenced or unregistered.
+        let serves =
+            |other: BrokerId| self.is_available(other) && cluster.brokers.contains_key(&other);
         check_majority_without(id, &quorum, serves)?;
         let secret = self.dir().and_then(|dir| Home::at(dir).read_secret().ok()?);
         let probe_topic = secret.as_deref().map(probe::topic_name);
-        let topics = cluster.topics.values().filter(|topic| Some(topic.name.as_str()) != probe_topic.as_deref());
-        let mut moves = moves(topics, id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
-        if let Some(id) = moves.iter().find_map(|planned| self.isolated_node_needed_by(planned, &cluster)) {
+        let topics = cluster
+            .topics
+            .values()
+            .filter(|topic| Some(topic.name.as_str()) != probe_topic.as_deref());
+        let mut moves =
+            moves(topics, id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
+        if let Some(id) =
+            moves.iter().find_map(|planned| self.isolated_node_needed_by(planned, &cluster))
+        {
             return Err(ClusterError::CutOff { id });
         }
-        moves.extend(moving.iter().filter(|moving| moving.removing.contains(&id)).map(|moving| (moving.tp.clone(), moving.target())));
+        moves.extend(
+            moving
+                .iter()
+                .filter(|moving| moving.removing.contains(&id))
+                .map(|moving| (moving.tp.clone(), moving.target())),
+        );
         moves.iter().try_for_each(|planned| self.check_can_complete(planned, &cluster))?;
         Ok((moves, cluster))
     }
 
-    /// Returns the internal topics that have too few replicas to survive a node failure, although the cluster now has enough nodes.
+    /// Returns the internal topics that have too few replicas to survive a node failure, although
+    /// the cluster now has enough nodes.
     ///
-    /// Such topics were created or reassigned while the cluster was smaller. The result is empty if no node responds.
+    /// Such topics were created or reassigned while the cluster was smaller. The result is empty if
+    /// no node responds.
     pub async fn narrow_topics(&self) -> Vec<TopicName> {
-        let request = async { self.connect_launcher(&self.brokers()).await?.metadata(Topics::All).await };
+        let request =
+            async { self.connect_launcher(&self.brokers()).await?.metadata(Topics::All).await };
         let Ok(Ok(cluster)) = timeout(QUORUM_TIMEOUT, request).await else { return Vec::new() };
-        let is_narrow = |topic: &&TopicInfo| topic.partitions.iter().any(|partition| partition.replicas.len() < VOTERS_MIN);
-        let internal = cluster.topics.values().filter(|topic| topic.internal && self.nodes.len() >= VOTERS_MIN);
+        let is_narrow = |topic: &&TopicInfo| {
+            topic.partitions.iter().any(|partition| partition.replicas.len() < VOTERS_MIN)
+        };
+        let internal = cluster
+            .topics
+            .values()
+            .filter(|topic| topic.internal && self.nodes.len() >= VOTERS_MIN);
         internal.filter(is_narrow).map(|topic| topic.name.clone()).collect()
     }
 
@@ -100,9 +139,11 @@ impl ClusterState {
     }
 
     async fn client_without(&self, id: BrokerId) -> Result<Client, ClusterError> {
-        let others = self.nodes.iter().filter(|node| node.id() != id && node.state() == State::Running);
+        let others =
+            self.nodes.iter().filter(|node| node.id() != id && node.state() == State::Running);
         // Prefer nodes that reach a majority, because an isolated node has stale metadata.
-        let (connected, isolated): (Vec<_>, Vec<_>) = others.partition(|node| self.reaches_majority(node.id()));
+        let (connected, isolated): (Vec<_>, Vec<_>) =
+            others.partition(|node| self.reaches_majority(node.id()));
         let others = if connected.is_empty() { isolated } else { connected };
         let brokers = others.into_iter().map(NodeState::address).collect::<Vec<_>>().join(",");
         if brokers.is_empty() {
@@ -111,21 +152,41 @@ impl ClusterState {
         Ok(self.connect_launcher(&brokers).await?)
     }
 
-    /// Checks that a reassignment can complete. That needs a running ISR member to replicate from, and every target replica to be running,
-    /// including those that the partition already has.
-    fn check_can_complete(&self, (tp, replicas): &PlannedReassignment, cluster: &crate::client::Cluster) -> Result<(), ClusterError> {
+    /// Checks that a reassignment can complete. That needs a running ISR member to replicate from,
+    /// and every target replica to be running, including those that the partition already has.
+    fn check_can_complete(
+        &self,
+        (tp, replicas): &PlannedReassignment,
+        cluster: &crate::client::Cluster,
+    ) -> Result<(), ClusterError> {
         let in_sync = in_sync(tp, cluster);
-        if let Some(last) = in_sync.first().filter(|_| !in_sync.iter().any(|id| self.is_running(*id))) {
-            return Err(ClusterError::SourceDown { tp: tp.clone(), id: *last, is: self.node(*last)?.state() });
+        if let Some(last) =
+            in_sync.first().filter(|_| !in_sync.iter().any(|id| self.is_running(*id)))
+        {
+            return Err(ClusterError::SourceDown {
+                tp: tp.clone(),
+                id: *last,
+                is: self.node(*last)?.state(),
+            });
         }
-        match replicas.iter().find_map(|id| self.node(*id).ok().filter(|node| node.state() != State::Running)) {
-            Some(node) => Err(ClusterError::ReplicaDown { tp: tp.clone(), id: node.id(), is: node.state() }),
+        match replicas
+            .iter()
+            .find_map(|id| self.node(*id).ok().filter(|node| node.state() != State::Running))
+        {
+            Some(node) => {
+                Err(ClusterError::ReplicaDown { tp: tp.clone(), id: node.id(), is: node.state() })
+            }
             None => Ok(()),
         }
     }
 
-    /// Returns a running but isolated node that this reassignment needs. The reassignment would stall until the network is healed.
-    fn isolated_node_needed_by(&self, (tp, replicas): &PlannedReassignment, cluster: &crate::client::Cluster) -> Option<BrokerId> {
+    /// Returns a running but isolated node that this reassignment needs. The reassignment would
+    /// stall until the network is healed.
+    fn isolated_node_needed_by(
+        &self,
+        (tp, replicas): &PlannedReassignment,
+        cluster: &crate::client::Cluster,
+    ) -> Option<BrokerId> {
         let in_sync = in_sync(tp, cluster);
         let sources = in_sync.iter().filter(|_| !in_sync.iter().any(|id| self.is_available(*id)));
         sources.chain(replicas).copied().find(|id| self.is_running(*id) && !self.is_available(*id))
@@ -133,7 +194,11 @@ impl ClusterState {
 }
 
 fn in_sync<'a>(tp: &TopicPartition, cluster: &'a crate::client::Cluster) -> &'a [BrokerId] {
-    cluster.topics.get(&tp.topic).and_then(|topic| topic.partition(tp.partition)).map_or(&[], |now| &now.in_sync)
+    cluster
+        .topics
+        .get(&tp.topic)
+        .and_then(|topic| topic.partition(tp.partition))
+        .map_or(&[], |now| &now.in_sync)
 }
 
 impl Cluster {
@@ -141,47 +206,77 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// Fails if no controller could register the node, or if the cluster already has [`NODES_MAX`] nodes.
+    /// Fails if no controller could register the node, or if the cluster already has [`NODES_MAX`]
+    /// nodes.
     pub fn next_id(&self) -> Result<BrokerId, ClusterError> {
         if !self.state.has_majority() {
-            let down = self.state.nodes.iter().filter(|node| node.voter && node.state() != State::Running);
+            let down =
+                self.state.nodes.iter().filter(|node| node.voter && node.state() != State::Running);
             return Err(ClusterError::TooFewVoters { down: down.map(NodeState::id).collect() });
         }
         let could_lead = |node: &NodeState| node.voter && self.state.is_available(node.id());
-        if let Some(id) = self.state.apart().first().filter(|_| !self.state.nodes.iter().any(could_lead)) {
+        if let Some(id) =
+            self.state.apart().first().filter(|_| !self.state.nodes.iter().any(could_lead))
+        {
             return Err(ClusterError::CutOff { id: *id });
         }
-        let last = self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
-        let id = last.checked_add(1).and_then(BrokerId::new).filter(|_| self.state.nodes.len() < NODES_MAX);
+        let last =
+            self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
+        let id = last
+            .checked_add(1)
+            .and_then(BrokerId::new)
+            .filter(|_| self.state.nodes.len() < NODES_MAX);
         let has = || error::format_nodes(&self.state.ids());
-        let full = || ClusterError::Different { name: self.state.name.clone(), has: has(), asked: "another node".to_owned() };
+        let full = || ClusterError::Different {
+            name: self.state.name.clone(),
+            has: has(),
+            asked: "another node".to_owned(),
+        };
         id.ok_or_else(full)
     }
 
-    /// Starts a new node and waits until it acknowledges a record. Without a `port`, a free one is chosen.
+    /// Starts a new node and waits until it acknowledges a record. Without a `port`, a free one is
+    /// chosen.
     ///
-    /// The node joins the metadata quorum as an observer, and becomes a voter if [`Voting`] calls for one.
+    /// The node joins the metadata quorum as an observer, and becomes a voter if [`Voting`] calls
+    /// for one.
     ///
     /// # Cancel safety
     ///
-    /// If this fails or is dropped, the node is killed but may stay registered. Call [`Cluster::forget`] to unregister it.
-    pub async fn add(&mut self, id: BrokerId, port: Option<u16>, program: &Path) -> Result<(), ClusterError> {
+    /// If this fails or is dropped, the node is killed but may stay registered. Call
+    /// [`Cluster::forget`] to unregister it.
+    pub async fn add(
+        &mut self,
+        id: BrokerId,
+        port: Option<u16>,
+        program: &Path,
+    ) -> Result<(), ClusterError> {
         // A stopped node's port is free now, but taking it would keep that node from restarting.
         if let Some(port) = port.filter(|port| *port != 0)
-            && let Some(other) = self.state.nodes.iter().find(|node| [node.port, node.internal_port].contains(&port))
+            && let Some(other) =
+                self.state.nodes.iter().find(|node| [node.port, node.internal_port].contains(&port))
         {
             let holder = Some(format!("node {}", other.id()));
-            return Err(ClusterError::PortTaken { port, what: format!("client listener of node {id}"), holder });
+            return Err(ClusterError::PortTaken {
+                port,
+                what: format!("client listener of node {id}"),
+                holder,
+            });
         }
-        let mut undo = StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
+        let mut undo =
+            StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
         let dir = self.state.data_folder().unwrap_or(self.home.folder()).to_owned();
         let mut node = NodeState::new(id, dir.join(format!("node-{id}")), log_path(&self.home, id));
         (node.voter, node.port, node.port_fixed) = (false, port.unwrap_or(0), port.is_some());
-        // Put the new node on the majority's side of a network partition. Otherwise isolated nodes could reach the others through it.
+        // Put the new node on the majority's side of a network partition. Otherwise isolated nodes
+        // could reach the others through it.
         let isolated = self.state.apart();
         self.state.nodes.push(node);
         self.cut(&[id], &isolated)?;
-        self.send_faults(&isolated.into_iter().filter(|other| self.state.is_running(*other)).collect::<Vec<_>>()).await?;
+        self.send_faults(
+            &isolated.into_iter().filter(|other| self.state.is_running(*other)).collect::<Vec<_>>(),
+        )
+        .await?;
         let started = start::start(&self.home, &mut self.state, &[id], program, &mut undo).await?;
         if self.has_faults(id) {
             start::unless_dead(&started, self.send_faults_after_start(&[id])).await?;
@@ -191,15 +286,22 @@ impl Cluster {
         self.sync_voters().await
     }
 
-    /// Unregisters a node after [`Cluster::add`] failed or was dropped. Another node that became a voter along with it remains a voter.
+    /// Unregisters a node after [`Cluster::add`] failed or was dropped. Another node that became a
+    /// voter along with it remains a voter.
     pub async fn forget(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         // There is nothing to undo if the node never started, or if it was added successfully.
-        if self.state.node(id).ok().is_none_or(|node| node.process.is_none() || node.alive().is_some()) {
+        if self
+            .state
+            .node(id)
+            .ok()
+            .is_none_or(|node| node.process.is_none() || node.alive().is_some())
+        {
             return Ok(());
         }
         let unregistering = async {
             self.delete_probe(id).await?;
-            // A new topic may have replicas on the node until the controller notices that it is dead.
+            // A new topic may have replicas on the node until the controller notices that it is
+            // dead.
             loop {
                 match self.leave_quorum(id).await {
                     Err(error) if has_replicas(&error) => sleep(POLL_INTERVAL).await,
@@ -207,17 +309,27 @@ impl Cluster {
                 }
             }
         };
-        let quorum = timeout(UNDO_TIMEOUT, unregistering).await.unwrap_or(Err(ClusterError::NotLetGo { id, within: UNDO_TIMEOUT }))?;
+        let quorum = timeout(UNDO_TIMEOUT, unregistering)
+            .await
+            .unwrap_or(Err(ClusterError::NotLetGo { id, within: UNDO_TIMEOUT }))?;
         self.heal(&[id])?;
         self.state.nodes.retain(|node| node.id() != id);
         self.set_voters(&quorum);
         self.home.write(&self.state)
     }
 
-    /// Deletes the probe topic of an interrupted start, through a node other than `id`. If that fails, the next readiness probe deletes it.
+    /// Deletes the probe topic of an interrupted start, through a node other than `id`. If that
+    /// fails, the next readiness probe deletes it.
     async fn delete_probe(&self, id: BrokerId) -> Result<(), ClusterError> {
-        if let Some(other) = self.state.nodes.iter().find(|node| node.id() != id && self.state.is_available(node.id())) {
-            probe::delete_probe_topic(&NodeAddress::of(&self.state, other), &self.home.secret()?).await.unwrap_or_default();
+        if let Some(other) = self
+            .state
+            .nodes
+            .iter()
+            .find(|node| node.id() != id && self.state.is_available(node.id()))
+        {
+            probe::delete_probe_topic(&NodeAddress::of(&self.state, other), &self.home.secret()?)
+                .await
+                .unwrap_or_default();
         }
         Ok(())
     }
@@ -226,38 +338,58 @@ impl Cluster {
     ///
     /// # Cancel safety
     ///
-    /// Reassignments are recorded in `progress` before they start. If this fails or is dropped, pass it to [`Cluster::call_off`].
-    pub async fn drain(&self, id: BrokerId, progress: &mut DrainProgress) -> Result<(), ClusterError> {
+    /// Reassignments are recorded in `progress` before they start. If this fails or is dropped,
+    /// pass it to [`Cluster::call_off`].
+    pub async fn drain(
+        &self,
+        id: BrokerId,
+        progress: &mut DrainProgress,
+    ) -> Result<(), ClusterError> {
         let client = self.state.client_without(id).await?;
         loop {
             let (moves, cluster) = self.state.plan(id).await?;
             if moves.is_empty() {
-                let has_probe = cluster.topics.contains_key(probe::topic_name(&self.home.secret()?).as_str());
+                let has_probe =
+                    cluster.topics.contains_key(probe::topic_name(&self.home.secret()?).as_str());
                 return if has_probe { self.delete_probe(id).await } else { Ok(()) };
             }
             progress.moves.extend(moves.iter().cloned());
             let mut requests = Vec::new();
             for (tp, to) in &moves {
-                // If someone else is already reassigning the partition away from this node, only wait for that.
-                if let Some(before) = cluster.partition(tp).filter(|before| before.replicas != *to) {
+                // If someone else is already reassigning the partition away from this node, only
+                // wait for that.
+                if let Some(before) = cluster.partition(tp).filter(|before| before.replicas != *to)
+                {
                     progress.previous_replicas.insert(tp.clone(), before.replicas.clone());
                     requests.push((tp.clone(), Some(to.clone())));
                 }
             }
-            client.admin().reassign(&requests).await?.into_iter().try_for_each(|(_, requests)| requests)?;
+            client
+                .admin()
+                .reassign(&requests)
+                .await?
+                .into_iter()
+                .try_for_each(|(_, requests)| requests)?;
             // Plan again afterwards, because a topic may have been created during the wait.
             self.allowing_heal(self.wait_for_reassignments(&client, id, &moves)).await?;
         }
     }
 
-    async fn wait_for_reassignments(&self, client: &Client, id: BrokerId, moves: &[PlannedReassignment]) -> Result<(), ClusterError> {
+    async fn wait_for_reassignments(
+        &self,
+        client: &Client,
+        id: BrokerId,
+        moves: &[PlannedReassignment],
+    ) -> Result<(), ClusterError> {
         let mut remaining_count = moves.len();
         let mut copied = 0;
         let mut since = Instant::now();
         loop {
             let cluster = client.metadata(Topics::All).await?;
-            let held: BTreeSet<TopicPartition> = cluster.topics.values().flat_map(|topic| held_by(topic, id)).collect();
-            let left: Vec<&PlannedReassignment> = moves.iter().filter(|(tp, _)| held.contains(tp)).collect();
+            let held: BTreeSet<TopicPartition> =
+                cluster.topics.values().flat_map(|topic| held_by(topic, id)).collect();
+            let left: Vec<&PlannedReassignment> =
+                moves.iter().filter(|(tp, _)| held.contains(tp)).collect();
             let Some((tp, _)) = left.first() else { return Ok(()) };
             left.iter().try_for_each(|planned| self.state.check_can_complete(planned, &cluster))?;
             if left.len() < remaining_count {
@@ -266,7 +398,12 @@ impl Cluster {
             if since.elapsed() >= STALL_TIMEOUT {
                 let copied_now = copied_bytes(client, &cluster, &left).await;
                 if copied_now <= copied {
-                    return Err(ClusterError::NotMoved { id, tp: tp.clone(), left_count: remaining_count, within: STALL_TIMEOUT });
+                    return Err(ClusterError::NotMoved {
+                        id,
+                        tp: tp.clone(),
+                        left_count: remaining_count,
+                        within: STALL_TIMEOUT,
+                    });
                 }
                 (copied, since) = (copied_now, Instant::now());
             }
@@ -274,38 +411,69 @@ impl Cluster {
         }
     }
 
-    /// Cancels the reassignments in `progress` that have not completed. Their partitions return to their previous replicas or reassignment
-    /// target.
-    pub async fn call_off(&self, id: BrokerId, progress: &DrainProgress) -> Result<(), ClusterError> {
+    /// Cancels the reassignments in `progress` that have not completed. Their partitions return to
+    /// their previous replicas or reassignment target.
+    pub async fn call_off(
+        &self,
+        id: BrokerId,
+        progress: &DrainProgress,
+    ) -> Result<(), ClusterError> {
         if progress.previous_replicas.is_empty() {
             return Ok(());
         }
         let cancelling = async {
             let admin = self.state.client_without(id).await?.admin();
-            // Match the target too: after one of ours completed, someone else may have started another for the same partition.
-            let ours: BTreeSet<&PlannedReassignment> =
-                progress.moves.iter().filter(|(tp, _)| progress.previous_replicas.contains_key(tp)).collect();
-            let moving = admin.list_reassignments(None).await?.into_iter().map(|moving| (moving.tp.clone(), moving.target()));
-            let cancels: Vec<_> = moving.filter(|moving| ours.contains(moving)).map(|(tp, _)| (tp, None)).collect();
+            // Match the target too: after one of ours completed, someone else may have started
+            // another for the same partition.
+            let ours: BTreeSet<&PlannedReassignment> = progress
+                .moves
+                .iter()
+                .filter(|(tp, _)| progress.previous_replicas.contains_key(tp))
+                .collect();
+            let moving = admin
+                .list_reassignments(None)
+                .await?
+                .into_iter()
+                .map(|moving| (moving.tp.clone(), moving.target()));
+            let cancels: Vec<_> =
+                moving.filter(|moving| ours.contains(moving)).map(|(tp, _)| (tp, None)).collect();
             let mut restores = Vec::new();
             for (tp, cancelled) in admin.reassign(&cancels).await? {
                 match cancelled {
-                    // Cancelling does not restore the replica order, which determines the preferred leader.
-                    Ok(()) => restores.extend(progress.previous_replicas.get(&tp).map(|before| (tp.clone(), Some(before.clone())))),
+                    // Cancelling does not restore the replica order, which determines the preferred
+                    // leader.
+                    Ok(()) => restores.extend(
+                        progress
+                            .previous_replicas
+                            .get(&tp)
+                            .map(|before| (tp.clone(), Some(before.clone()))),
+                    ),
                     // The reassignment has just completed, or the topic was deleted.
-                    Err(ClientError::Broker { code: ErrorCode::NoReassignmentInProgress | ErrorCode::UnknownTopicOrPartition, .. }) => (),
+                    Err(ClientError::Broker {
+                        code:
+                            ErrorCode::NoReassignmentInProgress | ErrorCode::UnknownTopicOrPartition,
+                        ..
+                    }) => (),
                     Err(error) => return Err(error.into()),
                 }
             }
             Ok(admin.reassign(&restores).await?.into_iter().try_for_each(|(_, result)| result)?)
         };
-        timeout(UNDO_TIMEOUT, cancelling).await.unwrap_or(Err(ClusterError::NoController { within: UNDO_TIMEOUT }))
+        timeout(UNDO_TIMEOUT, cancelling)
+            .await
+            .unwrap_or(Err(ClusterError::NoController { within: UNDO_TIMEOUT }))
     }
 
-    /// Unregisters a drained node, stops it, and deletes its state and data. Call [`Cluster::drain`] first, with the same `progress`.
-    pub async fn decommission(&mut self, id: BrokerId, progress: &mut DrainProgress) -> Result<(), ClusterError> {
+    /// Unregisters a drained node, stops it, and deletes its state and data. Call
+    /// [`Cluster::drain`] first, with the same `progress`.
+    pub async fn decommission(
+        &mut self,
+        id: BrokerId,
+        progress: &mut DrainProgress,
+    ) -> Result<(), ClusterError> {
         let mut stalled_since = None;
-        // The node keeps running until it has left the quorum. If it is one of two voters, its removal needs its own vote.
+        // The node keeps running until it has left the quorum. If it is one of two voters, its
+        // removal needs its own vote.
         let quorum = loop {
             progress.is_leaving = true;
             let left = self.allowing_heal(self.leave_quorum(id)).await;
@@ -318,7 +486,9 @@ impl Cluster {
                     self.drain(id, progress).await?;
                     if progress.moves.len() > move_count {
                         stalled_since = None;
-                    } else if stalled_since.get_or_insert_with(Instant::now).elapsed() >= QUORUM_TIMEOUT {
+                    } else if stalled_since.get_or_insert_with(Instant::now).elapsed()
+                        >= QUORUM_TIMEOUT
+                    {
                         return Err(ClusterError::HiddenReplicas { id });
                     }
                     sleep(POLL_INTERVAL).await;
@@ -329,7 +499,8 @@ impl Cluster {
         self.set_voters(&quorum);
         self.stop(&[id]).await?;
         let data = self.state.node(id)?.data.clone();
-        self.state.last_id = self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
+        self.state.last_id =
+            self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
         self.state.nodes.retain(|node| node.id() != id);
         self.remove_faults_of(id);
         self.home.write(&self.state)?;
@@ -340,14 +511,16 @@ impl Cluster {
     async fn leave_quorum(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {
         let leaving = async {
             loop {
-                // A request may reach the leaving node, which has no controller once it is removed. A new client starts with the other
-                // nodes.
+                // A request may reach the leaving node, which has no controller once it is removed.
+                // A new client starts with the other nodes.
                 if let Ok(left) = timeout(LEAVE_ATTEMPT_TIMEOUT, self.try_leave_quorum(id)).await {
                     return left;
                 }
             }
         };
-        timeout(LEAVE_TIMEOUT, leaving).await.unwrap_or(Err(ClusterError::NotLetGo { id, within: LEAVE_TIMEOUT }))
+        timeout(LEAVE_TIMEOUT, leaving)
+            .await
+            .unwrap_or(Err(ClusterError::NotLetGo { id, within: LEAVE_TIMEOUT }))
     }
 
     async fn try_leave_quorum(&self, id: BrokerId) -> Result<QuorumInfo, ClusterError> {
@@ -367,25 +540,45 @@ impl Cluster {
         }
     }
 
-    /// Calls [`Cluster::sync_voters`] if an observer is now reachable that the controller is going to promote.
-    pub(in crate::cluster) async fn sync_voters_if_promoting(&mut self) -> Result<(), ClusterError> {
-        let (voters, followers): (Vec<&NodeState>, Vec<&NodeState>) = self.state.nodes.iter().partition(|node| node.voter);
-        let followers_count = followers.iter().filter(|node| self.state.is_available(node.id())).count();
-        if (Voting { voters_count: voters.len(), followers_count }).lacks_voter() { self.sync_voters().await } else { Ok(()) }
+    /// Calls [`Cluster::sync_voters`] if an observer is now reachable that the controller is going
+    /// to promote.
+    pub(in crate::cluster) async fn sync_voters_if_promoting(
+        &mut self,
+    ) -> Result<(), ClusterError> {
+        let (voters, followers): (Vec<&NodeState>, Vec<&NodeState>) =
+            self.state.nodes.iter().partition(|node| node.voter);
+        let followers_count =
+            followers.iter().filter(|node| self.state.is_available(node.id())).count();
+        if (Voting { voters_count: voters.len(), followers_count }).lacks_voter() {
+            self.sync_voters().await
+        } else {
+            Ok(())
+        }
     }
 
     /// Waits for the set of voters to stabilize and saves it in the state file.
     ///
-    /// The controller promotes observers while the voters are too few or even in number. If the nodes do not respond in time, the saved
-    /// voters stay unchanged. That is not an error, because no caller depends on the result.
+    /// The controller promotes observers while the voters are too few or even in number. If the
+    /// nodes do not respond in time, the saved voters stay unchanged. That is not an error, because
+    /// no caller depends on the result.
     pub(in crate::cluster) async fn sync_voters(&mut self) -> Result<(), ClusterError> {
         let voting = |quorum: &QuorumInfo| Voting {
             voters_count: quorum.voters.len(),
-            followers_count: quorum.observers.iter().filter(|observer| self.state.is_available(observer.id)).count(),
+            followers_count: quorum
+                .observers
+                .iter()
+                .filter(|observer| self.state.is_available(observer.id))
+                .count(),
         };
         let settled = async {
-            let running = self.state.nodes.iter().filter(|node| node.state() == State::Running).map(NodeState::address);
-            let client = self.state.connect_launcher(&running.collect::<Vec<_>>().join(",")).await.ok()?;
+            let running = self
+                .state
+                .nodes
+                .iter()
+                .filter(|node| node.state() == State::Running)
+                .map(NodeState::address);
+            let client =
+                self.state.connect_launcher(&running.collect::<Vec<_>>().join(",")).await.ok()?;
             loop {
                 let quorum = client.admin().describe_quorum().await.ok()?;
                 if !voting(&quorum).lacks_voter() {
@@ -414,30 +607,51 @@ impl Cluster {
     }
 }
 
-/// Checks that a majority of the remaining voters is available, counting an observer that would be promoted to replace node `id`.
-fn check_majority_without(id: BrokerId, quorum: &QuorumInfo, serves: impl Fn(BrokerId) -> bool) -> Result<(), ClusterError> {
+/// Checks that a majority of the remaining voters is available, counting an observer that would be
+/// promoted to replace node `id`.
+fn check_majority_without(
+    id: BrokerId,
+    quorum: &QuorumInfo,
+    serves: impl Fn(BrokerId) -> bool,
+) -> Result<(), ClusterError> {
     let left = quorum.voters.iter().map(|voter| voter.id).filter(|voter| *voter != id);
     let (serving, down): (Vec<BrokerId>, Vec<BrokerId>) = left.partition(|voter| serves(*voter));
     let is_even = (serving.len() + down.len()).is_multiple_of(2);
-    let promoted_count = usize::from(is_even && quorum.observers.iter().any(|observer| observer.id != id && serves(observer.id)));
+    let promoted_count = usize::from(
+        is_even && quorum.observers.iter().any(|observer| observer.id != id && serves(observer.id)),
+    );
     match serving.len() + promoted_count > down.len() {
         true => Ok(()),
         false => Err(ClusterError::NoMajority { id, down }),
     }
 }
 
-/// Returns the total size of the target replicas that are not in the ISR yet. Nodes that do not respond count as zero.
-async fn copied_bytes(client: &Client, cluster: &crate::client::Cluster, moves: &[&PlannedReassignment]) -> i64 {
+/// Returns the total size of the target replicas that are not in the ISR yet. Nodes that do not
+/// respond count as zero.
+async fn copied_bytes(
+    client: &Client,
+    cluster: &crate::client::Cluster,
+    moves: &[&PlannedReassignment],
+) -> i64 {
     let moving: BTreeSet<&TopicPartition> = moves.iter().map(|(tp, _)| tp).collect();
-    let (dirs, _) = client.admin().within(LEAVE_ATTEMPT_TIMEOUT).describe_log_dirs().await.unwrap_or_default();
-    let copies = |broker, tp| moving.contains(tp) && cluster.partition(tp).is_some_and(|now| !now.in_sync.contains(&broker));
-    let sizes = dirs.iter().flat_map(|dir| dir.partitions.iter().filter(|size| copies(dir.broker, &size.tp)));
+    let (dirs, _) =
+        client.admin().within(LEAVE_ATTEMPT_TIMEOUT).describe_log_dirs().await.unwrap_or_default();
+    let copies = |broker, tp| {
+        moving.contains(tp)
+            && cluster.partition(tp).is_some_and(|now| !now.in_sync.contains(&broker))
+    };
+    let sizes = dirs
+        .iter()
+        .flat_map(|dir| dir.partitions.iter().filter(|size| copies(dir.broker, &size.tp)));
     sizes.map(|size| size.bytes).sum()
 }
 
 /// Whether unregistering a node failed because it still has replicas.
 fn has_replicas(error: &ClusterError) -> bool {
-    matches!(error, ClusterError::Client(ClientError::Broker { code: ErrorCode::InvalidReplicaAssignment, .. }))
+    matches!(
+        error,
+        ClusterError::Client(ClientError::Broker { code: ErrorCode::InvalidReplicaAssignment, .. })
+    )
 }
 
 fn held_by(topic: &TopicInfo, id: BrokerId) -> impl Iterator<Item = TopicPartition> {
@@ -447,7 +661,8 @@ fn held_by(topic: &TopicInfo, id: BrokerId) -> impl Iterator<Item = TopicPartiti
 
 /// Chooses a replacement for each replica on node `id`, by the rules for placing new replicas.
 ///
-/// If no node is left to take a replica, an internal topic loses it. For a user's topic that is an error.
+/// If no node is left to take a replica, an internal topic loses it. For a user's topic that is an
+/// error.
 fn moves<'a>(
     topics: impl Iterator<Item = &'a TopicInfo>,
     id: BrokerId,
@@ -456,17 +671,34 @@ fn moves<'a>(
     rack_of: impl Fn(BrokerId) -> Option<&'a str>,
 ) -> Result<Vec<PlannedReassignment>, ClusterError> {
     let topics: Vec<&TopicInfo> = topics.collect();
-    let hosts = others.iter().map(|other| Host { id: *other, rack: rack_of(*other), is_active: serves(*other) });
-    let mut placement = Placement::new(hosts, topics.iter().flat_map(|topic| &topic.partitions).map(|partition| &partition.replicas[..]));
+    let hosts = others.iter().map(|other| Host {
+        id: *other,
+        rack: rack_of(*other),
+        is_active: serves(*other),
+    });
+    let mut placement = Placement::new(
+        hosts,
+        topics.iter().flat_map(|topic| &topic.partitions).map(|partition| &partition.replicas[..]),
+    );
     let mut moves = Vec::new();
     for topic in topics {
-        for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&id)) {
+        for partition in
+            topic.partitions.iter().filter(|partition| partition.replicas.contains(&id))
+        {
             let tp = topic.tp(partition);
             let current = &partition.replicas;
             let replicas = match placement.replace(current, id) {
                 Some(replicas) => replicas,
-                None if topic.internal && current.len() > 1 => current.iter().copied().filter(|replica| *replica != id).collect(),
-                None => return Err(ClusterError::TooFewNodes { tp, replicas: current.len(), left: others.len() }),
+                None if topic.internal && current.len() > 1 => {
+                    current.iter().copied().filter(|replica| *replica != id).collect()
+                }
+                None => {
+                    return Err(ClusterError::TooFewNodes {
+                        tp,
+                        replicas: current.len(),
+                        left: others.len(),
+                    });
+                }
             };
             moves.push((tp, replicas));
         }
@@ -495,19 +727,32 @@ mod tests {
             in_sync: Vec::new(),
             offline: Vec::new(),
         };
-        TopicInfo { name: TopicName::new(name).unwrap(), id: None, internal, partitions: (0..).zip(replicas).map(partition).collect() }
+        TopicInfo {
+            name: TopicName::new(name).unwrap(),
+            id: None,
+            internal,
+            partitions: (0..).zip(replicas).map(partition).collect(),
+        }
     }
 
     fn check(topics: &[TopicInfo], others: &[i32], expected: &[(&str, &[i32])]) {
-        let moves = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(others), |_| true, |_| None).unwrap();
-        let moves: Vec<(String, Vec<BrokerId>)> = moves.into_iter().map(|(tp, to)| (tp.to_string(), to)).collect();
-        let expected: Vec<(String, Vec<BrokerId>)> = expected.iter().map(|(tp, to)| ((*tp).to_owned(), ids(to))).collect();
+        let moves =
+            moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(others), |_| true, |_| None)
+                .unwrap();
+        let moves: Vec<(String, Vec<BrokerId>)> =
+            moves.into_iter().map(|(tp, to)| (tp.to_string(), to)).collect();
+        let expected: Vec<(String, Vec<BrokerId>)> =
+            expected.iter().map(|(tp, to)| ((*tp).to_owned(), ids(to))).collect();
         assert_eq!(moves, expected);
     }
 
     #[test]
     fn replacement_is_least_loaded_node_and_keeps_replica_order() {
-        check(&[topic("t", false, &[&[1], &[3], &[3], &[2, 3]])], &[1, 2, 4], &[("t-1", &[4]), ("t-2", &[1]), ("t-3", &[2, 4])]);
+        check(
+            &[topic("t", false, &[&[1], &[3], &[3], &[2, 3]])],
+            &[1, 2, 4],
+            &[("t-1", &[4]), ("t-2", &[1]), ("t-3", &[2, 4])],
+        );
         check(&[topic("t", false, &[&[1, 2]])], &[1, 2], &[]);
     }
 
@@ -515,14 +760,25 @@ mod tests {
     fn replacement_prefers_rack_without_replica() {
         let topics = [topic("t", false, &[&[1, 3], &[4], &[4]])];
         let rack_of = |id: BrokerId| Some(if id.get() < 3 { "north" } else { "south" });
-        assert_eq!(moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2, 4]), |_| true, rack_of).unwrap()[0].1, ids(&[1, 4]));
+        assert_eq!(
+            moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2, 4]), |_| true, rack_of)
+                .unwrap()[0]
+                .1,
+            ids(&[1, 4])
+        );
     }
 
     #[test]
     fn only_internal_topics_may_lose_a_replica() {
-        check(&[topic("__consumer_offsets", true, &[&[3, 1, 2]])], &[1, 2], &[("__consumer_offsets-0", &[1, 2])]);
+        check(
+            &[topic("__consumer_offsets", true, &[&[3, 1, 2]])],
+            &[1, 2],
+            &[("__consumer_offsets-0", &[1, 2])],
+        );
         let topics = [topic("t", false, &[&[3, 1, 2]])];
-        let error = moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2]), |_| true, |_| None).unwrap_err();
+        let error =
+            moves(topics.iter(), BrokerId::new(3).unwrap(), &ids(&[1, 2]), |_| true, |_| None)
+                .unwrap_err();
         assert!(matches!(error, ClusterError::TooFewNodes { replicas: 3, left: 2, .. }), "{error}");
     }
 }

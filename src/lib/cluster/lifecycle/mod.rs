@@ -1,4 +1,5 @@
-//! Starts clusters and their services, provisions them, changes their membership and removes temporary ones.
+//! Starts clusters and their services, provisions them, changes their membership and removes
+//! temporary ones.
 
 pub(super) mod command;
 pub(super) mod log_maintenance;

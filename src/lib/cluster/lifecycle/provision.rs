@@ -14,15 +14,19 @@ use crate::cluster::monitor::probe::{self, NodeAddress};
 use crate::cluster::store::home::{GRANTS, SEEDING, io_error_at};
 use crate::cluster::store::recovery;
 use crate::cluster::system::{process, spawn};
-use crate::cluster::{Cluster, ClusterError, ClusterState, Environment, NodeState, Process, Service};
+use crate::cluster::{
+    Cluster, ClusterError, ClusterState, Environment, NodeState, Process, Service,
+};
 use crate::os::end_with_us;
 use crate::types::{Offset, TopicName, TopicPartition};
 
 impl Environment {
-    /// Records the file's users and ACLs, and describes those that only the previous file had. They remain in the cluster.
+    /// Records the file's users and ACLs, and describes those that only the previous file had. They
+    /// remain in the cluster.
     pub fn record_grants(&self, cluster: &Cluster) -> Result<Vec<String>, ClusterError> {
         let users = self.users.iter().map(|user| format!("user create {}", user.name));
-        let current: Vec<String> = users.chain(self.acls.iter().map(|acl| acl.arguments().join(" "))).collect();
+        let current: Vec<String> =
+            users.chain(self.acls.iter().map(|acl| acl.arguments().join(" "))).collect();
         let previous = cluster.home.read_text(GRANTS)?.unwrap_or_default();
         if !(current.is_empty() && previous.is_empty()) {
             cluster.home.write_private(GRANTS, &current.join("\n"))?;
@@ -32,16 +36,24 @@ impl Environment {
 
     /// Checks that the cluster has the options that the file relies on.
     pub(in crate::cluster) fn check(&self, state: &ClusterState) -> Result<(), ClusterError> {
-        let lacks_authorizer = |node: &Process| !recovery::settings_in(&process::command_line(node.pid)).contains_key(AUTHORIZER);
-        let reason = if state.options.sasl.is_none() && !(self.users.is_empty() && self.acls.is_empty()) {
-            "users and acls need SASL: add 'sasl: SCRAM-SHA-512'"
-        } else if !self.acls.is_empty() && state.nodes.iter().filter_map(NodeState::alive).any(lacks_authorizer) {
-            "acls need the authorizer, which the running nodes do not have: run 'klog cluster down' first"
-        } else if !self.schemas.is_empty() && !state.options.services.contains_key(&Service::Registry) {
-            "schemas need the registry: omit --without registry"
-        } else {
-            return Ok(());
+        let lacks_authorizer = |node: &Process| {
+            !recovery::settings_in(&process::command_line(node.pid)).contains_key(AUTHORIZER)
         };
+        let reason =
+            if state.options.sasl.is_none() && !(self.users.is_empty() && self.acls.is_empty()) {
+                "users and acls need SASL: add 'sasl: SCRAM-SHA-512'"
+            } else if !self.acls.is_empty()
+                && state.nodes.iter().filter_map(NodeState::alive).any(lacks_authorizer)
+            {
+                "acls need the authorizer, which the running nodes do not have: run 'klog cluster \
+                 down' first"
+            } else if !self.schemas.is_empty()
+                && !state.options.services.contains_key(&Service::Registry)
+            {
+                "schemas need the registry: omit --without registry"
+            } else {
+                return Ok(());
+            };
         Err(ClusterError::Description { path: self.path.clone(), reason: reason.to_owned() })
     }
 }
@@ -60,22 +72,36 @@ impl Provisioner<'_> {
         }
         // Users come after the ACLs: once a node has applied a user, it also has the earlier ACLs.
         for user in &self.environment.users {
-            let nodes: Vec<NodeAddress> =
-                state.nodes.iter().filter(|node| state.is_available(node.id())).map(|node| NodeAddress::of(state, node)).collect();
-            let set = probe::set_password(&nodes, &home.secret()?, &user.name, &user.password).await;
+            let nodes: Vec<NodeAddress> = state
+                .nodes
+                .iter()
+                .filter(|node| state.is_available(node.id()))
+                .map(|node| NodeAddress::of(state, node))
+                .collect();
+            let set =
+                probe::set_password(&nodes, &home.secret()?, &user.name, &user.password).await;
             set.map_err(|why| self.failed(format!("cannot create user '{}': {why}", user.name)))?;
         }
         for schema in &self.environment.schemas {
             let context = format!("cannot register subject '{}'", schema.subject);
             if let Some(level) = &schema.compatibility {
-                self.klog(&context, command_line(&["schema", "compatibility"], &[], &[schema.subject.clone(), level.clone()])).await?;
+                self.klog(
+                    &context,
+                    command_line(
+                        &["schema", "compatibility"],
+                        &[],
+                        &[schema.subject.clone(), level.clone()],
+                    ),
+                )
+                .await?;
             }
             self.klog(&context, schema.arguments()).await?;
         }
         if self.environment.seeds.is_empty() { Ok(()) } else { self.seed().await }
     }
 
-    /// Seeds the topics that have never had a record. [`SEEDING`] lists those whose seeding began and has not completed.
+    /// Seeds the topics that have never had a record. [`SEEDING`] lists those whose seeding began
+    /// and has not completed.
     async fn seed(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
         let client = state.connect_launcher(&state.brokers()).await?;
@@ -83,13 +109,17 @@ impl Provisioner<'_> {
         client.admin().catch_up().await?;
         let text = home.read_text(SEEDING)?.unwrap_or_default();
         let mut incomplete: BTreeSet<&str> = text.lines().collect();
-        let save = |topics: &BTreeSet<&str>| home.write_private(SEEDING, &Vec::from_iter(topics.iter().copied()).join("\n"));
-        for topic in self.environment.seeds.iter().map(|seed| &seed.topic).collect::<BTreeSet<_>>() {
+        let save = |topics: &BTreeSet<&str>| {
+            home.write_private(SEEDING, &Vec::from_iter(topics.iter().copied()).join("\n"))
+        };
+        for topic in self.environment.seeds.iter().map(|seed| &seed.topic).collect::<BTreeSet<_>>()
+        {
             if was_written(&client, topic).await? {
                 if incomplete.contains(topic.as_str()) {
                     return Err(self.failed(format!(
-                        "an earlier seeding of topic '{topic}' did not complete; start the cluster without -f, \
-                         run 'klog topic delete {topic}' and try again, or remove the topic's seeds from the file"
+                        "an earlier seeding of topic '{topic}' did not complete; start the \
+                         cluster without -f, run 'klog topic delete {topic}' and try again, or \
+                         remove the topic's seeds from the file"
                     )));
                 }
                 continue;
@@ -97,7 +127,11 @@ impl Provisioner<'_> {
             incomplete.insert(topic.as_str());
             save(&incomplete)?;
             for seed in self.environment.seeds.iter().filter(|seed| seed.topic == *topic) {
-                self.klog(&format!("cannot seed topic '{topic}' from {}", seed.file), seed.arguments()).await?;
+                self.klog(
+                    &format!("cannot seed topic '{topic}' from {}", seed.file),
+                    seed.arguments(),
+                )
+                .await?;
             }
             incomplete.remove(topic.as_str());
             save(&incomplete)?;
@@ -108,12 +142,23 @@ impl Provisioner<'_> {
     async fn klog(&self, context: &str, arguments: Vec<String>) -> Result<(), ClusterError> {
         let mut command = Command::new(self.program);
         end_with_us(command.as_std_mut());
-        command.arg0("klog").args(self.cluster.state.launcher_flags()).args(arguments).current_dir(self.environment.directory());
-        command.env_clear().envs(spawn::client_environment(&self.cluster.home)).stdin(Stdio::null()).kill_on_drop(true);
+        command
+            .arg0("klog")
+            .args(self.cluster.state.launcher_flags())
+            .args(arguments)
+            .current_dir(self.environment.directory());
+        command
+            .env_clear()
+            .envs(spawn::client_environment(&self.cluster.home))
+            .stdin(Stdio::null())
+            .kill_on_drop(true);
         let output = command.output().await.map_err(io_error_at(self.program))?;
         match output.status.success() {
             true => Ok(()),
-            false => Err(self.failed(format!("{context}:\n{}", String::from_utf8_lossy(&output.stderr).trim_end()))),
+            false => Err(self.failed(format!(
+                "{context}:\n{}",
+                String::from_utf8_lossy(&output.stderr).trim_end()
+            ))),
         }
     }
 
@@ -124,7 +169,9 @@ impl Provisioner<'_> {
 
 async fn was_written(client: &Client, topic: &TopicName) -> Result<bool, ClusterError> {
     let info = client.refresh_topic(topic, false).await?;
-    let latest = |partition: &PartitionInfo| (TopicPartition { topic: topic.clone(), partition: partition.index }, OffsetSpec::Latest);
+    let latest = |partition: &PartitionInfo| {
+        (TopicPartition { topic: topic.clone(), partition: partition.index }, OffsetSpec::Latest)
+    };
     let requests: Vec<_> = info.partitions.iter().map(latest).collect();
     for (_, end) in client.admin().list_offsets(&requests, Isolation::ReadUncommitted).await? {
         if end?.offset.is_some_and(|end| end != Offset::default()) {

@@ -1,7 +1,9 @@
-//! Resets a cluster or restores a snapshot: prepares new data while the nodes still run, then restarts them on it.
+//! Resets a cluster or restores a snapshot: prepares new data while the nodes still run, then
+//! restarts them on it.
 //!
-//! A reset loads its topics and seed data into a second set of nodes on other ports. In the cluster itself, an open client could create a
-//! topic or write a record first, or fail to authenticate before its user exists again.
+//! A reset loads its topics and seed data into a second set of nodes on other ports. In the cluster
+//! itself, an open client could create a topic or write a record first, or fail to authenticate
+//! before its user exists again.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,16 +21,25 @@ use crate::cluster::store::home::{DEFINITION, SEEDING, io_error_at};
 use crate::cluster::store::staging::node_dir;
 use crate::cluster::store::{data_dir, recovery};
 use crate::cluster::{
-    Cluster, ClusterError, ClusterState, DesiredState, Environment, Home, NodeState, Options, Plan, Process, Service, Snapshot, StagedData,
-    Topic, error,
+    Cluster, ClusterError, ClusterState, DesiredState, Environment, Home, NodeState, Options, Plan,
+    Process, Service, Snapshot, StagedData, Topic, error,
 };
 use crate::log::DataFolder;
 use crate::types::BrokerId;
 use crate::types::files::BOOT;
 
-/// The prefixes of the broker configs that describe listeners. The nodes that load seed data must not use the cluster's addresses.
-const LISTENER_CONFIGS: [&str; 8] =
-    ["listener", "advertised.", "port", "host.name", "inter.broker.listener.", "security.", "ssl.", "sasl.oauthbearer."];
+/// The prefixes of the broker configs that describe listeners. The nodes that load seed data must
+/// not use the cluster's addresses.
+const LISTENER_CONFIGS: [&str; 8] = [
+    "listener",
+    "advertised.",
+    "port",
+    "host.name",
+    "inter.broker.listener.",
+    "security.",
+    "ssl.",
+    "sasl.oauthbearer.",
+];
 
 /// What a reset applies again.
 #[derive(Default, Serialize, Deserialize)]
@@ -42,19 +53,34 @@ struct SavedDefinition {
 }
 
 impl Home {
-    /// Returns what the last `up` with a definition asked for: the cluster file if there is one, the topics and the environment.
+    /// Returns what the last `up` with a definition asked for: the cluster file if there is one,
+    /// the topics and the environment.
     #[doc(hidden)]
     pub fn definition(&self) -> Result<(Option<PathBuf>, Vec<Topic>, Environment), ClusterError> {
-        let invalid = |error| io::Error::other(format!("{error}; name the cluster file again with 'klog cluster up -d -f FILE'"));
-        let parsed = self.read_text(DEFINITION)?.map(|text| serde_json::from_str(&text).map_err(|error| error.to_string())).transpose();
-        let SavedDefinition { file, mut topics, users } =
-            parsed.map_err(invalid).map_err(io_error_at(&self.folder().join(DEFINITION)))?.unwrap_or_default();
+        let invalid = |error| {
+            io::Error::other(format!(
+                "{error}; name the cluster file again with 'klog cluster up -d -f FILE'"
+            ))
+        };
+        let parsed = self
+            .read_text(DEFINITION)?
+            .map(|text| serde_json::from_str(&text).map_err(|error| error.to_string()))
+            .transpose();
+        let SavedDefinition { file, mut topics, users } = parsed
+            .map_err(invalid)
+            .map_err(io_error_at(&self.folder().join(DEFINITION)))?
+            .unwrap_or_default();
         let Some(file) = file else {
-            let users = users.into_iter().map(|(name, password)| User { name, password: Password::new(password) }).collect();
+            let users = users
+                .into_iter()
+                .map(|(name, password)| User { name, password: Password::new(password) })
+                .collect();
             return Ok((None, topics, Environment { users, ..Environment::default() }));
         };
         if !can_read_again(&file) {
-            return Err(io_error_at(&file)(invalid("a reset needs this cluster file, but it is gone".to_owned())));
+            return Err(io_error_at(&file)(invalid(
+                "a reset needs this cluster file, but it is gone".to_owned(),
+            )));
         }
         let (description, environment) = Environment::read(&file)?;
         for topic in description.topics {
@@ -65,40 +91,70 @@ impl Home {
         Ok((Some(file), topics, environment))
     }
 
-    /// Returns the console's last generated token. The next console gets it too, so that its URL stays valid across a reset.
+    /// Returns the console's last generated token. The next console gets it too, so that its URL
+    /// stays valid across a reset.
     pub(in crate::cluster) fn console_token(&self) -> Option<String> {
         let url = self.saved_service_url(Service::Console, None)?;
         let (_, token) = url.split_once("?token=")?;
-        token.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_')).then(|| token.to_owned())
+        token
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+            .then(|| token.to_owned())
     }
 
-    pub(in crate::cluster) fn save_definition(&self, plan: &Plan, environment: &Environment) -> Result<(), ClusterError> {
+    pub(in crate::cluster) fn save_definition(
+        &self,
+        plan: &Plan,
+        environment: &Environment,
+    ) -> Result<(), ClusterError> {
         let Environment { path, users, acls, schemas, seeds, .. } = environment;
         if path.as_os_str().is_empty() && plan.topics.is_empty() {
             return Ok(());
         }
-        // A pipe or a converted file of another format cannot be read again, so its topics and users are saved instead.
+        // A pipe or a converted file of another format cannot be read again, so its topics and
+        // users are saved instead.
         let needs_file = !(acls.is_empty() && schemas.is_empty() && seeds.is_empty());
-        let file = std::path::absolute(path).ok().filter(|file| needs_file || can_read_again(file) && Environment::read(file).is_ok());
-        // A topic that is removed from the file must not come back. Only temporary clusters also take topics as flags.
-        let topics = if file.is_none() || plan.owner.is_some() { plan.topics.clone() } else { Vec::new() };
-        let users = users.iter().filter(|_| file.is_none()).map(|user| (user.name.clone(), user.password.reveal().to_owned())).collect();
-        let text = serde_json::to_string(&SavedDefinition { file, topics, users }).map_err(io::Error::other);
+        let file = std::path::absolute(path)
+            .ok()
+            .filter(|file| needs_file || can_read_again(file) && Environment::read(file).is_ok());
+        // A topic that is removed from the file must not come back. Only temporary clusters also
+        // take topics as flags.
+        let topics =
+            if file.is_none() || plan.owner.is_some() { plan.topics.clone() } else { Vec::new() };
+        let users = users
+            .iter()
+            .filter(|_| file.is_none())
+            .map(|user| (user.name.clone(), user.password.reveal().to_owned()))
+            .collect();
+        let text = serde_json::to_string(&SavedDefinition { file, topics, users })
+            .map_err(io::Error::other);
         self.write_private(DEFINITION, &text.map_err(io_error_at(path))?)
     }
 }
 
 impl Cluster {
-    /// Copies a snapshot for [`Cluster::replace_data`]. Nodes that were added after it was saved get no partitions. Blocks.
+    /// Copies a snapshot for [`Cluster::replace_data`]. Nodes that were added after it was saved
+    /// get no partitions. Blocks.
     #[doc(hidden)]
     pub fn stage_snapshot(&self, snapshot: &Snapshot) -> Result<StagedData, ClusterError> {
-        let removed: Vec<BrokerId> = snapshot.nodes.iter().copied().filter(|id| self.state.node(*id).is_err()).collect();
+        let removed: Vec<BrokerId> =
+            snapshot.nodes.iter().copied().filter(|id| self.state.node(*id).is_err()).collect();
         if !removed.is_empty() {
-            let reason = format!("it has data of {}, which the cluster no longer has", error::format_nodes(&removed));
-            return Err(io_error_at(Path::new(&format!("cannot restore snapshot '{}'", snapshot.name)))(io::Error::other(reason)));
+            let reason = format!(
+                "it has data of {}, which the cluster no longer has",
+                error::format_nodes(&removed)
+            );
+            return Err(io_error_at(Path::new(&format!(
+                "cannot restore snapshot '{}'",
+                snapshot.name
+            )))(io::Error::other(reason)));
         }
         let staged = StagedData::new(&self.state)?;
-        let pairs: Vec<_> = snapshot.nodes.iter().map(|id| (node_dir(&snapshot.dir, *id), node_dir(&staged.dir, *id))).collect();
+        let pairs: Vec<_> = snapshot
+            .nodes
+            .iter()
+            .map(|id| (node_dir(&snapshot.dir, *id), node_dir(&staged.dir, *id)))
+            .collect();
         data_dir::copy_all(&pairs)?;
         for (_, copy) in pairs.iter().filter(|(_, copy)| copy.join(BOOT).exists()) {
             DataFolder::trust_copy(copy).map_err(io_error_at(copy))?;
@@ -108,13 +164,19 @@ impl Cluster {
         Ok(staged)
     }
 
-    /// Creates the data of a new cluster with these topics and this environment, for [`Cluster::replace_data`].
+    /// Creates the data of a new cluster with these topics and this environment, for
+    /// [`Cluster::replace_data`].
     ///
     /// # Cancel safety
     ///
     /// If this fails or is dropped, nothing has changed.
     #[doc(hidden)]
-    pub async fn stage_reset(&self, topics: &[Topic], environment: &Environment, program: &Path) -> Result<StagedData, ClusterError> {
+    pub async fn stage_reset(
+        &self,
+        topics: &[Topic],
+        environment: &Environment,
+        program: &Path,
+    ) -> Result<StagedData, ClusterError> {
         environment.check(&self.state)?;
         let staged = StagedData::new(&self.state)?;
         let parent = self.state.data_folder().unwrap_or(self.home.folder());
@@ -129,7 +191,8 @@ impl Cluster {
             home.write_private(PASSWORD, &password)?;
         }
         // The lock of this cluster also covers its staging directory, so `turn` never waits.
-        let mut loader = Cluster { lock: home.turn().await?, state: loader_state(&self.state, &home), home };
+        let mut loader =
+            Cluster { lock: home.turn().await?, state: loader_state(&self.state, &home), home };
         // This guard is never disarmed, so it kills the loader's processes in any case.
         let mut processes = StartGuard::new(&loader.home, PreviousState::NoState);
         loader.start_and_verify(&self.state.ids(), program, topics, &mut processes).await?;
@@ -138,14 +201,24 @@ impl Cluster {
         Ok(staged)
     }
 
-    /// Kills the nodes and services, replaces all data, clears the faults and starts everything again.
+    /// Kills the nodes and services, replaces all data, clears the faults and starts everything
+    /// again.
     ///
     /// # Cancel safety
     ///
-    /// If this fails or is dropped, the cluster has either its old data or the new data, but it may be down.
+    /// If this fails or is dropped, the cluster has either its old data or the new data, but it may
+    /// be down.
     #[doc(hidden)]
-    pub async fn replace_data(&mut self, staged: StagedData, program: &Path) -> Result<(), ClusterError> {
-        self.state.nodes.iter().filter(|node| node.alive().is_none()).try_for_each(start::check_data_unlocked)?;
+    pub async fn replace_data(
+        &mut self,
+        staged: StagedData,
+        program: &Path,
+    ) -> Result<(), ClusterError> {
+        self.state
+            .nodes
+            .iter()
+            .filter(|node| node.alive().is_none())
+            .try_for_each(start::check_data_unlocked)?;
         let ids = self.state.ids();
         let mut stopped = self.state.clone();
         let mut processes = Vec::new();
@@ -159,12 +232,14 @@ impl Cluster {
         start::kill(&processes);
         self.heal(&[])?;
         self.home.write(&self.state)?;
-        // The current metadata is final only now that no node can assign another producer id or leader epoch.
+        // The current metadata is final only now that no node can assign another producer id or
+        // leader epoch.
         let parent = self.state.data_folder().unwrap_or(self.home.folder());
-        let prepared = self.read_metadata(&staged.dir).map_err(io_error_at(&staged.dir)).and_then(|new| {
-            let current = self.read_metadata(parent).ok();
-            self.write_metadata(&new.replacing(current.as_ref().unwrap_or(&new)), &staged.dir)
-        });
+        let prepared =
+            self.read_metadata(&staged.dir).map_err(io_error_at(&staged.dir)).and_then(|new| {
+                let current = self.read_metadata(parent).ok();
+                self.write_metadata(&new.replacing(current.as_ref().unwrap_or(&new)), &staged.dir)
+            });
         if prepared.is_ok() {
             staged.commit()?;
             self.home.remove_file(SEEDING)?;
@@ -173,39 +248,69 @@ impl Cluster {
         let deletion = tokio::task::spawn_blocking(move || drop(staged));
         let mut started = self.start(&ids, program).await.map(drop);
         if started.is_ok() {
-            started = self.start_services(&Vec::from_iter(self.state.options.services.keys().copied()), program).await;
+            started = self
+                .start_services(
+                    &Vec::from_iter(self.state.options.services.keys().copied()),
+                    program,
+                )
+                .await;
         }
         deletion.await.unwrap_or_default();
         prepared.and(started)
     }
 
     fn read_metadata(&self, parent: &Path) -> io::Result<StoredMetadata> {
-        StoredMetadata::read(&Vec::from_iter(self.state.ids().into_iter().map(|id| node_dir(parent, id))))
+        StoredMetadata::read(&Vec::from_iter(
+            self.state.ids().into_iter().map(|id| node_dir(parent, id)),
+        ))
     }
 
     fn write_metadata(&self, metadata: &StoredMetadata, parent: &Path) -> Result<(), ClusterError> {
-        let ids = |voter: bool| self.state.nodes.iter().filter(|node| node.voter == voter).map(NodeState::id).collect::<Vec<_>>();
+        let ids = |voter: bool| {
+            self.state
+                .nodes
+                .iter()
+                .filter(|node| node.voter == voter)
+                .map(NodeState::id)
+                .collect::<Vec<_>>()
+        };
         let mut data_dirs = self.state.nodes.iter().map(|node| node_dir(parent, node.id()));
-        data_dirs.try_for_each(|data| metadata.write(&data, &ids(true), &ids(false)).map_err(io_error_at(&data)))
+        data_dirs.try_for_each(|data| {
+            metadata.write(&data, &ids(true), &ids(false)).map_err(io_error_at(&data))
+        })
     }
 }
 
-/// Returns the state of a temporary cluster in `home` that stores records as `state` does, but has other ports and no TLS.
+/// Returns the state of a temporary cluster in `home` that stores records as `state` does, but has
+/// other ports and no TLS.
 fn loader_state(state: &ClusterState, home: &Home) -> ClusterState {
     let node = |original: &NodeState| {
-        let mut node = NodeState::new(original.id(), node_dir(home.folder(), original.id()), recovery::log_path(home, original.id()));
+        let mut node = NodeState::new(
+            original.id(),
+            node_dir(home.folder(), original.id()),
+            recovery::log_path(home, original.id()),
+        );
         (node.voter, node.settings) = (original.voter, original.settings.clone());
         node
     };
     let mut loader = ClusterState::new(state.name.clone(), state.nodes.iter().map(node).collect());
     loader.owner = Process::of(std::process::id().cast_signed());
     loader.settings.clone_from(&state.settings);
-    for settings in loader.nodes.iter_mut().map(|node| &mut node.settings).chain([&mut loader.settings]) {
-        settings.retain(|key, _| key != MECHANISMS && !LISTENER_CONFIGS.iter().any(|prefix| key.starts_with(prefix)));
+    for settings in
+        loader.nodes.iter_mut().map(|node| &mut node.settings).chain([&mut loader.settings])
+    {
+        settings.retain(|key, _| {
+            key != MECHANISMS && !LISTENER_CONFIGS.iter().any(|prefix| key.starts_with(prefix))
+        });
     }
-    let registry = state.options.services.contains_key(&Service::Registry).then_some((Service::Registry, None));
+    let registry = state
+        .options
+        .services
+        .contains_key(&Service::Registry)
+        .then_some((Service::Registry, None));
     let sasl = state.options.password_mechanism().map(str::to_owned);
-    loader.options = Options { sasl, services: registry.into_iter().collect(), ..Options::default() };
+    loader.options =
+        Options { sasl, services: registry.into_iter().collect(), ..Options::default() };
     loader
 }
 

@@ -1,6 +1,8 @@
-//! Service processes that run with a local cluster. Each is a klog subcommand that takes `--listen` and prints its URL when it is ready.
+//! Service processes that run with a local cluster. Each is a klog subcommand that takes `--listen`
+//! and prints its URL when it is ready.
 //!
-//! In the cluster's directory, `NAME.json` records the process, `NAME.out` is its stdout and `NAME.log` its stderr.
+//! In the cluster's directory, `NAME.json` records the process, `NAME.out` is its stdout and
+//! `NAME.log` its stderr.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -50,13 +52,22 @@ struct Spec {
 }
 
 impl Service {
-    pub(in crate::cluster) const ALL: [Service; 3] = [Service::Issuer, Service::Registry, Service::Console];
+    pub(in crate::cluster) const ALL: [Service; 3] =
+        [Service::Issuer, Service::Registry, Service::Console];
 
     fn spec(self) -> Spec {
-        let spec = |name, subcommand, usual_port, url_variable, is_exposed| Spec { name, subcommand, usual_port, url_variable, is_exposed };
+        let spec = |name, subcommand, usual_port, url_variable, is_exposed| Spec {
+            name,
+            subcommand,
+            usual_port,
+            url_variable,
+            is_exposed,
+        };
         match self {
             Service::Issuer => spec("issuer", &["cluster", "issuer"], 8089, "KLOG_TOKEN_URL", true),
-            Service::Registry => spec("registry", &["schema", "serve"], 8081, "SCHEMA_REGISTRY_URL", true),
+            Service::Registry => {
+                spec("registry", &["schema", "serve"], 8081, "SCHEMA_REGISTRY_URL", true)
+            }
             Service::Console => spec("console", &["console"], 8080, "KLOG_CONSOLE_URL", false),
         }
     }
@@ -72,7 +83,9 @@ impl Service {
     }
 
     pub(in crate::cluster) fn owns_file(name: &str) -> bool {
-        name.split_once('.').is_some_and(|(stem, extension)| Service::named(stem).is_some() && ["json", "out", "log"].contains(&extension))
+        name.split_once('.').is_some_and(|(stem, extension)| {
+            Service::named(stem).is_some() && ["json", "out", "log"].contains(&extension)
+        })
     }
 }
 
@@ -113,7 +126,8 @@ struct Record {
     address: SocketAddr,
     /// The part of the URL after the port.
     path: String,
-    /// Identifies the cluster's directory, so that a copy does not take over the original's process.
+    /// Identifies the cluster's directory, so that a copy does not take over the original's
+    /// process.
     directory_inode: u64,
 }
 
@@ -131,19 +145,36 @@ impl Home {
 
     /// Returns the status of each service that the cluster has.
     pub fn services(&self) -> Vec<ServiceStatus> {
-        self.options().unwrap_or_default().services.into_keys().map(|service| self.service_status(service)).collect()
+        self.options()
+            .unwrap_or_default()
+            .services
+            .into_keys()
+            .map(|service| self.service_status(service))
+            .collect()
     }
 
     fn service_status(&self, service: Service) -> ServiceStatus {
         let record = self.record(service);
-        let state = record.as_ref().map_or(State::Stopped, |record| State::of(Some(&record.process), record.wanted));
+        let state = record
+            .as_ref()
+            .map_or(State::Stopped, |record| State::of(Some(&record.process), record.wanted));
         let pid = record.filter(|_| state.lives()).map(|record| record.process.pid);
         let url = pid.and_then(|_| self.saved_service_url(service, None));
-        ServiceStatus { service, state, pid, url, log: self.folder().join(format!("{service}.log")) }
+        ServiceStatus {
+            service,
+            state,
+            pid,
+            url,
+            log: self.folder().join(format!("{service}.log")),
+        }
     }
 
     /// The URL at the last start, for clients that know this machine as `host`.
-    pub(in crate::cluster) fn saved_service_url(&self, service: Service, host: Option<&str>) -> Option<String> {
+    pub(in crate::cluster) fn saved_service_url(
+        &self,
+        service: Service,
+        host: Option<&str>,
+    ) -> Option<String> {
         let Record { address, path, .. } = self.record(service)?;
         let local = if address.ip().is_unspecified() { HOST } else { address.ip() };
         Some(format!("http://{}:{}{path}", host.unwrap_or(&local.to_string()), address.port()))
@@ -151,7 +182,10 @@ impl Home {
 
     /// Returns the port of each service at its last start.
     pub(super) fn service_ports(&self) -> impl Iterator<Item = u16> {
-        Service::ALL.into_iter().filter_map(|service| self.record(service)).map(|record| record.address.port())
+        Service::ALL
+            .into_iter()
+            .filter_map(|service| self.record(service))
+            .map(|record| record.address.port())
     }
 
     fn inode(&self) -> u64 {
@@ -159,7 +193,8 @@ impl Home {
     }
 
     fn record(&self, service: Service) -> Option<Record> {
-        let record: Record = serde_json::from_str(&self.read_text(&format!("{service}.json")).ok()??).ok()?;
+        let record: Record =
+            serde_json::from_str(&self.read_text(&format!("{service}.json")).ok()??).ok()?;
         (record.directory_inode == self.inode()).then_some(record)
     }
 
@@ -167,21 +202,28 @@ impl Home {
         self.write_private(&format!("{service}.json"), &serde_json::json!(record).to_string())
     }
 
-    /// Saves `wanted` as the desired state of these services, which the caller is about to stop or kill. Returns their processes, including
-    /// any whose record was lost.
+    /// Saves `wanted` as the desired state of these services, which the caller is about to stop or
+    /// kill. Returns their processes, including any whose record was lost.
     fn mark_for_shutdown(&self, services: &[Service], wanted: DesiredState) -> Vec<Process> {
         if services.is_empty() {
             return Vec::new();
         }
         let runs_one = |pid: &i32| {
             let args = process::command_line(*pid);
-            services.iter().map(|service| service.spec().subcommand).any(|own| args.get(1..=own.len()).is_some_and(|args| args == own))
+            services
+                .iter()
+                .map(|service| service.spec().subcommand)
+                .any(|own| args.get(1..=own.len()).is_some_and(|args| args == own))
         };
-        let mut processes: Vec<Process> =
-            process::started_with(spawn::SERVICE_OF, self.folder()).filter(runs_one).filter_map(Process::of).collect();
+        let mut processes: Vec<Process> = process::started_with(spawn::SERVICE_OF, self.folder())
+            .filter(runs_one)
+            .filter_map(Process::of)
+            .collect();
         for service in services {
             let Some(record) = self.record(*service) else { continue };
-            processes.extend(Some(record.process.clone()).filter(|process| !processes.contains(process)));
+            processes.extend(
+                Some(record.process.clone()).filter(|process| !processes.contains(process)),
+            );
             // A full disk must not prevent the stop.
             self.write_record(*service, &Record { wanted, ..record }).unwrap_or_default();
         }
@@ -203,7 +245,10 @@ impl Cluster {
     pub async fn stop_services(&self, services: &[Service]) {
         let processes = self.home.mark_for_shutdown(services, DesiredState::Stopped);
         for process in &processes {
-            process.signal(Signal::TERM).and_then(|_| process.signal(Signal::CONT)).unwrap_or_default();
+            process
+                .signal(Signal::TERM)
+                .and_then(|_| process.signal(Signal::CONT))
+                .unwrap_or_default();
             process.gone(STOP_TIMEOUT).await;
         }
         start::kill(&processes);
@@ -217,17 +262,24 @@ impl Cluster {
         Ok(stopped)
     }
 
-    /// Starts those of `services` that are not running, on their previous ports if possible, and waits until they are ready.
-    pub async fn start_services(&self, services: &[Service], program: &Path) -> Result<(), ClusterError> {
+    /// Starts those of `services` that are not running, on their previous ports if possible, and
+    /// waits until they are ready.
+    pub async fn start_services(
+        &self,
+        services: &[Service],
+        program: &Path,
+    ) -> Result<(), ClusterError> {
         for service in Service::ALL.into_iter().filter(|service| services.contains(service)) {
-            let mut undo = StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
+            let mut undo =
+                StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
             self.start_service(service, program, &mut undo).await?;
             undo.disarm();
         }
         Ok(())
     }
 
-    /// Makes the running services match the options. `before` is the state that they were started with.
+    /// Makes the running services match the options. `before` is the state that they were started
+    /// with.
     pub(in crate::cluster) async fn reconcile_services(
         &self,
         before: Option<&ClusterState>,
@@ -237,15 +289,27 @@ impl Cluster {
         let wanted = &self.state.options.services;
         if let Some(before) = before {
             self.check_service_ports()?;
-            // A service reads the brokers, credentials and the URLs of earlier services only at its start.
-            let connection =
-                |state: &ClusterState| (state.brokers(), state.security(), state.options.expose.clone(), state.options.compose.clone());
+            // A service reads the brokers, credentials and the URLs of earlier services only at its
+            // start.
+            let connection = |state: &ClusterState| {
+                (
+                    state.brokers(),
+                    state.security(),
+                    state.options.expose.clone(),
+                    state.options.compose.clone(),
+                )
+            };
             let is_current = |service: &Service| {
                 connection(before) == connection(&self.state)
                     && before.options.services.get(service) == wanted.get(service)
-                    && (*service != Service::Registry || before.options.registry_authorizes == self.state.options.registry_authorizes)
+                    && (*service != Service::Registry
+                        || before.options.registry_authorizes
+                            == self.state.options.registry_authorizes)
             };
-            self.stop_services(&Service::ALL.into_iter().skip_while(is_current).collect::<Vec<_>>()).await;
+            self.stop_services(
+                &Service::ALL.into_iter().skip_while(is_current).collect::<Vec<_>>(),
+            )
+            .await;
         }
         for service in wanted.keys() {
             self.start_service(*service, program, undo).await?;
@@ -255,7 +319,10 @@ impl Cluster {
 
     /// Finds a requested port that is in use before any working service is stopped for it.
     fn check_service_ports(&self) -> Result<(), ClusterError> {
-        let running = Service::ALL.into_iter().filter_map(|service| self.home.record(service)).filter(|record| record.process.lives());
+        let running = Service::ALL
+            .into_iter()
+            .filter_map(|service| self.home.record(service))
+            .filter(|record| record.process.lives());
         let own_ports: Vec<u16> = running.map(|record| record.address.port()).collect();
         for (service, port) in &self.state.options.services {
             if let Some(port) = port.filter(|port| !own_ports.contains(port))
@@ -268,16 +335,25 @@ impl Cluster {
     }
 
     fn service_port_error(&self, service: Service, port: u16) -> ClusterError {
-        self.state.invalid(&format!("port {port} is in use or not permitted; choose another with --with {service}:PORT"))
+        self.state.invalid(&format!(
+            "port {port} is in use or not permitted; choose another with --with {service}:PORT"
+        ))
     }
 
-    async fn start_service(&self, service: Service, program: &Path, undo: &mut StartGuard) -> Result<(), ClusterError> {
+    async fn start_service(
+        &self,
+        service: Service,
+        program: &Path,
+        undo: &mut StartGuard,
+    ) -> Result<(), ClusterError> {
         let ServiceStatus { state, log, .. } = self.home.service_status(service);
         if state.lives() {
             return Ok(());
         }
         if self.state.living().is_empty() {
-            return Err(self.state.invalid(&format!("cannot start the {service} while no node is running; run 'klog cluster up'")));
+            return Err(self.state.invalid(&format!(
+                "cannot start the {service} while no node is running; run 'klog cluster up'"
+            )));
         }
         if log.exists() {
             // A launcher that was killed may have left a process without a record.
@@ -291,7 +367,12 @@ impl Cluster {
             return Err(self.service_port_error(service, address.port()));
         }
         let flags = ["--listen", &address.to_string()];
-        let mut args: Vec<OsString> = ["klog"].iter().chain(service.spec().subcommand).chain(&flags).map(OsString::from).collect();
+        let mut args: Vec<OsString> = ["klog"]
+            .iter()
+            .chain(service.spec().subcommand)
+            .chain(&flags)
+            .map(OsString::from)
+            .collect();
         args.extend(self.state.launcher_flags().map(OsString::from));
         if service == Service::Registry && self.state.options.registry_authorizes {
             args.push("--authorize".into());
@@ -299,25 +380,46 @@ impl Cluster {
             args.extend(self.compose_flag(service).map(OsString::from));
         }
         self.home.remove_file(&out)?;
-        let process = spawn::spawn_service(program, &self.home, &self.state, &args, [&self.home.folder().join(&out), &log]);
+        let process = spawn::spawn_service(
+            program,
+            &self.home,
+            &self.state,
+            &args,
+            [&self.home.folder().join(&out), &log],
+        );
         let process = process.map_err(io_error_at(program))?;
         undo.kill_on_rollback(&process);
         let failed = |why: &str| {
-            let source = io::Error::other(format!("{why}\n{}", spawn::log_tail(&log, log_from)).trim_end());
+            let source =
+                io::Error::other(format!("{why}\n{}", spawn::log_tail(&log, log_from)).trim_end());
             ClusterError::Io { path: format!("cannot start the {service}").into(), source }
         };
         let deadline = Instant::now() + READY_TIMEOUT;
         let (port, path) = loop {
             match self.home.read_text(&out)?.as_deref().and_then(|text| text.split_once('\n')) {
-                Some((url, _)) => break port_and_path(url).ok_or_else(|| failed("it printed no URL"))?,
-                None if !process.lives() => return Err(failed(&process.reap().unwrap_or_else(|| "it exited".to_owned()))),
-                None if Instant::now() >= deadline => return Err(failed(&format!("not ready after {READY_TIMEOUT:?}"))),
+                Some((url, _)) => {
+                    break port_and_path(url).ok_or_else(|| failed("it printed no URL"))?;
+                }
+                None if !process.lives() => {
+                    return Err(failed(&process.reap().unwrap_or_else(|| "it exited".to_owned())));
+                }
+                None if Instant::now() >= deadline => {
+                    return Err(failed(&format!("not ready after {READY_TIMEOUT:?}")));
+                }
                 None => sleep(POLL_EVERY).await,
             }
         };
         address.set_port(port);
-        self.home
-            .write_record(service, &Record { process, wanted: DesiredState::Running, address, path, directory_inode: self.home.inode() })?;
+        self.home.write_record(
+            service,
+            &Record {
+                process,
+                wanted: DesiredState::Running,
+                address,
+                path,
+                directory_inode: self.home.inode(),
+            },
+        )?;
         credentials::write_client_files(&self.home, &self.state)
     }
 
@@ -327,20 +429,31 @@ impl Cluster {
         match service {
             Service::Issuer => None,
             // The project's registry asks for no password, even if its brokers do.
-            Service::Registry => (project.is_secured && self.state.options.expose.is_none()).then_some("--no-auth"),
+            Service::Registry => {
+                (project.is_secured && self.state.options.expose.is_none()).then_some("--no-auth")
+            }
             Service::Console => project.console_is_read_only.then_some("--read-only"),
         }
     }
 
-    /// Uses the requested port, or else the first free one of the previous port, the usual port and any port.
+    /// Uses the requested port, or else the first free one of the previous port, the usual port and
+    /// any port.
     fn service_address(&self, service: Service) -> SocketAddr {
         let options = &self.state.options;
         let spec = service.spec();
         let ip = options.exposed_ip().filter(|_| spec.is_exposed).unwrap_or(HOST);
         let previous = self.home.record(service).map(|record| record.address.port());
-        let usual = self.state.nodes.first().filter(|node| node.port == KAFKA_PORT).map(|_| spec.usual_port);
+        let usual = self
+            .state
+            .nodes
+            .first()
+            .filter(|node| node.port == KAFKA_PORT)
+            .map(|_| spec.usual_port);
         let free = || previous.into_iter().chain(usual).find(|port| ports::take(ip, *port).is_ok());
-        SocketAddr::new(ip, options.services.get(&service).copied().flatten().or_else(free).unwrap_or(0))
+        SocketAddr::new(
+            ip,
+            options.services.get(&service).copied().flatten().or_else(free).unwrap_or(0),
+        )
     }
 }
 

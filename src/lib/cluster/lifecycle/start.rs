@@ -1,4 +1,5 @@
-//! Starts nodes: binds all ports, spawns all processes, then waits until they are ready. [`StartGuard`] rolls back a failed start.
+//! Starts nodes: binds all ports, spawns all processes, then waits until they are ready.
+//! [`StartGuard`] rolls back a failed start.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -21,7 +22,8 @@ use crate::cluster::{ClusterError, ClusterState, NodeState, State, Topic};
 use crate::types::files::META;
 use crate::types::{BrokerId, OrderBy as _};
 
-/// How long nodes may take to acknowledge the test record of the readiness probe, not counting log recovery.
+/// How long nodes may take to acknowledge the test record of the readiness probe, not counting log
+/// recovery.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a running cluster may take to create one topic.
 const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,11 +31,13 @@ const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(10);
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a dying process may take to exit after its connections have closed.
 const EXIT_GRACE: Duration = Duration::from_secs(1);
-/// Added to a fixed client port to get the preferred port of the listener for containers (`--expose`): 9092 gives 19092.
+/// Added to a fixed client port to get the preferred port of the listener for containers
+/// (`--expose`): 9092 gives 19092.
 const EXPOSED_PORT_OFFSET: u16 = 10_000;
 const FOREVER: Duration = Duration::from_secs(365 * 86_400);
 
-/// Rolls back a start when dropped, unless it was disarmed: kills the new processes, removes new directories and restores the state.
+/// Rolls back a start when dropped, unless it was disarmed: kills the new processes, removes new
+/// directories and restores the state.
 pub struct StartGuard {
     home: Home,
     before: PreviousState,
@@ -56,7 +60,13 @@ pub enum PreviousState {
 impl StartGuard {
     /// Creates an armed guard. Call this before changing anything.
     pub fn new(home: &Home, before: PreviousState) -> StartGuard {
-        StartGuard { home: home.clone(), before, created_dirs: Vec::new(), started: Vec::new(), armed: true }
+        StartGuard {
+            home: home.clone(),
+            before,
+            created_dirs: Vec::new(),
+            started: Vec::new(),
+            armed: true,
+        }
     }
 
     /// Marks the start as successful.
@@ -110,7 +120,8 @@ pub fn kill(processes: &[Process]) {
     }
 }
 
-/// Binds the ports of these nodes and spawns them, saving the state before and after. [`wait_until_ready`] is the next step.
+/// Binds the ports of these nodes and spawns them, saving the state before and after.
+/// [`wait_until_ready`] is the next step.
 pub async fn start(
     home: &Home,
     state: &mut ClusterState,
@@ -133,22 +144,36 @@ pub async fn start(
         let process = spawn::spawn(&params, state, node, sockets)?;
         let address = NodeAddress::of(state, node);
         undo.kill_on_rollback(&process);
-        // Set both before the next write. A node that should be running but still has its old process would appear to have died.
+        // Set both before the next write. A node that should be running but still has its old
+        // process would appear to have died.
         let node = state.set_desired(id, DesiredState::Running)?;
         node.process = Some(process.clone());
-        started.push(StartedNode { id, address, process, data: node.data.clone(), log: node.log.clone(), log_from });
+        started.push(StartedNode {
+            id,
+            address,
+            process,
+            data: node.data.clone(),
+            log: node.log.clone(),
+            log_from,
+        });
     }
     started.order_by_key(|started| started.id);
     home.write(state)?;
     Ok(started)
 }
 
-/// Rejects starting the only voter without its data. It would form a new cluster, which the nodes that have data could never join.
+/// Rejects starting the only voter without its data. It would form a new cluster, which the nodes
+/// that have data could never join.
 fn reject_empty_voter(state: &ClusterState, ids: &[BrokerId]) -> Result<(), ClusterError> {
-    let (voters, others): (Vec<&NodeState>, Vec<&NodeState>) = state.nodes.iter().partition(|node| node.voter);
+    let (voters, others): (Vec<&NodeState>, Vec<&NodeState>) =
+        state.nodes.iter().partition(|node| node.voter);
     match (&voters[..], others.into_iter().find(|other| other.data.join(META).exists())) {
         ([only], Some(other)) if ids.contains(&only.id()) && !has_quorum(&only.data) => {
-            Err(ClusterError::OnlyVoterEmpty { id: only.id(), data: only.data.clone(), other: other.id() })
+            Err(ClusterError::OnlyVoterEmpty {
+                id: only.id(),
+                data: only.data.clone(),
+                other: other.id(),
+            })
         }
         _ => Ok(()),
     }
@@ -177,7 +202,10 @@ impl StartedNode {
 }
 
 /// Awaits `operation`, but fails as soon as one of the started nodes dies.
-pub async fn unless_dead<T>(started: &[StartedNode], operation: impl Future<Output = Result<T, ClusterError>>) -> Result<T, ClusterError> {
+pub async fn unless_dead<T>(
+    started: &[StartedNode],
+    operation: impl Future<Output = Result<T, ClusterError>>,
+) -> Result<T, ClusterError> {
     let mut deaths = JoinSet::new();
     for started in started.iter().cloned() {
         deaths.spawn(async move {
@@ -199,46 +227,90 @@ pub async fn unless_dead<T>(started: &[StartedNode], operation: impl Future<Outp
     }
 }
 
-/// Waits until the started nodes acknowledge records and `topics` exist. Fails early if a node dies.
-pub async fn wait_until_ready(home: &Home, started: &[StartedNode], topics: &[Topic]) -> Result<(), ClusterError> {
+/// Waits until the started nodes acknowledge records and `topics` exist. Fails early if a node
+/// dies.
+pub async fn wait_until_ready(
+    home: &Home,
+    started: &[StartedNode],
+    topics: &[Topic],
+) -> Result<(), ClusterError> {
     wait_until_ready_within(READY_TIMEOUT, home, started).await?;
     let Some(first) = started.first() else { return Ok(()) };
     let secret = home.secret()?;
     let created = probe::ensure_topics(&first.address, &secret, topics, READY_TIMEOUT);
-    unless_dead(started, async { created.await.map_err(|reason| ClusterError::NoTopics { reason }) }).await
+    unless_dead(started, async {
+        created.await.map_err(|reason| ClusterError::NoTopics { reason })
+    })
+    .await
 }
 
-async fn wait_until_ready_within(time_limit: Duration, home: &Home, started: &[StartedNode]) -> Result<(), ClusterError> {
+async fn wait_until_ready_within(
+    time_limit: Duration,
+    home: &Home,
+    started: &[StartedNode],
+) -> Result<(), ClusterError> {
     let secret = home.secret()?;
-    let addresses: Vec<NodeAddress> = started.iter().map(|started| started.address.clone()).collect();
+    let addresses: Vec<NodeAddress> =
+        started.iter().map(|started| started.address.clone()).collect();
     let mut within = time_limit;
     loop {
-        let probing = async { Ok(probe::wait_until_ready(&addresses, &secret, Instant::now() + time_limit).await) };
+        let probing = async {
+            Ok(probe::wait_until_ready(&addresses, &secret, Instant::now() + time_limit).await)
+        };
         let Err(failure) = unless_dead(started, probing).await? else { return Ok(()) };
-        // Keep waiting during log recovery. Killing the node would restart its recovery at each start, so it might never finish.
+        // Keep waiting during log recovery. Killing the node would restart its recovery at each
+        // start, so it might never finish.
         if started.iter().any(|started| is_opening_logs(&started.data, &started.process)) {
             within += time_limit;
             continue;
         }
         let of = |id| started.iter().find(|started| started.id == id);
         let log_tail = failure.id.and_then(of).map(StartedNode::log_tail).unwrap_or_default();
-        return Err(ClusterError::NotReady { id: failure.id, within, reason: failure.reason, last_words: log_tail });
+        return Err(ClusterError::NotReady {
+            id: failure.id,
+            within,
+            reason: failure.reason,
+            last_words: log_tail,
+        });
     }
 }
 
 /// Creates the missing topics in a running cluster.
-pub async fn create_topics(home: &Home, state: &ClusterState, topics: &[Topic]) -> Result<(), ClusterError> {
+pub async fn create_topics(
+    home: &Home,
+    state: &ClusterState,
+    topics: &[Topic],
+) -> Result<(), ClusterError> {
     let Some(first) = state.nodes.first().filter(|_| !topics.is_empty()) else { return Ok(()) };
-    // Prefer a node that reaches a majority. An isolated one would hold the request until the network is healed.
-    let running = state.nodes.iter().filter(|node| node.state() == State::Running).min_by_key(|node| !state.reaches_majority(node.id()));
-    let running = running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
-    let created = probe::ensure_topics(&NodeAddress::of(state, running), &home.secret()?, topics, CREATE_TOPICS_TIMEOUT).await;
-    created.map_err(|reason| ClusterError::NoTopics { reason: format!("node {}: {reason}", running.id()) })
+    // Prefer a node that reaches a majority. An isolated one would hold the request until the
+    // network is healed.
+    let running = state
+        .nodes
+        .iter()
+        .filter(|node| node.state() == State::Running)
+        .min_by_key(|node| !state.reaches_majority(node.id()));
+    let running =
+        running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
+    let created = probe::ensure_topics(
+        &NodeAddress::of(state, running),
+        &home.secret()?,
+        topics,
+        CREATE_TOPICS_TIMEOUT,
+    )
+    .await;
+    created.map_err(|reason| ClusterError::NoTopics {
+        reason: format!("node {}: {reason}", running.id()),
+    })
 }
 
 impl Home {
-    /// Binds a port that cannot be replaced. Another program on `[::1]` makes it busy only if the port is new to the cluster.
-    pub(in crate::cluster) fn take_port(&self, ip: IpAddr, port: u16) -> Result<BoundPort, PortError> {
+    /// Binds a port that cannot be replaced. Another program on `[::1]` makes it busy only if the
+    /// port is new to the cluster.
+    pub(in crate::cluster) fn take_port(
+        &self,
+        ip: IpAddr,
+        port: u16,
+    ) -> Result<BoundPort, PortError> {
         if self.has_had_port(port) { ports::take_again(ip, port) } else { ports::take(ip, port) }
     }
 
@@ -246,7 +318,12 @@ impl Home {
     pub(super) fn has_had_port(&self, port: u16) -> bool {
         let Ok(Some(saved)) = self.read() else { return false };
         let of_nodes = saved.nodes.iter().flat_map(|node| [node.port, node.internal_port]);
-        let published = saved.options.compose.iter().flat_map(|project| &project.listeners).map(|listener| listener.port);
+        let published = saved
+            .options
+            .compose
+            .iter()
+            .flat_map(|project| &project.listeners)
+            .map(|listener| listener.port);
         of_nodes.chain(published).chain(self.service_ports()).any(|own| own == port)
     }
 }
@@ -254,47 +331,103 @@ impl Home {
 /// A node's id and its sockets, in the order of their descriptors.
 type Sockets = (BrokerId, Vec<BoundPort>);
 
-/// Binds the ports of these nodes. A port that klog chose and that is now in use is replaced only if all nodes are down, because running
-/// nodes and their clients know the old one.
-async fn bind_ports(home: &Home, state: &mut ClusterState, ids: &[BrokerId]) -> Result<Vec<Sockets>, ClusterError> {
+/// Binds the ports of these nodes. A port that klog chose and that is now in use is replaced only
+/// if all nodes are down, because running nodes and their clients know the old one.
+async fn bind_ports(
+    home: &Home,
+    state: &mut ClusterState,
+    ids: &[BrokerId],
+) -> Result<Vec<Sockets>, ClusterError> {
     let all_down = state.living().is_empty();
-    let mut reserved: BTreeSet<u16> =
-        state.nodes.iter().flat_map(|node| [node.port, node.internal_port, node.exposed_port.unwrap_or(0)]).collect();
-    reserved.extend(state.options.compose.iter().flat_map(|project| &project.listeners).map(|listener| listener.port));
+    let mut reserved: BTreeSet<u16> = state
+        .nodes
+        .iter()
+        .flat_map(|node| [node.port, node.internal_port, node.exposed_port.unwrap_or(0)])
+        .collect();
+    reserved.extend(
+        state
+            .options
+            .compose
+            .iter()
+            .flat_map(|project| &project.listeners)
+            .map(|listener| listener.port),
+    );
     reserved.extend(state.options.services.values().flatten());
     let exposed_ip = state.options.exposed_ip();
     let mut bound = Vec::new();
     for id in ids {
         let node = state.node_mut(*id)?;
         check_data_unlocked(node)?;
-        // Only a data directory outside the cluster's directory is rejected for holding unrelated files. Inside it, `klog cluster rm` may
-        // have left them behind.
+        // Only a data directory outside the cluster's directory is rejected for holding unrelated
+        // files. Inside it, `klog cluster rm` may have left them behind.
         if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
-        let clients = bind_port(home, HOST, node.port, all_down && !node.port_fixed, &reserved, &format!("client listener of node {id}"))?;
-        let nodes = bind_port(home, HOST, node.internal_port, all_down, &reserved, &format!("inter-broker listener of node {id}"))?;
+        let clients = bind_port(
+            home,
+            HOST,
+            node.port,
+            all_down && !node.port_fixed,
+            &reserved,
+            &format!("client listener of node {id}"),
+        )?;
+        let nodes = bind_port(
+            home,
+            HOST,
+            node.internal_port,
+            all_down,
+            &reserved,
+            &format!("inter-broker listener of node {id}"),
+        )?;
         (node.port, node.internal_port) = (clients.port, nodes.port);
         let usual = node.port.checked_add(EXPOSED_PORT_OFFSET).filter(|_| node.port_fixed);
-        let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) }.unwrap_or(0);
-        let exposed =
-            exposed_ip.map(|ip| bind_port(home, ip, port, true, &reserved, &format!("exposed listener of node {id}"))).transpose()?;
+        let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) }
+            .unwrap_or(0);
+        let exposed = exposed_ip
+            .map(|ip| {
+                bind_port(
+                    home,
+                    ip,
+                    port,
+                    true,
+                    &reserved,
+                    &format!("exposed listener of node {id}"),
+                )
+            })
+            .transpose()?;
         node.exposed_port = exposed.as_ref().map(|exposed| exposed.port);
         let mut sockets: Vec<BoundPort> = [clients, nodes].into_iter().chain(exposed).collect();
-        for listener in state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id)) {
+        for listener in
+            state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id))
+        {
             let what = format!("listener {} of node {id}", listener.name);
             let ip = exposed_ip.filter(|_| listener.is_exposed()).unwrap_or(HOST);
-            let socket = bind_port(home, ip, listener.port, all_down && !listener.port_fixed, &reserved, &what)?;
+            let socket = bind_port(
+                home,
+                ip,
+                listener.port,
+                all_down && !listener.port_fixed,
+                &reserved,
+                &what,
+            )?;
             listener.port = socket.port;
             sockets.push(socket);
         }
         bound.push((*id, sockets));
     }
-    // The starting nodes need the inter-broker ports of all others. If the state file was lost and rebuilt from the data directories, those
-    // ports are 0. Each socket is held until all ports are chosen, so that no port is chosen twice.
+    // The starting nodes need the inter-broker ports of all others. If the state file was lost and
+    // rebuilt from the data directories, those ports are 0. Each socket is held until all ports are
+    // chosen, so that no port is chosen twice.
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
-        let later = bind_port(home, HOST, 0, false, &reserved, &format!("inter-broker listener of node {}", node.id()))?;
+        let later = bind_port(
+            home,
+            HOST,
+            0,
+            false,
+            &reserved,
+            &format!("inter-broker listener of node {}", node.id()),
+        )?;
         node.internal_port = later.port;
         held.push(later);
     }
@@ -322,16 +455,25 @@ fn bind_port(
         port => home.take_port(ip, port),
     };
     taken.map_err(|error| match error {
-        PortError::Taken { holder } => ClusterError::PortTaken { port, what: listener.to_owned(), holder },
-        PortError::Io(source) if ip != HOST && source.kind() == std::io::ErrorKind::AddrNotAvailable => ClusterError::Description {
-            path: "--expose".into(),
-            reason: format!("{ip} is not an address of this machine; see 'ip address'"),
-        },
-        PortError::Io(source) => ClusterError::Io { path: PathBuf::from(format!("{ip}:{port}")), source },
+        PortError::Taken { holder } => {
+            ClusterError::PortTaken { port, what: listener.to_owned(), holder }
+        }
+        PortError::Io(source)
+            if ip != HOST && source.kind() == std::io::ErrorKind::AddrNotAvailable =>
+        {
+            ClusterError::Description {
+                path: "--expose".into(),
+                reason: format!("{ip} is not an address of this machine; see 'ip address'"),
+            }
+        }
+        PortError::Io(source) => {
+            ClusterError::Io { path: PathBuf::from(format!("{ip}:{port}")), source }
+        }
     })
 }
 
-/// Checks that no process has locked the node's data directory. The node checks this too, but only after the others have been spawned.
+/// Checks that no process has locked the node's data directory. The node checks this too, but only
+/// after the others have been spawned.
 pub fn check_data_unlocked(node: &NodeState) -> Result<(), ClusterError> {
     if !is_locked(&node.data) {
         return Ok(());
@@ -356,7 +498,11 @@ mod tests {
         let home = Home::at(dir.path());
         let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
         let process = Process::of(child.id().cast_signed()).unwrap();
-        let mut node = NodeState::new(BrokerId::new(1).unwrap(), dir.path().to_owned(), dir.path().join("log"));
+        let mut node = NodeState::new(
+            BrokerId::new(1).unwrap(),
+            dir.path().to_owned(),
+            dir.path().join("log"),
+        );
         // Hold the port, so that connections succeed but get no response.
         let port = ports::take_free(HOST, &BTreeSet::new()).unwrap();
         node.port = port.port;
@@ -371,7 +517,10 @@ mod tests {
             log_from: 0,
         }];
         let mut waiting = std::pin::pin!(wait_until_ready_within(TIMEOUT, &home, &started));
-        assert!(tokio::time::timeout(40 * TIMEOUT, &mut waiting).await.is_err(), "the wait ended during log recovery");
+        assert!(
+            tokio::time::timeout(40 * TIMEOUT, &mut waiting).await.is_err(),
+            "the wait ended during log recovery"
+        );
         // A marker file with another pid does not extend the wait.
         std::fs::write(&marker, "1").unwrap();
         assert!(matches!(waiting.await, Err(ClusterError::NotReady { .. })));

@@ -1,4 +1,5 @@
-//! Implements `klog cluster up`: merges a [`Plan`] with the existing cluster, if any, and starts the nodes that are down.
+//! Implements `klog cluster up`: merges a [`Plan`] with the existing cluster, if any, and starts
+//! the nodes that are down.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,10 +11,14 @@ use crate::cluster::store::data_dir;
 use crate::cluster::store::home::Home;
 use crate::cluster::store::recovery::{self, log_path};
 use crate::cluster::system::process::{Process, command_line};
-use crate::cluster::{Cluster, ClusterError, ClusterState, Environment, NodeState, Readiness, State, Topic, error, settle};
+use crate::cluster::{
+    Cluster, ClusterError, ClusterState, Environment, NodeState, Readiness, State, Topic, error,
+    settle,
+};
 use crate::types::{BrokerId, Voting};
 
-/// The maximum number of voters in a new cluster. The first nodes are the voters, and their number is odd.
+/// The maximum number of voters in a new cluster. The first nodes are the voters, and their number
+/// is odd.
 const VOTERS_MAX: usize = 5;
 /// The default number of nodes in a new cluster.
 pub const NODES_DEFAULT: usize = 3;
@@ -37,13 +42,16 @@ pub struct Plan {
     pub data: Option<PathBuf>,
     /// Broker configs for all nodes, added to the saved ones.
     pub settings: BTreeMap<String, String>,
-    /// Whether to discard all saved broker configs first, as for a definition file that lists them all.
+    /// Whether to discard all saved broker configs first, as for a definition file that lists them
+    /// all.
     pub anew: bool,
     /// Saved broker configs to remove from all nodes.
     pub unset: Vec<String>,
-    /// Topics to create if they do not exist. They are not saved, so a later start does not recreate a deleted topic.
+    /// Topics to create if they do not exist. They are not saved, so a later start does not
+    /// recreate a deleted topic.
     pub topics: Vec<Topic>,
-    /// The process whose exit removes the cluster. See [`TemporaryCluster`](crate::cluster::TemporaryCluster).
+    /// The process whose exit removes the cluster. See
+    /// [`TemporaryCluster`](crate::cluster::TemporaryCluster).
     pub owner: Option<Process>,
 }
 
@@ -78,22 +86,26 @@ pub enum StartOutcome {
 }
 
 impl Plan {
-    /// Creates the cluster if necessary, starts the nodes that are down, and waits until they acknowledge records.
+    /// Creates the cluster if necessary, starts the nodes that are down, and waits until they
+    /// acknowledge records.
     ///
     /// Paused nodes and network faults can limit what is verified; see [`Readiness`].
     ///
     /// # Errors
     ///
-    /// Fails if the plan conflicts with the existing cluster, a port or data directory is in use, or a node does not become ready.
+    /// Fails if the plan conflicts with the existing cluster, a port or data directory is in use,
+    /// or a node does not become ready.
     ///
     /// # Cancel safety
     ///
-    /// If the start fails or is dropped, the new processes are killed and the previous state is restored.
+    /// If the start fails or is dropped, the new processes are killed and the previous state is
+    /// restored.
     pub async fn up(&self) -> Result<Up, ClusterError> {
         self.up_with(&Environment::default()).await
     }
 
-    /// Brings the cluster up with changed options, then creates the users, ACLs, schemas and records of `environment`.
+    /// Brings the cluster up with changed options, then creates the users, ACLs, schemas and
+    /// records of `environment`.
     pub async fn up_with(&self, environment: &Environment) -> Result<Up, ClusterError> {
         let lock = loop {
             self.home.make()?;
@@ -103,9 +115,11 @@ impl Plan {
                 lock => break lock?,
             }
         };
-        // Arm the guard before anything can fail, so that a new directory is removed again. Check the contents, not who created it: another
-        // command may have locked it first and started the cluster.
-        let undo = self.home.is_unused()?.then(|| StartGuard::new(&self.home, PreviousState::Nothing));
+        // Arm the guard before anything can fail, so that a new directory is removed again. Check
+        // the contents, not who created it: another command may have locked it first and started
+        // the cluster.
+        let undo =
+            self.home.is_unused()?.then(|| StartGuard::new(&self.home, PreviousState::Nothing));
         let mut before = self.home.read()?;
         if let Some(state) = &mut before {
             recovery::adopt(&self.home, state);
@@ -119,39 +133,68 @@ impl Plan {
         self.check_replicas(&state)?;
         state.change_options(&environment.changes)?;
         environment.check(&state)?;
-        // The saved voters cannot be trusted if the state was lost or predates a promotion. The metadata log then has the actual ones.
+        // The saved voters cannot be trusted if the state was lost or predates a promotion. The
+        // metadata log then has the actual ones.
         let is_settled = |state: &ClusterState| {
             let voters_count = state.nodes.iter().filter(|node| node.voter).count();
-            !state.is_unplaced() && !Voting { voters_count, followers_count: state.nodes.len() - voters_count }.lacks_voter()
+            !state.is_unplaced()
+                && !Voting { voters_count, followers_count: state.nodes.len() - voters_count }
+                    .lacks_voter()
         };
-        let voters_are_known = before.as_ref().is_some_and(is_settled) || !state.nodes.iter().any(|node| data_dir::has_quorum(&node.data));
-        let outdated = state.nodes.iter().filter(|node| is_outdated(&state, node)).map(NodeState::id).collect();
+        let voters_are_known = before.as_ref().is_some_and(is_settled)
+            || !state.nodes.iter().any(|node| data_dir::has_quorum(&node.data));
+        let outdated = state
+            .nodes
+            .iter()
+            .filter(|node| is_outdated(&state, node))
+            .map(NodeState::id)
+            .collect();
         let mut cluster = Cluster { home: self.home.clone(), state, lock };
         if recovered.is_some() {
             // The lost file was the only record of the network faults, so clear them on the nodes.
             cluster.tell_faults().await?;
         }
-        let missing: Vec<BrokerId> = cluster.state.nodes.iter().filter(|node| !node.state().lives()).map(NodeState::id).collect();
+        let missing: Vec<BrokerId> = cluster
+            .state
+            .nodes
+            .iter()
+            .filter(|node| !node.state().lives())
+            .map(NodeState::id)
+            .collect();
         let was_recovered = recovered.is_some();
         let before = before.or(recovered);
         let mut undo = undo.unwrap_or_else(|| {
-            StartGuard::new(&self.home, before.clone().map_or(PreviousState::NoState, |state| PreviousState::Saved(Box::new(state))))
+            StartGuard::new(
+                &self.home,
+                before
+                    .clone()
+                    .map_or(PreviousState::NoState, |state| PreviousState::Saved(Box::new(state))),
+            )
         });
         let outcome = if missing.is_empty() {
-            let paused = cluster.state.nodes.iter().filter(|node| node.state() == State::Paused).map(NodeState::id).collect();
+            let paused = cluster
+                .state
+                .nodes
+                .iter()
+                .filter(|node| node.state() == State::Paused)
+                .map(NodeState::id)
+                .collect();
             start::create_topics(&cluster.home, &cluster.state, &self.topics).await?;
             self.home.write(&cluster.state)?;
             StartOutcome::Already { found: was_recovered, paused }
         } else {
             if cluster.state.living().is_empty() {
-                // The faults ended with the processes. If they stayed in the state, a later restart would reapply them.
+                // The faults ended with the processes. If they stayed in the state, a later restart
+                // would reapply them.
                 cluster.heal_network(&[])?;
             }
-            let readiness = cluster.start_and_verify(&missing, &self.program, &self.topics, &mut undo).await?;
+            let readiness =
+                cluster.start_and_verify(&missing, &self.program, &self.topics, &mut undo).await?;
             StartOutcome::Started { ids: missing, readiness }
         };
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
-        Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run()).await?;
+        Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run())
+            .await?;
         Box::pin(cluster.declare_request_faults(environment)).await?;
         self.home.save_definition(self, environment)?;
         undo.disarm();
@@ -164,15 +207,19 @@ impl Plan {
         Ok(Up { cluster, came: outcome, outdated })
     }
 
-    /// Rejects a replication factor above the node count. The nodes return the same error while some are still registering, so the probe
-    /// would retry it until the timeout.
+    /// Rejects a replication factor above the node count. The nodes return the same error while
+    /// some are still registering, so the probe would retry it until the timeout.
     fn check_replicas(&self, state: &ClusterState) -> Result<(), ClusterError> {
         let node_count = state.nodes.len();
-        let mut requested = self.topics.iter().filter_map(|topic| Some((&topic.name, usize::try_from(topic.replicas?).ok()?)));
+        let mut requested = self
+            .topics
+            .iter()
+            .filter_map(|topic| Some((&topic.name, usize::try_from(topic.replicas?).ok()?)));
         match requested.find(|(_, replicas)| *replicas > node_count) {
             Some((name, replicas)) => Err(ClusterError::NoTopics {
                 reason: format!(
-                    "replication factor {replicas} of topic '{name}' exceeds the number of nodes: use at most {node_count}, or add nodes"
+                    "replication factor {replicas} of topic '{name}' exceeds the number of nodes: \
+                     use at most {node_count}, or add nodes"
                 ),
             }),
             None => Ok(()),
@@ -184,7 +231,8 @@ impl Plan {
         let recorded = recovery::data_root(&self.home);
         let dir = self.data.clone().unwrap_or_else(|| recorded.clone());
         // The path must not depend on the working directory of a later command.
-        let dir = std::path::absolute(&dir).map_err(|source| ClusterError::Io { path: dir, source })?;
+        let dir =
+            std::path::absolute(&dir).map_err(|source| ClusterError::Io { path: dir, source })?;
         let existing_ids = recovery::node_ids_in(&dir);
         if dir != recorded && !recovery::node_ids_in(&recorded).is_empty() {
             return Err(self.data_elsewhere(&recorded, &dir));
@@ -195,26 +243,39 @@ impl Plan {
         let described = match self.nodes.as_ref().filter(|nodes| !nodes.is_empty()) {
             Some(nodes) => nodes.clone(),
             None if existing_ids.is_empty() => numbered(NODES_DEFAULT),
-            None => existing_ids.iter().map(|id| DescribedNode { id: *id, port: None, settings: BTreeMap::new() }).collect(),
+            None => existing_ids
+                .iter()
+                .map(|id| DescribedNode { id: *id, port: None, settings: BTreeMap::new() })
+                .collect(),
         };
         let ids: Vec<BrokerId> = described.iter().map(|node| node.id).collect();
         if !existing_ids.is_empty() && existing_ids != ids {
-            let has = format!("the data of {} in {}", error::format_nodes(&existing_ids), dir.display());
-            return Err(ClusterError::Different { name: self.home.name(), has, asked: error::format_nodes(&ids) });
+            let has =
+                format!("the data of {} in {}", error::format_nodes(&existing_ids), dir.display());
+            return Err(ClusterError::Different {
+                name: self.home.name(),
+                has,
+                asked: error::format_nodes(&ids),
+            });
         }
-        // An even number of voters tolerates no more failures than one fewer, so the last node becomes an observer.
+        // An even number of voters tolerates no more failures than one fewer, so the last node
+        // becomes an observer.
         let voters = described.len().min(VOTERS_MAX);
         let voters = if voters % 2 == 0 { voters - 1 } else { voters };
-        // An existing metadata log determines the voters. Any node could be one, so list them all as peers.
-        let has_quorum = existing_ids.iter().any(|id| data_dir::has_quorum(&dir.join(format!("node-{id}"))));
+        // An existing metadata log determines the voters. Any node could be one, so list them all
+        // as peers.
+        let has_quorum =
+            existing_ids.iter().any(|id| data_dir::has_quorum(&dir.join(format!("node-{id}"))));
         let node = |(index, described): (usize, &DescribedNode)| {
             let id = described.id;
-            let mut node = NodeState::new(id, dir.join(format!("node-{id}")), log_path(&self.home, id));
+            let mut node =
+                NodeState::new(id, dir.join(format!("node-{id}")), log_path(&self.home, id));
             node.voter = has_quorum || index < voters;
             node.settings = described.settings.clone();
             node
         };
-        let mut state = ClusterState::new(self.home.name(), described.iter().enumerate().map(node).collect());
+        let mut state =
+            ClusterState::new(self.home.name(), described.iter().enumerate().map(node).collect());
         state.owner = self.owner.clone();
         state.options = self.home.options()?;
         self.set_ports(&mut state)?;
@@ -224,7 +285,11 @@ impl Plan {
 
     fn data_elsewhere(&self, has: &Path, requested: &Path) -> ClusterError {
         let data_in = |dir: &Path| format!("its data in {}", dir.display());
-        ClusterError::Different { name: self.home.name(), has: data_in(has), asked: data_in(requested) }
+        ClusterError::Different {
+            name: self.home.name(),
+            has: data_in(has),
+            asked: data_in(requested),
+        }
     }
 
     /// Applies the plan to an existing cluster. Its node ids and data location cannot change.
@@ -238,7 +303,8 @@ impl Plan {
             }
         }
         if let Some(data) = &self.data {
-            let requested = std::path::absolute(data).map_err(|source| ClusterError::Io { path: data.clone(), source })?;
+            let requested = std::path::absolute(data)
+                .map_err(|source| ClusterError::Io { path: data.clone(), source })?;
             if let Some(has) = state.data_folder().filter(|has| *has != requested) {
                 return Err(self.data_elsewhere(has, &requested));
             }
@@ -248,8 +314,8 @@ impl Plan {
         Ok(state)
     }
 
-    /// Applies the requested ports, or the default for a new cluster. Ports cannot change while any node is alive, because clients know
-    /// them.
+    /// Applies the requested ports, or the default for a new cluster. Ports cannot change while any
+    /// node is alive, because clients know them.
     fn set_ports(&self, state: &mut ClusterState) -> Result<(), ClusterError> {
         let is_running = !state.living().is_empty();
         let is_unplaced = state.is_unplaced();
@@ -257,20 +323,34 @@ impl Plan {
         let described = self.nodes.as_deref().unwrap_or_default();
         let choice = self.port.or(is_unplaced.then_some(self.port_default));
         for (index, node) in state.nodes.iter_mut().enumerate() {
-            let own = described.iter().find(|described| described.id == node.id()).and_then(|described| described.port);
-            let invalid = |reason| ClusterError::Description { path: PathBuf::from("--port"), reason };
+            let own = described
+                .iter()
+                .find(|described| described.id == node.id())
+                .and_then(|described| described.port);
+            let invalid =
+                |reason| ClusterError::Description { path: PathBuf::from("--port"), reason };
             let requested = match (own, choice) {
                 (Some(own), _) => own.of(0).map_err(invalid)?,
-                // In a running cluster, check only the first node. Others may have been added later on automatic ports.
-                (None, Some(choice)) if !is_running || index == 0 => choice.of(index).map_err(invalid)?,
+                // In a running cluster, check only the first node. Others may have been added later
+                // on automatic ports.
+                (None, Some(choice)) if !is_running || index == 0 => {
+                    choice.of(index).map_err(invalid)?
+                }
                 (None, _) => continue,
             };
             match requested {
                 Some(requested) if is_running && requested != node.port => {
-                    return Err(ClusterError::PortKept { name, id: node.id(), has: node.port, asked: requested });
+                    return Err(ClusterError::PortKept {
+                        name,
+                        id: node.id(),
+                        has: node.port,
+                        asked: requested,
+                    });
                 }
                 _ if is_running => (),
-                requested => (node.port, node.port_fixed) = (requested.unwrap_or(0), requested.is_some()),
+                requested => {
+                    (node.port, node.port_fixed) = (requested.unwrap_or(0), requested.is_some())
+                }
             }
         }
         Ok(())
@@ -292,5 +372,7 @@ impl Plan {
 
 /// Whether a live node's configs differ from those that a restart would give it.
 fn is_outdated(state: &ClusterState, node: &NodeState) -> bool {
-    node.alive().is_some_and(|process| recovery::settings_in(&command_line(process.pid)) != state.settings_of(node))
+    node.alive().is_some_and(|process| {
+        recovery::settings_in(&command_line(process.pid)) != state.settings_of(node)
+    })
 }

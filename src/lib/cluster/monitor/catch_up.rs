@@ -1,4 +1,5 @@
-//! Waits for replicas to catch up after a start, and moves leadership back to the preferred replicas.
+//! Waits for replicas to catch up after a start, and moves leadership back to the preferred
+//! replicas.
 
 use std::time::Duration;
 
@@ -7,12 +8,14 @@ use crate::cluster::{Cluster, ClusterState, Partitions, Status};
 use crate::wire::api::k43_elect_leaders::ElectLeadersRequest;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The timeout of each step of [`spread_leaders`]. The controller's periodic check handles replicas that take longer.
+/// The timeout of each step of [`spread_leaders`]. The controller's periodic check handles replicas
+/// that take longer.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 const ELECT_VERSION: i16 = 2;
 
 impl Cluster {
-    /// Like [`until_fully_replicated`], but [`heal`](crate::cluster::heal()) can run in another process meanwhile.
+    /// Like [`until_fully_replicated`], but [`heal`](crate::cluster::heal()) can run in another
+    /// process meanwhile.
     pub async fn until_replicated(&mut self, within: Duration) -> Result<(), Option<Partitions>> {
         let replicated = self.allowing_heal(until_fully_replicated(&self.state, within)).await;
         self.state.drop_healed_faults(&self.home);
@@ -24,8 +27,12 @@ impl Cluster {
 ///
 /// # Errors
 ///
-/// After `within`, returns the last partition counts, or `None` if no node responded to the last query.
-pub async fn until_fully_replicated(state: &ClusterState, within: Duration) -> Result<(), Option<Partitions>> {
+/// After `within`, returns the last partition counts, or `None` if no node responded to the last
+/// query.
+pub async fn until_fully_replicated(
+    state: &ClusterState,
+    within: Duration,
+) -> Result<(), Option<Partitions>> {
     let mut last = None;
     let replicated = async {
         loop {
@@ -39,16 +46,21 @@ pub async fn until_fully_replicated(state: &ClusterState, within: Duration) -> R
     tokio::time::timeout(within, replicated).await.map_err(|_| last)
 }
 
-/// Runs a preferred leader election, unless `auto.leader.rebalance.enable` is false. Failures are ignored.
+/// Runs a preferred leader election, unless `auto.leader.rebalance.enable` is false. Failures are
+/// ignored.
 ///
-/// After a restart of all nodes, one node leads every partition, and the controller checks the balance only every five minutes.
+/// After a restart of all nodes, one node leads every partition, and the controller checks the
+/// balance only every five minutes.
 pub async fn spread_leaders(state: &ClusterState) {
     let settings = state.nodes.iter().map(|node| &node.settings).chain([&state.settings]);
-    let is_off = settings.filter_map(|set| set.get("auto.leader.rebalance.enable")).any(|value| value.trim().eq_ignore_ascii_case("false"));
+    let is_off = settings
+        .filter_map(|set| set.get("auto.leader.rebalance.enable"))
+        .any(|value| value.trim().eq_ignore_ascii_case("false"));
     let (false, [any, _, ..]) = (is_off, &state.nodes[..]) else { return };
     let _ = until_fully_replicated(state, STEP_TIMEOUT).await;
     if let Some(connection) = QueryConnection::open(state, any, STEP_TIMEOUT).await {
-        let request = ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
+        let request =
+            ElectLeadersRequest { topic_partitions: None, ..ElectLeadersRequest::default() };
         let _ = tokio::time::timeout(STEP_TIMEOUT, connection.call(ELECT_VERSION, &request)).await;
     }
 }

@@ -1,8 +1,10 @@
-//! Checks that started nodes are ready, and opens the connections from `klog cluster` commands to nodes.
+//! Checks that started nodes are ready, and opens the connections from `klog cluster` commands to
+//! nodes.
 //!
-//! An open port proves nothing, because it is bound before the node starts. A node is ready once it acknowledges a test record that all
-//! started nodes have replicated. The probe creates a temporary topic for that record and deletes it afterwards. A cordoned node
-//! takes no new replica, so it is ready once it has joined and accepts clients.
+//! An open port proves nothing, because it is bound before the node starts. A node is ready once it
+//! acknowledges a test record that all started nodes have replicated. The probe creates a temporary
+//! topic for that record and deletes it afterwards. A cordoned node takes no new replica, so it is
+//! ready once it has joined and accepts clients.
 
 use std::time::Duration;
 
@@ -11,25 +13,39 @@ use futures_util::future::BoxFuture;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::client::peer::{self, HandshakeConfig, PeerConnection, PeerConnectionClass, PeerError, Secret};
-use crate::client::{ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_concurrently};
+use crate::client::peer::{
+    self, HandshakeConfig, PeerConnection, PeerConnectionClass, PeerError, Secret,
+};
+use crate::client::{
+    ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_concurrently,
+};
 use crate::cluster::{ClusterState, Home, NodeState, Topic};
 use crate::fault::LAUNCHER_CLIENT_ID;
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::Request;
 use crate::wire::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
-use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestTopic as AskedTopic};
-use crate::wire::api::k19_create_topics::{CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic};
+use crate::wire::api::k03_metadata::{
+    MetadataRequest, MetadataResponse, RequestTopic as AskedTopic,
+};
+use crate::wire::api::k19_create_topics::{
+    CreateTopicsRequest, RequestAssignment, RequestConfig, RequestTopic,
+};
 use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
 use crate::wire::api::k35_describe_log_dirs::DescribeLogDirsRequest;
-use crate::wire::api::k51_alter_user_scram_credentials::{AlterUserScramCredentialsRequest, RequestUpsertion};
+use crate::wire::api::k51_alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, RequestUpsertion,
+};
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::{BatchBuilder, BatchOptions};
 
-/// The configs of the probe topic. The cluster's defaults might reject a record without a key or a timestamp.
-const TOPIC_CONFIGS: [(&str, &str); 3] =
-    [("cleanup.policy", "delete"), ("message.timestamp.type", "LogAppendTime"), ("max.message.bytes", "4096")];
+/// The configs of the probe topic. The cluster's defaults might reject a record without a key or a
+/// timestamp.
+const TOPIC_CONFIGS: [(&str, &str); 3] = [
+    ("cleanup.policy", "delete"),
+    ("message.timestamp.type", "LogAppendTime"),
+    ("max.message.bytes", "4096"),
+];
 const REQUEST_TIMEOUT_MS: i32 = 10_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
@@ -84,17 +100,26 @@ pub enum QueryConnection {
 
 impl QueryConnection {
     /// Returns `None` if the node does not accept a client connection within `time_limit`.
-    pub async fn open(state: &ClusterState, node: &NodeState, time_limit: Duration) -> Option<QueryConnection> {
+    pub async fn open(
+        state: &ClusterState,
+        node: &NodeState,
+        time_limit: Duration,
+    ) -> Option<QueryConnection> {
         let address = node.address();
         let security = state.security();
         // ApiVersions needs no authentication, which would cost a password hash at every poll.
-        connect(&address, &SecurityConfig { login: false, ..security.clone() }, time_limit).await.ok()?;
+        connect(&address, &SecurityConfig { login: false, ..security.clone() }, time_limit)
+            .await
+            .ok()?;
         if let Some(Ok(Some(secret))) = state.dir().map(|dir| Home::at(dir).read_secret())
-            && let Ok(internal) = connect_internal(&node.internal_address(), node.id(), &secret, time_limit).await
+            && let Ok(internal) =
+                connect_internal(&node.internal_address(), node.id(), &secret, time_limit).await
         {
             return Some(QueryConnection::Internal(internal));
         }
-        Some(QueryConnection::Client(Box::new(connect(&address, &security, time_limit).await.ok()?)))
+        Some(QueryConnection::Client(Box::new(
+            connect(&address, &security, time_limit).await.ok()?,
+        )))
     }
 
     /// Sends a request. Every node must support `version`. The caller must apply a timeout.
@@ -107,46 +132,79 @@ impl QueryConnection {
 
     /// Fetches the metadata of all topics.
     pub async fn metadata(&self) -> Option<MetadataResponse> {
-        self.call(METADATA_VERSION, &MetadataRequest { topics: None, ..MetadataRequest::default() }).await
+        self.call(METADATA_VERSION, &MetadataRequest { topics: None, ..MetadataRequest::default() })
+            .await
     }
 }
 
-/// Returns the name of the temporary probe topic. It is derived from the cluster secret, so it does not collide with a user's topic, and
-/// the next start finds a topic that an interrupted one left behind.
+/// Returns the name of the temporary probe topic. It is derived from the cluster secret, so it does
+/// not collide with a user's topic, and the next start finds a topic that an interrupted one left
+/// behind.
 pub fn topic_name(secret: &str) -> String {
     let digest = Sha256::digest(format!("probe:{secret}"));
     digest.iter().take(8).fold("klog-probe-".to_owned(), |name, byte| format!("{name}{byte:02x}"))
 }
 
-/// Opens a short-lived client connection. `time_limit` applies to connecting and to each request, in case the node is paused.
-pub fn connect<'a>(address: &'a str, security: &SecurityConfig, time_limit: Duration) -> BoxFuture<'a, Result<Connection, ClientError>> {
+/// Opens a short-lived client connection. `time_limit` applies to connecting and to each request,
+/// in case the node is paused.
+pub fn connect<'a>(
+    address: &'a str,
+    security: &SecurityConfig,
+    time_limit: Duration,
+) -> BoxFuture<'a, Result<Connection, ClientError>> {
     let mut config = ClientConfig::new(address);
     config.client_id = LAUNCHER_CLIENT_ID.to_owned();
     config.security = security.clone();
     config.connect_timeout = time_limit;
     config.request_timeout = time_limit;
-    // Boxed, so that the TLS and SASL code is not compiled again for each subcommand that awaits this.
+    // Boxed, so that the TLS and SASL code is not compiled again for each subcommand that awaits
+    // this.
     Box::pin(async move { Connection::open(address, &config, &<_>::default()).await })
 }
 
-/// Connects to the inter-broker listener with the cluster secret but no node id. Network faults and ACLs do not apply to such a connection.
-pub async fn connect_internal(address: &str, id: BrokerId, secret: &str, within: Duration) -> Result<PeerConnection, PeerError> {
+/// Connects to the inter-broker listener with the cluster secret but no node id. Network faults and
+/// ACLs do not apply to such a connection.
+pub async fn connect_internal(
+    address: &str,
+    id: BrokerId,
+    secret: &str,
+    within: Duration,
+) -> Result<PeerConnection, PeerError> {
     let secret = Secret::new(secret).ok_or(peer::HandshakeError::Secret)?;
-    let handshake = HandshakeConfig { me: None, cluster: Uuid::ZERO, incarnation: Uuid::ZERO, address: None, secret };
+    let handshake = HandshakeConfig {
+        me: None,
+        cluster: Uuid::ZERO,
+        incarnation: Uuid::ZERO,
+        address: None,
+        secret,
+    };
     PeerConnection::open(address, id, PeerConnectionClass::Control, &handshake, within).await
 }
 
-/// Connects as a client. Restores the generated user if it is rejected: nodes create it only in a cluster that has no users.
+/// Connects as a client. Restores the generated user if it is rejected: nodes create it only in a
+/// cluster that has no users.
 async fn connect_as_client(node: &NodeAddress, secret: &str) -> Result<Connection, String> {
     let connected = connect(&node.client, &node.security, REQUEST_TIMEOUT).await;
     if let Err(ClientError::Login { .. }) = connected {
-        set_password(std::slice::from_ref(node), secret, &node.security.username, &node.security.password).await?;
+        set_password(
+            std::slice::from_ref(node),
+            secret,
+            &node.security.username,
+            &node.security.password,
+        )
+        .await?;
     }
     connected.map_err(|error| error.to_string())
 }
 
-/// Sets a user's SCRAM credentials through each of `nodes`, so that all of them have applied the change on return.
-pub async fn set_password(nodes: &[NodeAddress], secret: &str, user: &str, password: &Password) -> Result<(), String> {
+/// Sets a user's SCRAM credentials through each of `nodes`, so that all of them have applied the
+/// change on return.
+pub async fn set_password(
+    nodes: &[NodeAddress],
+    secret: &str,
+    user: &str,
+    password: &Password,
+) -> Result<(), String> {
     if nodes.is_empty() {
         return Err("no running node can reach a majority of the voters".to_owned());
     }
@@ -154,16 +212,30 @@ pub async fn set_password(nodes: &[NodeAddress], secret: &str, user: &str, passw
     let salt = Bytes::copy_from_slice(&Sha256::digest(format!("salt:{user}:{secret}")));
     for mechanism in Mechanism::ALL {
         let iterations = Mechanism::ITERATIONS_MIN;
-        let salted_password = mechanism.salted(password.reveal(), &salt, iterations.unsigned_abs()).into();
-        let upsertion =
-            RequestUpsertion { name: user.to_owned(), mechanism: mechanism.number(), iterations, salt: salt.clone(), salted_password };
-        let request = AlterUserScramCredentialsRequest { upsertions: vec![upsertion], deletions: Vec::new() };
+        let salted_password =
+            mechanism.salted(password.reveal(), &salt, iterations.unsigned_abs()).into();
+        let upsertion = RequestUpsertion {
+            name: user.to_owned(),
+            mechanism: mechanism.number(),
+            iterations,
+            salt: salt.clone(),
+            salted_password,
+        };
+        let request =
+            AlterUserScramCredentialsRequest { upsertions: vec![upsertion], deletions: Vec::new() };
         for node in nodes {
-            let response = timeout_at(Instant::now() + REQUEST_TIMEOUT, call_internal(node, secret, 0, &request)).await;
-            let results = response.map_err(|_| format!("no response from node {}", node.id))??.results;
+            let response = timeout_at(
+                Instant::now() + REQUEST_TIMEOUT,
+                call_internal(node, secret, 0, &request),
+            )
+            .await;
+            let results =
+                response.map_err(|_| format!("no response from node {}", node.id))??.results;
             with_context(
                 "AlterUserScramCredentials",
-                first_error(results.into_iter().map(|result| (result.error_code, result.error_message))),
+                first_error(
+                    results.into_iter().map(|result| (result.error_code, result.error_message)),
+                ),
             )?;
         }
     }
@@ -173,40 +245,73 @@ pub async fn set_password(nodes: &[NodeAddress], secret: &str, user: &str, passw
 /// Waits until every node accepts a client and has acknowledged a fully replicated record.
 ///
 /// All writes use the inter-broker listener, because quotas, ACLs or configs could block a client.
-pub async fn wait_until_ready(nodes: &[NodeAddress], secret: &str, deadline: Instant) -> Result<(), ProbeFailure> {
+pub async fn wait_until_ready(
+    nodes: &[NodeAddress],
+    secret: &str,
+    deadline: Instant,
+) -> Result<(), ProbeFailure> {
     let Some(first) = nodes.first() else { return Ok(()) };
-    retry_on_each(nodes, deadline, |node, _| async move { connect_as_client(&node, secret).await.map(drop) }).await?;
+    retry_on_each(nodes, deadline, |node, _| async move {
+        connect_as_client(&node, secret).await.map(drop)
+    })
+    .await?;
     retry_until(None, deadline, || check_registered(first, nodes, secret)).await?;
     let leaders = retry_until(None, deadline, || create_probe_topic(first, nodes, secret)).await?;
-    retry_on_each(&leaders, deadline, |node, partition| async move { produce(&node, secret, partition).await }).await?;
+    retry_on_each(&leaders, deadline, |node, partition| async move {
+        produce(&node, secret, partition).await
+    })
+    .await?;
     retry_until(Some(first.id), deadline, || delete_probe_topic(first, secret)).await
 }
 
-/// Creates the missing topics through a running node. Each has `time_limit` for retries, and a permanent error fails at once.
+/// Creates the missing topics through a running node. Each has `time_limit` for retries, and a
+/// permanent error fails at once.
 ///
 /// Each topic gets its own request, because the controller limits the number of partitions in one.
-pub async fn ensure_topics(node: &NodeAddress, secret: &str, topics: &[Topic], time_limit: Duration) -> Result<(), String> {
+pub async fn ensure_topics(
+    node: &NodeAddress,
+    secret: &str,
+    topics: &[Topic],
+    time_limit: Duration,
+) -> Result<(), String> {
     for topic in topics {
-        let outcome = retry_until(Some(node.id), Instant::now() + time_limit, || try_create_topic(node, secret, topic)).await;
+        let outcome = retry_until(Some(node.id), Instant::now() + time_limit, || {
+            try_create_topic(node, secret, topic)
+        })
+        .await;
         let result = outcome.unwrap_or_else(|failure| Err(failure.reason));
         result.map_err(|reason| format!("cannot create topic '{}': {reason}", topic.name))?;
     }
     Ok(())
 }
 
-/// Retries `attempt` on all nodes concurrently until it succeeds on each. It also receives the node's index in `nodes`.
-async fn retry_on_each<F>(nodes: &[NodeAddress], deadline: Instant, attempt: impl Fn(NodeAddress, i32) -> F) -> Result<(), ProbeFailure>
+/// Retries `attempt` on all nodes concurrently until it succeeds on each. It also receives the
+/// node's index in `nodes`.
+async fn retry_on_each<F>(
+    nodes: &[NodeAddress],
+    deadline: Instant,
+    attempt: impl Fn(NodeAddress, i32) -> F,
+) -> Result<(), ProbeFailure>
 where
     F: Future<Output = Result<(), String>>,
 {
     let attempt = &attempt;
-    let retries: Vec<_> =
-        nodes.iter().zip(0..).map(|(node, index)| retry_until(Some(node.id), deadline, move || attempt(node.clone(), index))).collect();
+    let retries: Vec<_> = nodes
+        .iter()
+        .zip(0..)
+        .map(|(node, index)| {
+            retry_until(Some(node.id), deadline, move || attempt(node.clone(), index))
+        })
+        .collect();
     try_concurrently(retries).await.map(drop)
 }
 
 /// Repeats `attempt` until it succeeds or the deadline passes.
-async fn retry_until<T, F>(id: Option<BrokerId>, deadline: Instant, mut attempt: impl FnMut() -> F) -> Result<T, ProbeFailure>
+async fn retry_until<T, F>(
+    id: Option<BrokerId>,
+    deadline: Instant,
+    mut attempt: impl FnMut() -> F,
+) -> Result<T, ProbeFailure>
 where
     F: Future<Output = Result<T, String>>,
 {
@@ -225,9 +330,15 @@ where
 }
 
 /// Checks that the metadata of `any` lists all of `nodes`.
-async fn check_registered(any: &NodeAddress, nodes: &[NodeAddress], secret: &str) -> Result<(), String> {
+async fn check_registered(
+    any: &NodeAddress,
+    nodes: &[NodeAddress],
+    secret: &str,
+) -> Result<(), String> {
     let metadata = fetch_brokers(any, secret).await?;
-    let missing = nodes.iter().find(|node| !metadata.brokers.iter().any(|broker| broker.node_id == node.id.get()));
+    let missing = nodes
+        .iter()
+        .find(|node| !metadata.brokers.iter().any(|broker| broker.node_id == node.id.get()));
     match missing {
         Some(node) => Err(format!("node {} has not joined", node.id)),
         None => Ok(()),
@@ -236,7 +347,8 @@ async fn check_registered(any: &NodeAddress, nodes: &[NodeAddress], secret: &str
 
 /// Fetches the metadata without topics. It lists the brokers that are not fenced.
 async fn fetch_brokers(node: &NodeAddress, secret: &str) -> Result<MetadataResponse, String> {
-    let request = MetadataRequest { topics: Some(Vec::<AskedTopic>::new()), ..MetadataRequest::default() };
+    let request =
+        MetadataRequest { topics: Some(Vec::<AskedTopic>::new()), ..MetadataRequest::default() };
     call_internal(node, secret, METADATA_VERSION, &request).await
 }
 
@@ -253,9 +365,13 @@ async fn uncordoned(nodes: &[NodeAddress], secret: &str) -> Vec<NodeAddress> {
     found
 }
 
-/// Creates the probe topic on the nodes that are not cordoned, and returns them. Node `i` of those leads partition `i`. All of them are
-/// replicas, and `min.insync.replicas` requires them all.
-async fn create_probe_topic(any: &NodeAddress, nodes: &[NodeAddress], secret: &str) -> Result<Vec<NodeAddress>, String> {
+/// Creates the probe topic on the nodes that are not cordoned, and returns them. Node `i` of those
+/// leads partition `i`. All of them are replicas, and `min.insync.replicas` requires them all.
+async fn create_probe_topic(
+    any: &NodeAddress,
+    nodes: &[NodeAddress],
+    secret: &str,
+) -> Result<Vec<NodeAddress>, String> {
     let nodes = uncordoned(nodes, secret).await;
     if nodes.is_empty() {
         return Ok(nodes);
@@ -266,18 +382,31 @@ async fn create_probe_topic(any: &NodeAddress, nodes: &[NodeAddress], secret: &s
         broker_ids.rotate_left(first);
         RequestAssignment { partition_index: partition, broker_ids }
     };
-    let config = |(name, value): (&str, &str)| RequestConfig { name: name.to_owned(), value: Some(value.to_owned()) };
+    let config = |(name, value): (&str, &str)| RequestConfig {
+        name: name.to_owned(),
+        value: Some(value.to_owned()),
+    };
     let min_isr = ids.len().to_string();
     let topic = RequestTopic {
         name: topic_name(secret),
         num_partitions: -1,
         replication_factor: -1,
         assignments: (0..).zip(0..ids.len()).map(assignment).collect(),
-        configs: TOPIC_CONFIGS.into_iter().chain([("min.insync.replicas", min_isr.as_str())]).map(config).collect(),
+        configs: TOPIC_CONFIGS
+            .into_iter()
+            .chain([("min.insync.replicas", min_isr.as_str())])
+            .map(config)
+            .collect(),
     };
-    let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: REQUEST_TIMEOUT_MS, ..CreateTopicsRequest::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: REQUEST_TIMEOUT_MS,
+        ..CreateTopicsRequest::default()
+    };
     let response = call_internal(any, secret, CREATE_VERSION, &request).await?;
-    match first_error(response.topics.iter().map(|topic| (topic.error_code, topic.error_message.clone()))) {
+    match first_error(
+        response.topics.iter().map(|topic| (topic.error_code, topic.error_message.clone())),
+    ) {
         // An interrupted start left the topic behind.
         Err((ErrorCode::TopicAlreadyExists, _)) => {
             delete_probe_topic(any, secret).await?;
@@ -290,12 +419,29 @@ async fn create_probe_topic(any: &NodeAddress, nodes: &[NodeAddress], secret: &s
 async fn produce(node: &NodeAddress, secret: &str, partition: i32) -> Result<(), String> {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(0, None, Some(b"ready?"), &[]).map_err(|error| error.to_string())?;
-    let data = RequestPartitionData { index: partition, records: Records::Here(Bytes::from(batch.finish())) };
-    let topic = RequestTopicData { name: topic_name(secret), partition_data: vec![data], ..RequestTopicData::default() };
-    let request = ProduceRequest { acks: -1, timeout_ms: REQUEST_TIMEOUT_MS, topic_data: vec![topic], ..ProduceRequest::default() };
+    let data = RequestPartitionData {
+        index: partition,
+        records: Records::Here(Bytes::from(batch.finish())),
+    };
+    let topic = RequestTopicData {
+        name: topic_name(secret),
+        partition_data: vec![data],
+        ..RequestTopicData::default()
+    };
+    let request = ProduceRequest {
+        acks: -1,
+        timeout_ms: REQUEST_TIMEOUT_MS,
+        topic_data: vec![topic],
+        ..ProduceRequest::default()
+    };
     let response = call_internal(node, secret, PRODUCE_VERSION_MAX, &request).await?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    with_context("Produce", first_error(partitions.map(|partition| (partition.error_code, partition.error_message.clone()))))
+    with_context(
+        "Produce",
+        first_error(
+            partitions.map(|partition| (partition.error_code, partition.error_message.clone())),
+        ),
+    )
 }
 
 /// Deletes the probe topic, if it exists.
@@ -306,20 +452,37 @@ pub async fn delete_probe_topic(any: &NodeAddress, secret: &str) -> Result<(), S
         ..DeleteTopicsRequest::default()
     };
     let response = call_internal(any, secret, DELETE_VERSION, &request).await?;
-    match first_error(response.responses.iter().map(|topic| (topic.error_code, topic.error_message.clone()))) {
+    match first_error(
+        response.responses.iter().map(|topic| (topic.error_code, topic.error_message.clone())),
+    ) {
         Err((ErrorCode::UnknownTopicOrPartition, _)) => Ok(()),
         result => with_context("DeleteTopics", result),
     }
 }
 
-async fn call_internal<R: Request>(node: &NodeAddress, secret: &str, version: i16, request: &R) -> Result<R::Response, String> {
-    let connection = connect_internal(&node.internal, node.id, secret, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())?;
+async fn call_internal<R: Request>(
+    node: &NodeAddress,
+    secret: &str,
+    version: i16,
+    request: &R,
+) -> Result<R::Response, String> {
+    let connection = connect_internal(&node.internal, node.id, secret, REQUEST_TIMEOUT)
+        .await
+        .map_err(|error| error.to_string())?;
     connection.call(version, request).await.map_err(|error| error.to_string())
 }
 
-/// Creates a topic unless it exists. The outer error is worth a retry, and the inner one is permanent.
-async fn try_create_topic(node: &NodeAddress, secret: &str, topic: &Topic) -> Result<Result<(), String>, String> {
-    let config = |(name, value): (&String, &String)| RequestConfig { name: name.clone(), value: Some(value.clone()) };
+/// Creates a topic unless it exists. The outer error is worth a retry, and the inner one is
+/// permanent.
+async fn try_create_topic(
+    node: &NodeAddress,
+    secret: &str,
+    topic: &Topic,
+) -> Result<Result<(), String>, String> {
+    let config = |(name, value): (&String, &String)| RequestConfig {
+        name: name.clone(),
+        value: Some(value.clone()),
+    };
     let on_wire = RequestTopic {
         name: topic.name.clone(),
         num_partitions: topic.partitions.unwrap_or(-1),
@@ -327,10 +490,16 @@ async fn try_create_topic(node: &NodeAddress, secret: &str, topic: &Topic) -> Re
         configs: topic.configs.iter().map(config).collect(),
         ..RequestTopic::default()
     };
-    let request = CreateTopicsRequest { topics: vec![on_wire], timeout_ms: REQUEST_TIMEOUT_MS, ..CreateTopicsRequest::default() };
+    let request = CreateTopicsRequest {
+        topics: vec![on_wire],
+        timeout_ms: REQUEST_TIMEOUT_MS,
+        ..CreateTopicsRequest::default()
+    };
     let create = async || {
         let response = call_internal(node, secret, CREATE_VERSION, &request).await?;
-        Ok::<_, String>(first_error(response.topics.into_iter().map(|topic| (topic.error_code, topic.error_message))))
+        Ok::<_, String>(first_error(
+            response.topics.into_iter().map(|topic| (topic.error_code, topic.error_message)),
+        ))
     };
     let mut result = create().await?;
     // A fenced node causes this error too, so only a second attempt with all nodes is final.
@@ -342,7 +511,10 @@ async fn try_create_topic(node: &NodeAddress, secret: &str, topic: &Topic) -> Re
     }
     match result {
         Ok(()) | Err((ErrorCode::TopicAlreadyExists, _)) => Ok(Ok(())),
-        Err(error) if ClientError::broker(String::new(), error.0, None).is_retriable() || error.0 == ErrorCode::NotController => {
+        Err(error)
+            if ClientError::broker(String::new(), error.0, None).is_retriable()
+                || error.0 == ErrorCode::NotController =>
+        {
             Err(describe(&error))
         }
         Err(error) => Ok(Err(describe(&error))),
@@ -353,7 +525,8 @@ type BrokerError = (ErrorCode, Option<String>);
 
 /// Returns the first error among `codes`. An empty response is also an error.
 fn first_error(codes: impl Iterator<Item = (i16, Option<String>)>) -> Result<(), BrokerError> {
-    let mut result = Err((ErrorCode::UnknownServerError, Some("missing from the response".to_owned())));
+    let mut result =
+        Err((ErrorCode::UnknownServerError, Some("missing from the response".to_owned())));
     for (number, message) in codes {
         match ErrorCode::from(number) {
             ErrorCode::None => result = Ok(()),

@@ -15,7 +15,9 @@ use crate::client::concurrently;
 use crate::cluster::{ClusterState, NodeState, State};
 use crate::types::BrokerId;
 use crate::wire::api::k03_metadata::MetadataResponse;
-use crate::wire::api::k55_describe_quorum::{DescribeQuorumRequest, RequestPartition, RequestTopic, ResponsePartition};
+use crate::wire::api::k55_describe_quorum::{
+    DescribeQuorumRequest, RequestPartition, RequestTopic, ResponsePartition,
+};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The topic name that DescribeQuorum uses for the metadata log.
@@ -46,7 +48,8 @@ pub struct Partitions {
     pub short_count: usize,
     /// Partitions without a live leader, which clients cannot use.
     pub offline_count: usize,
-    /// Offline partitions whose replicas are all online. None of those replicas is known to have every committed record.
+    /// Offline partitions whose replicas are all online. None of those replicas is known to have
+    /// every committed record.
     pub heirless_count: usize,
 }
 
@@ -107,37 +110,61 @@ struct NodeView {
 }
 
 impl Status {
-    /// Queries all running nodes concurrently. A node that takes more than two seconds is reported as not responding.
+    /// Queries all running nodes concurrently. A node that takes more than two seconds is reported
+    /// as not responding.
     pub async fn of(state: &ClusterState) -> Status {
         let (view, responded) = query_all(state).await;
-        let nodes = state.nodes.iter().map(|node| status_of(state, node, view.as_ref(), &responded)).collect();
-        Status { name: state.name.clone(), brokers: state.brokers(), nodes, partitions: view.as_ref().map(|view| partitions(state, view)) }
+        let nodes = state
+            .nodes
+            .iter()
+            .map(|node| status_of(state, node, view.as_ref(), &responded))
+            .collect();
+        Status {
+            name: state.name.clone(),
+            brokers: state.brokers(),
+            nodes,
+            partitions: view.as_ref().map(|view| partitions(state, view)),
+        }
     }
 }
 
-/// Returns the sorted names of the topics that have a partition with a replica on one of `gone` and none on another running node.
+/// Returns the sorted names of the topics that have a partition with a replica on one of `gone` and
+/// none on another running node.
 ///
-/// The result is empty if no response arrives within a second. A node that has lost its controller spends part of that time waiting for the
-/// next one.
+/// The result is empty if no response arrives within a second. A node that has lost its controller
+/// spends part of that time waiting for the next one.
 pub async fn stranded(state: &ClusterState, gone: &[BrokerId]) -> Vec<String> {
-    let running: Vec<&NodeState> = state.nodes.iter().filter(|node| node.state() == State::Running).collect();
+    let running: Vec<&NodeState> =
+        state.nodes.iter().filter(|node| node.state() == State::Running).collect();
     let request = async {
-        let node = running.iter().find(|node| !gone.contains(&node.id()) && !state.hidden.contains(&node.id().get()))?;
+        let node = running
+            .iter()
+            .find(|node| !gone.contains(&node.id()) && !state.hidden.contains(&node.id().get()))?;
         QueryConnection::open(state, node, REQUEST_TIMEOUT).await?.metadata().await
     };
     let Ok(Some(metadata)) = timeout(REQUEST_TIMEOUT, request).await else { return Vec::new() };
     let is_gone = |replica: &i32| gone.iter().any(|id| id.get() == *replica);
-    let serves = |replica: &i32| !is_gone(replica) && running.iter().any(|node| node.id().get() == *replica);
-    let is_stranded = |replicas: &[i32]| replicas.iter().any(is_gone) && !replicas.iter().any(serves);
-    let topics = metadata.topics.into_iter().filter(|topic| topic.partitions.iter().any(|partition| is_stranded(&partition.replica_nodes)));
+    let serves =
+        |replica: &i32| !is_gone(replica) && running.iter().any(|node| node.id().get() == *replica);
+    let is_stranded =
+        |replicas: &[i32]| replicas.iter().any(is_gone) && !replicas.iter().any(serves);
+    let topics = metadata.topics.into_iter().filter(|topic| {
+        topic.partitions.iter().any(|partition| is_stranded(&partition.replica_nodes))
+    });
     BTreeSet::from_iter(topics.filter_map(|topic| topic.name)).into_iter().collect()
 }
 
-/// Returns the newest view, by Raft term and then by high watermark, and whether each node responded. An isolated node has an older view.
+/// Returns the newest view, by Raft term and then by high watermark, and whether each node
+/// responded. An isolated node has an older view.
 async fn query_all(state: &ClusterState) -> (Option<NodeView>, BTreeMap<BrokerId, bool>) {
     let running = state.nodes.iter().filter(|node| node.state() == State::Running);
     // Each step has its own timeout, but their sum is too long for an interactive command.
-    let query = |node| async move { (NodeState::id(node), timeout(2 * REQUEST_TIMEOUT, query_node(state, node)).await.ok().flatten()) };
+    let query = |node| async move {
+        (
+            NodeState::id(node),
+            timeout(2 * REQUEST_TIMEOUT, query_node(state, node)).await.ok().flatten(),
+        )
+    };
     let queries: Vec<_> = running.map(query).collect();
     let mut best = None::<NodeView>;
     let mut responded = BTreeMap::new();
@@ -159,40 +186,59 @@ async fn query_node(state: &ClusterState, node: &NodeState) -> Option<NodeView> 
     let connection = QueryConnection::open(state, node, REQUEST_TIMEOUT).await?;
     let metadata = timeout(REQUEST_TIMEOUT, connection.metadata()).await.ok()??;
     // Without a controller this request times out. The node's metadata is still usable.
-    let topic = RequestTopic { topic_name: METADATA_TOPIC.to_owned(), partitions: vec![RequestPartition { partition_index: 0 }] };
+    let topic = RequestTopic {
+        topic_name: METADATA_TOPIC.to_owned(),
+        partitions: vec![RequestPartition { partition_index: 0 }],
+    };
     let request = DescribeQuorumRequest { topics: vec![topic] };
-    let quorum = timeout(REQUEST_TIMEOUT, connection.call(QUORUM_VERSION, &request)).await.ok().flatten();
-    let quorum = quorum.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
+    let quorum =
+        timeout(REQUEST_TIMEOUT, connection.call(QUORUM_VERSION, &request)).await.ok().flatten();
+    let quorum = quorum
+        .and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
     Some(NodeView { quorum: quorum.filter(|partition| partition.error_code == 0), metadata })
 }
 
 /// Counts partitions, correcting the metadata with the actual process states.
 ///
-/// Without a majority, no dead node is fenced, so the metadata can list one as a leader or in the ISR. The last ISR member also stays in
-/// the ISR while it is offline.
+/// Without a majority, no dead node is fenced, so the metadata can list one as a leader or in the
+/// ISR. The last ISR member also stays in the ISR while it is offline.
 fn partitions(state: &ClusterState, view: &NodeView) -> Partitions {
     let living: Vec<i32> = state.living().iter().map(|id| id.get()).collect();
     let mut partitions = Partitions::default();
     for partition in view.metadata.topics.iter().flat_map(|topic| &topic.partitions) {
-        let synced = partition.isr_nodes.iter().filter(|id| living.contains(id) && !partition.offline_replicas.contains(id)).count();
+        let synced = partition
+            .isr_nodes
+            .iter()
+            .filter(|id| living.contains(id) && !partition.offline_replicas.contains(id))
+            .count();
         partitions.all_count += 1;
         partitions.short_count += usize::from(synced < partition.replica_nodes.len());
         partitions.offline_count += usize::from(!living.contains(&partition.leader_id));
-        let all_online = partition.offline_replicas.is_empty() && partition.replica_nodes.iter().all(|id| living.contains(id));
-        partitions.heirless_count += usize::from(all_online && !living.contains(&partition.leader_id));
+        let all_online = partition.offline_replicas.is_empty()
+            && partition.replica_nodes.iter().all(|id| living.contains(id));
+        partitions.heirless_count +=
+            usize::from(all_online && !living.contains(&partition.leader_id));
     }
     partitions
 }
 
-fn status_of(state: &ClusterState, node: &NodeState, view: Option<&NodeView>, responded: &BTreeMap<BrokerId, bool>) -> NodeStatus {
+fn status_of(
+    state: &ClusterState,
+    node: &NodeState,
+    view: Option<&NodeView>,
+    responded: &BTreeMap<BrokerId, bool>,
+) -> NodeStatus {
     let id = node.id();
     let process = node.alive();
-    let partitions = view.map(|view| view.metadata.topics.iter().flat_map(|topic| &topic.partitions));
+    let partitions =
+        view.map(|view| view.metadata.topics.iter().flat_map(|topic| &topic.partitions));
     let is_alive = process.is_some();
     let leads = |leader: i32| is_alive && leader == id.get();
     let in_sync = partitions.clone().map(|all| {
         let held = all.filter(|partition| partition.replica_nodes.contains(&id.get()));
-        let online = held.clone().filter(|partition| is_alive && !partition.offline_replicas.contains(&id.get()));
+        let online = held
+            .clone()
+            .filter(|partition| is_alive && !partition.offline_replicas.contains(&id.get()));
         (online.filter(|partition| partition.isr_nodes.contains(&id.get())).count(), held.count())
     });
     let other = |(one, two): &(i32, i32)| match id.get() {
@@ -225,14 +271,19 @@ fn role_in(quorum: &ResponsePartition, id: BrokerId) -> Option<Role> {
     if votes { Some(Role::Voter) } else { follows().then_some(Role::Observer) }
 }
 
-/// Returns the allocated size of a directory tree. File lengths would be misleading, because logs are preallocated in large chunks.
+/// Returns the allocated size of a directory tree. File lengths would be misleading, because logs
+/// are preallocated in large chunks.
 fn disk_bytes(dir: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
     let mut bytes = 0;
     for entry in entries.filter_map(Result::ok) {
         // The file may have just been deleted.
         let Ok(metadata) = entry.metadata() else { continue };
-        bytes += if metadata.is_dir() { disk_bytes(&entry.path()) } else { metadata.blocks() * BLOCK_BYTES };
+        bytes += if metadata.is_dir() {
+            disk_bytes(&entry.path())
+        } else {
+            metadata.blocks() * BLOCK_BYTES
+        };
     }
     bytes
 }

@@ -13,7 +13,8 @@ use crate::types::{BrokerId, CollectMap as _};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Reports nodes that start, stop, pause or die, by polling the state file and the processes. It does not lock the cluster.
+/// Reports nodes that start, stop, pause or die, by polling the state file and the processes. It
+/// does not lock the cluster.
 #[derive(Debug)]
 pub struct Watch {
     home: Home,
@@ -41,15 +42,24 @@ impl Watch {
     ///
     /// Panics if called outside a Tokio runtime.
     pub fn new(home: &Home, state: &ClusterState) -> Watch {
-        // A node may have died since `state` was read. Treat it as running, so that its death is still reported.
+        // A node may have died since `state` was read. Treat it as running, so that its death is
+        // still reported.
         let initial_state = |node: &NodeState| match node.state() {
             State::Died => State::Running,
             state @ (State::Running | State::Paused | State::Stopped | State::Killed) => state,
         };
-        let seen = state.nodes.iter().map(|node| (node.id(), (initial_state(node), node.process.clone()))).collect_map();
+        let seen = state
+            .nodes
+            .iter()
+            .map(|node| (node.id(), (initial_state(node), node.process.clone())))
+            .collect_map();
         let mut next = interval(POLL_INTERVAL);
         next.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let reported_deaths = state.nodes.iter().filter_map(|node| Some((node.id(), node.died.clone()?))).collect_map();
+        let reported_deaths = state
+            .nodes
+            .iter()
+            .filter_map(|node| Some((node.id(), node.died.clone()?)))
+            .collect_map();
         Watch { home: home.clone(), last_states: seen, reported_deaths, ticker: next }
     }
 
@@ -68,26 +78,42 @@ impl Watch {
         }
     }
 
-    /// Returns the changes since the last poll, without waiting. A missing or unreadable state file counts as no change.
+    /// Returns the changes since the last poll, without waiting. A missing or unreadable state file
+    /// counts as no change.
     pub fn look(&mut self) -> Vec<Change> {
         let Ok(Some(mut state)) = self.home.read() else { return Vec::new() };
-        // `klog cluster kill` saves its intent and then kills. Both can happen between our read of the file and our check of the process,
-        // so an exit counts as a death only if a second read still shows no intent. An exit first seen after that second read has the same
-        // race, and is left for the next poll.
-        let exited: Vec<_> =
-            state.nodes.iter().filter(|node| node.state() == State::Died).filter_map(|node| node.process.clone()).collect();
+        // `klog cluster kill` saves its intent and then kills. Both can happen between our read of
+        // the file and our check of the process, so an exit counts as a death only if a second read
+        // still shows no intent. An exit first seen after that second read has the same race, and
+        // is left for the next poll.
+        let exited: Vec<_> = state
+            .nodes
+            .iter()
+            .filter(|node| node.state() == State::Died)
+            .filter_map(|node| node.process.clone())
+            .collect();
         if !exited.is_empty() {
             let Ok(Some(now)) = self.home.read() else { return Vec::new() };
             state = now;
         }
-        state.nodes.iter().flat_map(|node| [self.poll_death(node, &exited), self.poll_state(node)]).flatten().collect()
+        state
+            .nodes
+            .iter()
+            .flat_map(|node| [self.poll_death(node, &exited), self.poll_state(node)])
+            .flatten()
+            .collect()
     }
 
     /// Reports a death once, even if the node was restarted or stopped between two polls.
     fn poll_death(&mut self, node: &NodeState, exited: &[Process]) -> Option<Change> {
-        let is_current = node.process.as_ref().is_some_and(|process| exited.contains(process)) && node.state() == State::Died;
+        let is_current = node.process.as_ref().is_some_and(|process| exited.contains(process))
+            && node.state() == State::Died;
         let process = if is_current { &node.process } else { &node.died }.clone()?;
-        if self.reported_deaths.insert(node.id(), process.clone()).is_some_and(|reported_deaths| reported_deaths == process) {
+        if self
+            .reported_deaths
+            .insert(node.id(), process.clone())
+            .is_some_and(|reported_deaths| reported_deaths == process)
+        {
             return None;
         }
         // After a restart, the end of the log belongs to the new process.
@@ -102,7 +128,8 @@ impl Watch {
         if before.as_ref() == Some(&now) {
             return None;
         }
-        // Reap the nodes that this process started. `poll_death` reaps those that died, to get their exit status.
+        // Reap the nodes that this process started. `poll_death` reaps those that died, to get
+        // their exit status.
         if let (State::Stopped | State::Killed, Some(process)) =
             (now.0, now.1.as_ref().or(before.as_ref().and_then(|before| before.1.as_ref())))
         {
@@ -110,8 +137,11 @@ impl Watch {
         }
         match (now.0, before) {
             (State::Died, _) => None,
-            (State::Running, before) if before.as_ref().is_none_or(|before| before.1 != now.1) => Some(Change::Started(id)),
-            // The process of a stopped node is removed from the state shortly after it exits, which is not a change.
+            (State::Running, before) if before.as_ref().is_none_or(|before| before.1 != now.1) => {
+                Some(Change::Started(id))
+            }
+            // The process of a stopped node is removed from the state shortly after it exits, which
+            // is not a change.
             (state, Some(before)) if state == before.0 => None,
             (state, _) => Some(Change::Is(id, state)),
         }
@@ -126,12 +156,19 @@ mod tests {
     use crate::cluster::lifecycle::start;
 
     /// Returns a cluster whose only node is a `cat` process.
-    fn single_node_cluster(dir: &std::path::Path) -> (Home, BrokerId, ClusterState, std::process::Child) {
+    fn single_node_cluster(
+        dir: &std::path::Path,
+    ) -> (Home, BrokerId, ClusterState, std::process::Child) {
         let home = Home::at(dir);
         let id = BrokerId::new(1).unwrap();
-        let mut state = ClusterState::new("t".to_owned(), vec![NodeState::new(id, "d".into(), dir.join("log"))]);
-        let child = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
-        (state.nodes[0].process, state.nodes[0].wanted) = (Process::of(child.id().cast_signed()), DesiredState::Running);
+        let mut state = ClusterState::new(
+            "t".to_owned(),
+            vec![NodeState::new(id, "d".into(), dir.join("log"))],
+        );
+        let child =
+            std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
+        (state.nodes[0].process, state.nodes[0].wanted) =
+            (Process::of(child.id().cast_signed()), DesiredState::Running);
         (home, id, state, child)
     }
 
@@ -154,7 +191,11 @@ mod tests {
         let mut watch = Watch::new(&home, &state);
         child.kill().unwrap();
         child.wait().unwrap();
-        assert_eq!(watch.poll_death(&state.nodes[0], &[]), None, "it still ran when the state was read");
+        assert_eq!(
+            watch.poll_death(&state.nodes[0], &[]),
+            None,
+            "it still ran when the state was read"
+        );
     }
 
     #[tokio::test]
@@ -167,7 +208,10 @@ mod tests {
         child.wait().unwrap();
         crate::cluster::stop(&home, &mut state, &[id]).await.unwrap();
         let changes = watch.look();
-        assert!(matches!(&changes[..], [Change::Died(_), Change::Is(_, State::Stopped)]), "{changes:?}");
+        assert!(
+            matches!(&changes[..], [Change::Died(_), Change::Is(_, State::Stopped)]),
+            "{changes:?}"
+        );
         assert_eq!((watch.look(), Watch::new(&home, &state).look()), (vec![], vec![]));
     }
 
@@ -176,13 +220,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         let id = BrokerId::new(1).unwrap();
-        let mut state = ClusterState::new("t".to_owned(), vec![NodeState::new(id, "d".into(), dir.path().join("log"))]);
+        let mut state = ClusterState::new(
+            "t".to_owned(),
+            vec![NodeState::new(id, "d".into(), dir.path().join("log"))],
+        );
         let mut watch = Watch::new(&home, &state);
         assert_eq!(watch.look(), [], "there is no file yet");
 
-        let mut child = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
+        let mut child =
+            std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
         let process = Process::of(child.id().cast_signed()).unwrap();
-        (state.nodes[0].process, state.nodes[0].wanted) = (Some(process.clone()), DesiredState::Running);
+        (state.nodes[0].process, state.nodes[0].wanted) =
+            (Some(process.clone()), DesiredState::Running);
         home.write(&state).unwrap();
         assert_eq!(watch.changes().await, [Change::Started(id)]);
         assert_eq!(watch.look(), []);

@@ -1,10 +1,14 @@
-//! Generates the certificates, password and client properties of a local cluster. Only the owner can read the files.
+//! Generates the certificates, password and client properties of a local cluster. Only the owner
+//! can read the files.
 
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose,
+};
 
 use super::issuer;
 use crate::client::{ClientConfig, LoginMechanism, Password, SecurityConfig, StoreSource};
@@ -29,7 +33,11 @@ const BROKER_YEARS: i32 = 2;
 
 /// Whether this module writes a file of that name.
 pub fn is_generated(name: &str) -> bool {
-    [BROKER_KEYSTORE, JWKS, ISSUER_KEY, CA, CA_KEY, PASSWORD].iter().chain(&LOCAL_FILES).chain(&EXPOSED_FILES).any(|own| *own == name)
+    [BROKER_KEYSTORE, JWKS, ISSUER_KEY, CA, CA_KEY, PASSWORD]
+        .iter()
+        .chain(&LOCAL_FILES)
+        .chain(&EXPOSED_FILES)
+        .any(|own| *own == name)
 }
 
 /// Creates the files that nodes need in order to start.
@@ -45,7 +53,9 @@ pub fn generate(home: &Home, state: &ClusterState) -> Result<(), ClusterError> {
     let needs_ca = is_missing(CA) || is_missing(CA_KEY);
     if options.tls && (needs_ca || is_missing(BROKER_KEYSTORE) || state.living().is_empty()) {
         let issued = certificates(key_pair(home, CA_KEY)?, options);
-        let (ca, keystore) = issued.map_err(io::Error::other).map_err(io_error_at(&home.folder().join(BROKER_KEYSTORE)))?;
+        let (ca, keystore) = issued
+            .map_err(io::Error::other)
+            .map_err(io_error_at(&home.folder().join(BROKER_KEYSTORE)))?;
         if needs_ca {
             home.write_private(CA, &ca)?;
         }
@@ -56,8 +66,11 @@ pub fn generate(home: &Home, state: &ClusterState) -> Result<(), ClusterError> {
 
 /// Reads a P-256 key, or generates it if the file is missing.
 pub fn key_pair(home: &Home, name: &str) -> Result<KeyPair, ClusterError> {
-    let invalid =
-        |error| io_error_at(&home.folder().join(name))(io::Error::other(format!("{error}; delete the file to generate a new key")));
+    let invalid = |error| {
+        io_error_at(&home.folder().join(name))(io::Error::other(format!(
+            "{error}; delete the file to generate a new key"
+        )))
+    };
     if let Some(pem) = home.read_text(name)? {
         return KeyPair::from_pem(&pem).map_err(invalid);
     }
@@ -69,8 +82,11 @@ pub fn key_pair(home: &Home, name: &str) -> Result<KeyPair, ClusterError> {
 /// Returns the CA certificate and the brokers' key store, both as PEM.
 fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), rcgen::Error> {
     // Backdated for clients whose clock is behind.
-    let start = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24)).to_zoned(jiff::tz::TimeZone::UTC);
-    let date = |years| rcgen::date_time_ymd(i32::from(start.year()) + years, start.month().unsigned_abs(), 1);
+    let start = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24))
+        .to_zoned(jiff::tz::TimeZone::UTC);
+    let date = |years| {
+        rcgen::date_time_ymd(i32::from(start.year()) + years, start.month().unsigned_abs(), 1)
+    };
     let params = |name: &str, hosts: Vec<String>, years| {
         CertificateParams::new(hosts).map(|mut params| {
             params.distinguished_name.push(DnType::CommonName, name);
@@ -81,7 +97,10 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
     let mut ca = params("klog local cluster CA", Vec::new(), CA_YEARS)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let hosts = ["localhost".to_owned(), HOST.to_string(), "::1".to_owned()].into_iter().chain(options.expose.clone()).collect();
+    let hosts = ["localhost".to_owned(), HOST.to_string(), "::1".to_owned()]
+        .into_iter()
+        .chain(options.expose.clone())
+        .collect();
     let mut broker = params("klog broker", hosts, BROKER_YEARS)?;
     broker.use_authority_key_identifier_extension = true;
     broker.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -99,11 +118,15 @@ impl ClusterState {
     /// Returns the TLS and SASL config with which a client connects as the generated super user.
     pub fn security(&self) -> SecurityConfig {
         let mut security = SecurityConfig { tls: self.options.tls, ..SecurityConfig::default() };
-        security.trusted.source = self.options.tls.then(|| StoreSource::File(self.path(CA).display().to_string()));
+        security.trusted.source =
+            self.options.tls.then(|| StoreSource::File(self.path(CA).display().to_string()));
         if let Some(mechanism) = self.options.password_mechanism() {
-            (security.login, security.mechanism, security.username) = (true, LoginMechanism::of_name(mechanism), USER.to_owned());
-            // Without the file, authentication fails until the next start of a node sets a new password.
-            security.password = Password::new(fs::read_to_string(self.path(PASSWORD)).unwrap_or_default().trim());
+            (security.login, security.mechanism, security.username) =
+                (true, LoginMechanism::of_name(mechanism), USER.to_owned());
+            // Without the file, authentication fails until the next start of a node sets a new
+            // password.
+            security.password =
+                Password::new(fs::read_to_string(self.path(PASSWORD)).unwrap_or_default().trim());
         }
         security
     }
@@ -115,7 +138,8 @@ impl ClusterState {
         config
     }
 
-    /// Returns the paths of the client properties for Java and for librdkafka. A cluster without options has none.
+    /// Returns the paths of the client properties for Java and for librdkafka. A cluster without
+    /// options has none.
     pub fn client_files(&self) -> Option<[PathBuf; 2]> {
         (self.options != Options::default()).then(|| LOCAL_FILES.map(|name| self.path(name)))
     }
@@ -127,53 +151,84 @@ pub fn write_client_files(home: &Home, state: &ClusterState) -> Result<(), Clust
         return Ok(());
     }
     let local = state.client_files().map(|_| state.brokers());
-    for (names, brokers, host) in [(LOCAL_FILES, local, None), (EXPOSED_FILES, state.exposed_brokers(), state.options.expose.as_deref())] {
+    for (names, brokers, host) in [
+        (LOCAL_FILES, local, None),
+        (EXPOSED_FILES, state.exposed_brokers(), state.options.expose.as_deref()),
+    ] {
         let Some(brokers) = brokers else {
             names.into_iter().try_for_each(|name| home.remove_file(name))?;
             continue;
         };
-        let texts = client_properties(state, &brokers, &|service| home.saved_service_url(service, host));
-        names.into_iter().zip(texts).try_for_each(|(name, text)| home.write_private(name, &text))?;
+        let texts =
+            client_properties(state, &brokers, &|service| home.saved_service_url(service, host));
+        names
+            .into_iter()
+            .zip(texts)
+            .try_for_each(|(name, text)| home.write_private(name, &text))?;
     }
     Ok(())
 }
 
-fn client_properties(state: &ClusterState, brokers: &str, url_of: &dyn Fn(Service) -> Option<String>) -> [String; 2] {
+fn client_properties(
+    state: &ClusterState,
+    brokers: &str,
+    url_of: &dyn Fn(Service) -> Option<String>,
+) -> [String; 2] {
     let options = &state.options;
     let security = state.security();
     let password = security.password.reveal();
-    let mut common = format!("bootstrap.servers={brokers}\nsecurity.protocol={}\n", options.protocol());
+    let mut common =
+        format!("bootstrap.servers={brokers}\nsecurity.protocol={}\n", options.protocol());
     let mut java = String::new();
     let mut librdkafka = String::new();
     if options.tls {
         let ca = state.path(CA).display().to_string();
-        java += &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", java_escaped(&ca));
+        java +=
+            &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", java_escaped(&ca));
         librdkafka += &format!("ssl.ca.location={ca}\n");
     }
     if let Some(mechanism) = &options.sasl {
         const PACKAGE: &str = "org.apache.kafka.common.security";
         common += &format!("sasl.mechanism={mechanism}\n");
         let (module, user_option, password_option) = if options.uses_oauth() {
-            common += &format!("sasl.oauthbearer.token.endpoint.url={}\n", url_of(Service::Issuer).unwrap_or_default());
-            java += &format!("sasl.login.callback.handler.class={PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n");
+            common += &format!(
+                "sasl.oauthbearer.token.endpoint.url={}\n",
+                url_of(Service::Issuer).unwrap_or_default()
+            );
+            java += &format!(
+                "sasl.login.callback.handler.class={PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n"
+            );
             // The default validator of Kafka 4.3 needs jose4j, which kafka-clients does not bring.
-            java += &format!("sasl.oauthbearer.jwt.validator.class={PACKAGE}.oauthbearer.ClientJwtValidator\n");
+            java += &format!(
+                "sasl.oauthbearer.jwt.validator.class={PACKAGE}.oauthbearer.ClientJwtValidator\n"
+            );
             librdkafka += "sasl.oauthbearer.method=oidc\n";
-            librdkafka += &format!("sasl.oauthbearer.client.id={USER}\nsasl.oauthbearer.client.secret={password}\n");
+            librdkafka += &format!(
+                "sasl.oauthbearer.client.id={USER}\nsasl.oauthbearer.client.secret={password}\n"
+            );
             ("oauthbearer.OAuthBearer", "clientId", "clientSecret")
         } else {
             librdkafka += &format!("sasl.username={USER}\nsasl.password={password}\n");
-            (if mechanism == "PLAIN" { "plain.Plain" } else { "scram.Scram" }, "username", "password")
+            (
+                if mechanism == "PLAIN" { "plain.Plain" } else { "scram.Scram" },
+                "username",
+                "password",
+            )
         };
         java += &format!(
-            "sasl.jaas.config={PACKAGE}.{module}LoginModule required {user_option}=\"{USER}\" {password_option}=\"{password}\";\n"
+            "sasl.jaas.config={PACKAGE}.{module}LoginModule required {user_option}=\"{USER}\" \
+             {password_option}=\"{password}\";\n"
         );
     }
     // librdkafka rejects properties that it does not know.
-    if let Some(url) = url_of(Service::Registry).filter(|_| options.services.contains_key(&Service::Registry)) {
+    if let Some(url) =
+        url_of(Service::Registry).filter(|_| options.services.contains_key(&Service::Registry))
+    {
         java += &format!("schema.registry.url={url}\n");
         if security.login {
-            java += &format!("basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info={USER}:{password}\n");
+            java += &format!(
+                "basic.auth.credentials.source=USER_INFO\nbasic.auth.user.info={USER}:{password}\n"
+            );
         }
     }
     [java, librdkafka].map(|specific| format!("{common}{specific}"))

@@ -1,4 +1,5 @@
-//! The OAuth token endpoint of a local cluster: the client credentials grant (RFC 6749, section 4.4) for the cluster's users.
+//! The OAuth token endpoint of a local cluster: the client credentials grant (RFC 6749, section
+//! 4.4) for the cluster's users.
 
 use std::convert::Infallible;
 use std::io;
@@ -40,7 +41,8 @@ type Rejection = (StatusCode, &'static str);
 const INVALID_CLIENT: Rejection = (StatusCode::UNAUTHORIZED, "invalid_client");
 const UNAVAILABLE: Rejection = (StatusCode::SERVICE_UNAVAILABLE, "temporarily_unavailable");
 
-/// Issues JWTs that the nodes of a local cluster accept. The client id and secret are a user's name and password.
+/// Issues JWTs that the nodes of a local cluster accept. The client id and secret are a user's name
+/// and password.
 #[derive(Debug)]
 pub struct TokenIssuer {
     home: Home,
@@ -52,11 +54,15 @@ impl TokenIssuer {
     pub fn new(home: &Home) -> Result<TokenIssuer, ClusterError> {
         let state = Cluster::peek(home)?;
         if !state.options.uses_oauth() {
-            return Err(state.invalid("OAUTHBEARER is not enabled; start the cluster with --sasl OAUTHBEARER"));
+            return Err(state
+                .invalid("OAUTHBEARER is not enabled; start the cluster with --sasl OAUTHBEARER"));
         }
         let der = key_pair(home, ISSUER_KEY)?.serialize_der();
-        let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &SystemRandom::new());
-        let key = key.map_err(|_| io_error_at(&home.folder().join(ISSUER_KEY))(io::Error::other("expected a P-256 key")))?;
+        let key =
+            EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &SystemRandom::new());
+        let key = key.map_err(|_| {
+            io_error_at(&home.folder().join(ISSUER_KEY))(io::Error::other("expected a P-256 key"))
+        })?;
         Ok(TokenIssuer { home: home.clone(), key })
     }
 
@@ -78,23 +84,36 @@ impl TokenIssuer {
             let issuer = Arc::clone(&issuer);
             let service = service_fn(move |request: Request<_>| {
                 let issuer = Arc::clone(&issuer);
-                let authorization = request.headers().get(AUTHORIZATION).filter(|_| request.method() == Method::POST).cloned();
+                let authorization = request
+                    .headers()
+                    .get(AUTHORIZATION)
+                    .filter(|_| request.method() == Method::POST)
+                    .cloned();
                 async move { Ok::<_, Infallible>(response(issuer.grant(authorization).await)) }
             });
-            connections.spawn(timeout(CONNECTION_TIMEOUT, http1::Builder::new().serve_connection(TokioIo::new(stream), service)));
+            connections.spawn(timeout(
+                CONNECTION_TIMEOUT,
+                http1::Builder::new().serve_connection(TokioIo::new(stream), service),
+            ));
         }
     }
 
-    /// Returns a token for the Basic credentials in `authorization`. The issuer stores no passwords: it checks them by authenticating to a
-    /// running node that no network fault hides from clients.
+    /// Returns a token for the Basic credentials in `authorization`. The issuer stores no
+    /// passwords: it checks them by authenticating to a running node that no network fault hides
+    /// from clients.
     async fn grant(&self, authorization: Option<HeaderValue>) -> Result<String, Rejection> {
-        let (username, password) = authorization.as_ref().and_then(basic_credentials).ok_or(INVALID_CLIENT)?;
+        let (username, password) =
+            authorization.as_ref().and_then(basic_credentials).ok_or(INVALID_CLIENT)?;
         let state = self.home.read().ok().flatten().ok_or(UNAVAILABLE)?;
         let security = SecurityConfig { username, password, ..state.security() };
-        for node in state.nodes.iter().filter(|node| node.state() == State::Running && !state.hidden.contains(&node.id().get())) {
+        for node in state.nodes.iter().filter(|node| {
+            node.state() == State::Running && !state.hidden.contains(&node.id().get())
+        }) {
             match probe::connect(&node.address(), &security, NODE_TIMEOUT).await {
                 Ok(_) => return self.sign(&security.username).ok_or(UNAVAILABLE),
-                Err(ClientError::Login { .. } | ClientError::Usage(_)) => return Err(INVALID_CLIENT),
+                Err(ClientError::Login { .. } | ClientError::Usage(_)) => {
+                    return Err(INVALID_CLIENT);
+                }
                 Err(_) => (),
             }
         }
@@ -105,23 +124,31 @@ impl TokenIssuer {
         let now = jiff::Timestamp::now().as_second();
         let header = json!({ "alg": "ES256", "typ": "JWT", "kid": KEY_ID });
         let claims = json!({ "iss": ISSUER, "aud": AUDIENCE, "sub": user, "iat": now, "exp": now + TOKEN_SECONDS });
-        let signed = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
+        let signed =
+            [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).ok()?;
         Some(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
     }
 }
 
 fn basic_credentials(header: &HeaderValue) -> Option<(String, Password)> {
-    let text = String::from_utf8(STANDARD.decode(header.as_bytes().strip_prefix(b"Basic ")?).ok()?).ok()?;
+    let text = String::from_utf8(STANDARD.decode(header.as_bytes().strip_prefix(b"Basic ")?).ok()?)
+        .ok()?;
     text.split_once(':').map(|(user, password)| (user.to_owned(), Password::new(password)))
 }
 
 fn response(granted: Result<String, Rejection>) -> Response<String> {
     let (status, body) = match granted {
-        Ok(token) => (StatusCode::OK, json!({ "access_token": token, "token_type": "Bearer", "expires_in": TOKEN_SECONDS })),
+        Ok(token) => (
+            StatusCode::OK,
+            json!({ "access_token": token, "token_type": "Bearer", "expires_in": TOKEN_SECONDS }),
+        ),
         Err((status, error)) => (status, json!({ "error": error })),
     };
-    let response = Response::builder().status(status).header(CONTENT_TYPE, "application/json").header(CACHE_CONTROL, "no-store");
+    let response = Response::builder()
+        .status(status)
+        .header(CONTENT_TYPE, "application/json")
+        .header(CACHE_CONTROL, "no-store");
     response.body(body.to_string()).expect("the headers are valid")
 }
 
@@ -129,6 +156,7 @@ fn response(granted: Result<String, Rejection>) -> Response<String> {
 pub fn key_set(key: &KeyPair) -> Value {
     // An uncompressed point is one tag byte and the two coordinates.
     let point = key.public_key_raw().get(1..).unwrap_or_default();
-    let [x, y] = <[&[u8]; 2]>::from(point.split_at(point.len() / 2)).map(|coordinate| URL_SAFE_NO_PAD.encode(coordinate));
+    let [x, y] = <[&[u8]; 2]>::from(point.split_at(point.len() / 2))
+        .map(|coordinate| URL_SAFE_NO_PAD.encode(coordinate));
     json!({ "keys": [{ "kty": "EC", "crv": "P-256", "alg": "ES256", "use": "sig", "kid": KEY_ID, "x": x, "y": y }] })
 }

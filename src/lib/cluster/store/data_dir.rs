@@ -1,4 +1,5 @@
-//! Inspects, copies and removes a node's data directory. It goes by file names and never parses a log.
+//! Inspects, copies and removes a node's data directory. It goes by file names and never parses a
+//! log.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -16,7 +17,8 @@ pub fn is_foreign(data: &Path) -> bool {
     let names = names_in(data);
     // A node that failed early leaves only its lock file. `lost+found` belongs to the file system.
     let is_ignored = |name: &String| [LOCK, "lost+found"].contains(&name.as_str());
-    !names.iter().all(is_ignored) && !names.iter().any(|name| is_node_file(name) && !is_ignored(name))
+    !names.iter().all(is_ignored)
+        && !names.iter().any(|name| is_node_file(name) && !is_ignored(name))
 }
 
 /// Whether `name` is one of a node's top-level files, or the temporary file that replaces one.
@@ -24,33 +26,50 @@ fn is_node_file(name: &str) -> bool {
     files::OF_NODE.contains(&name.strip_suffix(".tmp").unwrap_or(name))
 }
 
-/// Returns whether the data directory contains a non-empty metadata log. That log then determines the voters.
+/// Returns whether the data directory contains a non-empty metadata log. That log then determines
+/// the voters.
 pub fn has_quorum(data: &Path) -> bool {
     fs::metadata(data.join(files::QUORUM).join(files::QUORUM_LOG)).is_ok_and(|log| log.len() > 0)
 }
 
 /// Returns the cluster id recorded in a data directory, if there is one.
 pub fn cluster_id(data: &Path) -> Option<String> {
-    fs::read_to_string(data.join(META)).ok()?.lines().find_map(|line| Some(line.strip_prefix("cluster.id=")?.to_owned()))
+    fs::read_to_string(data.join(META))
+        .ok()?
+        .lines()
+        .find_map(|line| Some(line.strip_prefix("cluster.id=")?.to_owned()))
 }
 
-/// Whether a running node holds the lock on this directory. If the lock file is unreadable, this returns false and the node reports the
-/// error.
+/// Whether a running node holds the lock on this directory. If the lock file is unreadable, this
+/// returns false and the node reports the error.
 pub fn is_locked(data: &Path) -> bool {
-    fs::File::open(data.join(LOCK)).is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
+    fs::File::open(data.join(LOCK))
+        .is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
 }
 
-/// Whether `process` is still opening the logs in this directory. Recovery after a power loss can take long.
+/// Whether `process` is still opening the logs in this directory. Recovery after a power loss can
+/// take long.
 pub fn is_opening_logs(data: &Path, process: &Process) -> bool {
     fs::read_to_string(data.join(OPENING)).is_ok_and(|pid| pid == process.pid.to_string())
 }
 
-/// Copies the files that a node wrote, for each pair of source and new directory. The nodes must be down or paused.
+/// Copies the files that a node wrote, for each pair of source and new directory. The nodes must be
+/// down or paused.
 pub fn copy_all(pairs: &[(PathBuf, PathBuf)]) -> Result<(), ClusterError> {
     std::thread::scope(|scope| {
-        let spawn = |(from, to)| std::thread::Builder::new().spawn_scoped(scope, move || copy(from, to)).map_err(io_error_at(to));
-        let copies = pairs.iter().map(|(from, to)| (from.as_path(), to.as_path())).map(spawn).collect::<Result<Vec<_>, _>>()?;
-        copies.into_iter().try_for_each(|copy| copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        let spawn = |(from, to)| {
+            std::thread::Builder::new()
+                .spawn_scoped(scope, move || copy(from, to))
+                .map_err(io_error_at(to))
+        };
+        let copies = pairs
+            .iter()
+            .map(|(from, to)| (from.as_path(), to.as_path()))
+            .map(spawn)
+            .collect::<Result<Vec<_>, _>>()?;
+        copies.into_iter().try_for_each(|copy| {
+            copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
     })
 }
 
@@ -58,7 +77,8 @@ fn copy(from: &Path, to: &Path) -> Result<(), ClusterError> {
     make_private(to).map_err(io_error_at(to))?;
     for entry in fs::read_dir(from).map_err(io_error_at(from))? {
         let name = entry.map_err(io_error_at(from))?.file_name().to_string_lossy().into_owned();
-        // A deleted partition is copied too, because its name explains a checkpoint entry that has no directory.
+        // A deleted partition is copied too, because its name explains a checkpoint entry that has
+        // no directory.
         if (files::OF_NODE.contains(&name.as_str()) && name != OPENING)
             || (from.join(&name).is_dir() && is_partition(&name, &from.join(&name)))
         {
@@ -70,7 +90,10 @@ fn copy(from: &Path, to: &Path) -> Result<(), ClusterError> {
 
 fn copy_tree(from: &Path, to: &Path) -> Result<(), ClusterError> {
     if !from.is_dir() {
-        let failed = |source| ClusterError::Io { path: format!("cannot copy {} to {}", from.display(), to.display()).into(), source };
+        let failed = |source| ClusterError::Io {
+            path: format!("cannot copy {} to {}", from.display(), to.display()).into(),
+            source,
+        };
         return fs::copy(from, to).map(drop).map_err(failed);
     }
     fs::create_dir(to).map_err(io_error_at(to))?;
@@ -83,14 +106,21 @@ fn copy_tree(from: &Path, to: &Path) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Removes the files that a node wrote, and the directory if it is then empty. Unrelated files are kept.
+/// Removes the files that a node wrote, and the directory if it is then empty. Unrelated files are
+/// kept.
 ///
-/// If a node or partition directory is a symlink, only the link is removed, because it may point to another cluster's data.
+/// If a node or partition directory is a symlink, only the link is removed, because it may point to
+/// another cluster's data.
 pub fn remove(data: &Path) -> Result<(), ClusterError> {
     let removed = if data.is_symlink() { fs::remove_file(data) } else { remove_node_files(data) };
     match removed {
         // `ResourceBusy` means that the directory is a mount point.
-        Err(source) if !matches!(source.kind(), ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty | ErrorKind::ResourceBusy) => {
+        Err(source)
+            if !matches!(
+                source.kind(),
+                ErrorKind::NotFound | ErrorKind::DirectoryNotEmpty | ErrorKind::ResourceBusy
+            ) =>
+        {
             Err(ClusterError::Io { path: data.to_owned(), source })
         }
         Ok(()) | Err(_) => Ok(()),
@@ -99,7 +129,8 @@ pub fn remove(data: &Path) -> Result<(), ClusterError> {
 
 fn remove_node_files(data: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
-    // Remove the meta file last, so that a retry after an interruption still recognizes the directory.
+    // Remove the meta file last, so that a retry after an interruption still recognizes the
+    // directory.
     entries.order_by_key(|entry| entry.file_name() == META);
     for entry in entries {
         let path = entry.path();
@@ -114,23 +145,32 @@ fn remove_node_files(data: &Path) -> io::Result<()> {
     fs::remove_dir(data)
 }
 
-/// Whether a directory holds a partition, or a deleted one. Both name and contents must match: `photos-3` fails on its contents and
-/// `orders-0.copy` on its name.
+/// Whether a directory holds a partition, or a deleted one. Both name and contents must match:
+/// `photos-3` fails on its contents and `orders-0.copy` on its name.
 fn is_partition(name: &str, dir: &Path) -> bool {
     if files::before_deletion(name).is_some() {
         return true;
     }
     let is_log_file = |name: &String| {
-        let segment_extensions = ["log", "index", "timeindex", "txnindex", "snapshot", "gapless", "reindexing"];
-        files::of_segment(name).is_some_and(|(_, extension)| segment_extensions.contains(&extension))
-            || [files::PARTITION_METADATA, files::LEADER_EPOCHS, files::SPARE].contains(&name.strip_suffix(".tmp").unwrap_or(name))
+        let segment_extensions =
+            ["log", "index", "timeindex", "txnindex", "snapshot", "gapless", "reindexing"];
+        files::of_segment(name)
+            .is_some_and(|(_, extension)| segment_extensions.contains(&extension))
+            || [files::PARTITION_METADATA, files::LEADER_EPOCHS, files::SPARE]
+                .contains(&name.strip_suffix(".tmp").unwrap_or(name))
     };
-    // An empty directory remains if a node was killed while creating it, or if a removal was interrupted.
+    // An empty directory remains if a node was killed while creating it, or if a removal was
+    // interrupted.
     let names = names_in(dir);
     TopicPartition::parse(name).is_some() && (names.is_empty() || names.iter().any(is_log_file))
 }
 
 /// Returns no names if the directory cannot be read.
 fn names_in(dir: &Path) -> Vec<String> {
-    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+    fs::read_dir(dir)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .collect()
 }

@@ -1,6 +1,7 @@
 //! Locates and locks the directory of a local cluster, and reads and writes its files.
 //!
-//! Named clusters live in `$XDG_DATA_HOME/klog/clusters/NAME`, temporary ones in the system's temporary directory.
+//! Named clusters live in `$XDG_DATA_HOME/klog/clusters/NAME`, temporary ones in the system's
+//! temporary directory.
 //!
 //! | File | Contents |
 //! |---|---|
@@ -33,7 +34,8 @@ use crate::cluster::{ClusterError, ClusterState, NodeState, Options, Service};
 use crate::os::{check_not_planted, make_private, replace_file};
 use crate::types::OrderBy as _;
 
-/// The environment variable that selects a cluster by name or by the path of its directory. `klog cluster run` sets it for its command.
+/// The environment variable that selects a cluster by name or by the path of its directory.
+/// `klog cluster run` sets it for its command.
 pub const VARIABLE: &str = "KLOG_CLUSTER";
 /// The name of the cluster that `klog cluster up` starts by default.
 pub const DEFAULT_NAME: &str = "dev";
@@ -62,7 +64,8 @@ pub struct Home {
 pub struct ClusterLock {
     /// The lock file. Every writer of the state locks it.
     file: File,
-    /// The cluster's directory. Every command except `heal` locks it too, so only `heal` can use an unlocked `file`.
+    /// The cluster's directory. Every command except `heal` locks it too, so only `heal` can use an
+    /// unlocked `file`.
     _directory: Option<File>,
 }
 
@@ -98,10 +101,13 @@ pub fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> ClusterError {
 
 /// Returns the value of [`VARIABLE`], unless it is unset or empty.
 pub fn named_by_environment() -> Option<String> {
-    std::env::var_os(VARIABLE).filter(|value| !value.is_empty()).map(|value| value.to_string_lossy().into_owned())
+    std::env::var_os(VARIABLE)
+        .filter(|value| !value.is_empty())
+        .map(|value| value.to_string_lossy().into_owned())
 }
 
-/// Returns the parent directory of all named clusters, or `None` if neither `XDG_DATA_HOME` nor `HOME` is an absolute path.
+/// Returns the parent directory of all named clusters, or `None` if neither `XDG_DATA_HOME` nor
+/// `HOME` is an absolute path.
 pub fn root() -> Option<PathBuf> {
     // The XDG Base Directory Specification says to ignore relative paths.
     let set = |name| std::env::var_os(name).map(PathBuf::from).filter(|dir| dir.is_absolute());
@@ -124,22 +130,28 @@ impl Home {
 
     /// Returns the home in this directory, whether or not it exists.
     pub fn at(dir: &Path) -> Home {
-        // Normalize the path: it must work from any working directory, and match the nodes' marker variable, which has no trailing slash.
-        Home { dir: std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).components().collect() }
+        // Normalize the path: it must work from any working directory, and match the nodes' marker
+        // variable, which has no trailing slash.
+        Home {
+            dir: std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned()).components().collect(),
+        }
     }
 
     /// Selects an existing cluster.
     ///
-    /// The first of these applies: `named`, [`VARIABLE`], the only cluster, [`DEFAULT_NAME`]. A name that contains a slash is a path.
+    /// The first of these applies: `named`, [`VARIABLE`], the only cluster, [`DEFAULT_NAME`]. A
+    /// name that contains a slash is a path.
     ///
     /// # Errors
     ///
-    /// Returns [`ClusterError::Unknown`] if the cluster does not exist, and [`ClusterError::Several`] if the choice is ambiguous.
+    /// Returns [`ClusterError::Unknown`] if the cluster does not exist, and
+    /// [`ClusterError::Several`] if the choice is ambiguous.
     pub fn pick(named: Option<&str>) -> Result<Home, ClusterError> {
         if let Some(name) = named.map(str::to_owned).or_else(named_by_environment) {
             let is_path = name.contains('/');
             let home = if is_path { Home::at(Path::new(&name)) } else { Home::named(&name)? };
-            // A path may name an unrelated directory, for example after shell completion in the working directory.
+            // A path may name an unrelated directory, for example after shell completion in the
+            // working directory.
             return match home.exists_or_restore()? && (!is_path || home.has_cluster()) {
                 true => Ok(home),
                 false => Err(ClusterError::Unknown { name, known: names()? }),
@@ -157,22 +169,30 @@ impl Home {
         }
     }
 
-    /// Returns the local cluster that has a live node at one of `brokers`, provided that all of them are loopback addresses.
+    /// Returns the local cluster that has a live node at one of `brokers`, provided that all of
+    /// them are loopback addresses.
     pub fn serving(brokers: &[String]) -> Option<Home> {
         let port_of = |broker: &String| match with_port(broker).rsplit_once(':')? {
             ("127.0.0.1" | "localhost", port) => port.parse::<u16>().ok(),
             _ => None,
         };
         let ports: Vec<u16> = brokers.iter().map(port_of).collect::<Option<_>>()?;
-        // Another program may have the port of a stopped node. Within `cluster run`, a client may be waiting for the node's return.
-        let serves =
-            |state: &ClusterState, node: &NodeState| ports.contains(&node.port) && (state.owner.is_some() || node.alive().is_some());
-        let by_path = named_by_environment().filter(|name| name.contains('/')).map(|path| Home::at(Path::new(&path)));
-        let named = names().unwrap_or_default().into_iter().filter_map(|name| Home::named(&name).ok());
-        by_path
-            .into_iter()
-            .chain(named)
-            .find(|home| home.read().ok().flatten().is_some_and(|state| state.nodes.iter().any(|node| serves(&state, node))))
+        // Another program may have the port of a stopped node. Within `cluster run`, a client may
+        // be waiting for the node's return.
+        let serves = |state: &ClusterState, node: &NodeState| {
+            ports.contains(&node.port) && (state.owner.is_some() || node.alive().is_some())
+        };
+        let by_path = named_by_environment()
+            .filter(|name| name.contains('/'))
+            .map(|path| Home::at(Path::new(&path)));
+        let named =
+            names().unwrap_or_default().into_iter().filter_map(|name| Home::named(&name).ok());
+        by_path.into_iter().chain(named).find(|home| {
+            home.read()
+                .ok()
+                .flatten()
+                .is_some_and(|state| state.nodes.iter().any(|node| serves(&state, node)))
+        })
     }
 
     /// Returns the cluster's directory.
@@ -190,7 +210,8 @@ impl Home {
         self.dir.is_dir()
     }
 
-    /// Like [`Home::exists`], but recreates a deleted directory if its nodes are still running, so that they can be stopped.
+    /// Like [`Home::exists`], but recreates a deleted directory if its nodes are still running, so
+    /// that they can be stopped.
     fn exists_or_restore(&self) -> Result<bool, ClusterError> {
         if !self.exists() && !spawn::running_nodes_of(&self.dir).is_empty() {
             self.make()?;
@@ -198,10 +219,13 @@ impl Home {
         Ok(self.exists())
     }
 
-    /// Whether a state file, node data or a running node shows that this directory belongs to a cluster.
+    /// Whether a state file, node data or a running node shows that this directory belongs to a
+    /// cluster.
     fn has_cluster(&self) -> bool {
         let has_data = || !recovery::node_ids_in(&recovery::data_root(self)).is_empty();
-        self.dir.join(STATE).is_file() || has_data() || !spawn::running_nodes_of(&self.dir).is_empty()
+        self.dir.join(STATE).is_file()
+            || has_data()
+            || !spawn::running_nodes_of(&self.dir).is_empty()
     }
 
     /// Whether the directory contains nothing but the lock file.
@@ -219,24 +243,36 @@ impl Home {
     ///
     /// # Errors
     ///
-    /// Returns [`ClusterError::Unknown`] if the directory does not exist, and [`ClusterError::Busy`] after waiting for 45 seconds.
+    /// Returns [`ClusterError::Unknown`] if the directory does not exist, and
+    /// [`ClusterError::Busy`] after waiting for 45 seconds.
     pub async fn turn(&self) -> Result<ClusterLock, ClusterError> {
         let lock = self.lock(LockScope::Everything).await?;
         // A reset or restore may have been interrupted.
-        let saved = self.read().ok().flatten().and_then(|state| state.data_folder().map(Path::to_owned));
+        let saved =
+            self.read().ok().flatten().and_then(|state| state.data_folder().map(Path::to_owned));
         let parent = saved.unwrap_or_else(|| recovery::data_root(self));
         staging::swap(&parent)?;
         staging::clean_up(&parent);
         Ok(lock)
     }
 
-    pub(in crate::cluster) async fn lock(&self, scope: LockScope) -> Result<ClusterLock, ClusterError> {
+    pub(in crate::cluster) async fn lock(
+        &self,
+        scope: LockScope,
+    ) -> Result<ClusterLock, ClusterError> {
         check_not_planted(&self.dir).map_err(io_error_at(&self.dir))?;
         let path = self.dir.join(LOCK);
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
-            let unknown = || ClusterError::Unknown { name: self.name(), known: names().unwrap_or_default() };
-            let file = match OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path) {
+            let unknown =
+                || ClusterError::Unknown { name: self.name(), known: names().unwrap_or_default() };
+            let file = match OpenOptions::new()
+                .read(true)
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .open(&path)
+            {
                 Ok(file) => file,
                 Err(_) if !self.exists() => return Err(unknown()),
                 Err(error) => return Err(io_error_at(&path)(error)),
@@ -246,11 +282,13 @@ impl Home {
                 LockScope::Faults => Ok(None),
             });
             match locked {
-                // The previous holder may have removed the cluster, and a third command may have recreated it since. We would then hold a
-                // lock on a deleted file, so check that the path still names the locked file.
+                // The previous holder may have removed the cluster, and a third command may have
+                // recreated it since. We would then hold a lock on a deleted file, so check that
+                // the path still names the locked file.
                 Ok(directory) if is_same_file(&file, &path) => {
                     if relocation::is_new_copy(self) {
-                        // A copy needs its own secret, or the original's nodes would accept its nodes as their peers.
+                        // A copy needs its own secret, or the original's nodes would accept its
+                        // nodes as their peers.
                         self.remove_file(SECRET)?;
                     }
                     return Ok(ClusterLock { file, _directory: directory });
@@ -269,8 +307,8 @@ impl Home {
 
     /// Reads the state file, adjusting its paths if the directory was copied or moved.
     ///
-    /// Returns `None` if there is no file. A state without nodes also counts as missing, because there may be node data that it does not
-    /// list.
+    /// Returns `None` if there is no file. A state without nodes also counts as missing, because
+    /// there may be node data that it does not list.
     pub fn read(&self) -> Result<Option<ClusterState>, ClusterError> {
         let mut state = self.read_as_written()?.map(|state| relocation::relocate(self, state));
         // Read even without a state, so that recovery cannot overlook a damaged file.
@@ -288,7 +326,11 @@ impl Home {
 
     pub(in crate::cluster) fn options(&self) -> Result<Options, ClusterError> {
         let Some(text) = self.read_text(OPTIONS)? else { return Ok(Options::default()) };
-        let invalid = |error| io::Error::other(format!("{error}; delete the file, then pass --tls, --sasl, --expose and --with again"));
+        let invalid = |error| {
+            io::Error::other(format!(
+                "{error}; delete the file, then pass --tls, --sasl, --expose and --with again"
+            ))
+        };
         serde_json::from_str(&text).map_err(invalid).map_err(io_error_at(&self.dir.join(OPTIONS)))
     }
 
@@ -296,20 +338,37 @@ impl Home {
     pub(in crate::cluster) fn read_text(&self, name: &str) -> Result<Option<String>, ClusterError> {
         let path = self.dir.join(name);
         match crate::config::text::read(&path) {
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+                ) =>
+            {
+                Ok(None)
+            }
             read => read.map(Some).map_err(io_error_at(&path)),
         }
     }
 
-    /// Atomically replaces a file with one that only the owner can read, unless it already has this content.
-    pub(in crate::cluster) fn write_private(&self, name: &str, text: &str) -> Result<(), ClusterError> {
+    /// Atomically replaces a file with one that only the owner can read, unless it already has this
+    /// content.
+    pub(in crate::cluster) fn write_private(
+        &self,
+        name: &str,
+        text: &str,
+    ) -> Result<(), ClusterError> {
         let path = self.dir.join(name);
         let temporary = self.dir.join(format!("{name}.tmp"));
         if fs::read(&path).is_ok_and(|old| old == text.as_bytes()) {
             return Ok(());
         }
-        let mut file =
-            OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary).map_err(io_error_at(&path))?;
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&temporary)
+            .map_err(io_error_at(&path))?;
         file.write_all(text.as_bytes())
             .and_then(|()| file.sync_data())
             .and_then(|()| fs::rename(&temporary, &path))
@@ -318,20 +377,29 @@ impl Home {
 
     /// Reads the state file without adjusting it to a copied or moved directory.
     pub(in crate::cluster) fn read_as_written(&self) -> Result<Option<ClusterState>, ClusterError> {
-        // The state names processes to signal and files to write or remove, so it must not come from another user.
+        // The state names processes to signal and files to write or remove, so it must not come
+        // from another user.
         check_not_planted(&self.dir).map_err(io_error_at(&self.dir))?;
         let path = self.dir.join(STATE);
         let text = match fs::read(&path) {
             Ok(text) => text,
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return Ok(None),
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+                ) =>
+            {
+                return Ok(None);
+            }
             Err(error) => return Err(io_error_at(&path)(error)),
         };
-        let state: ClusterState =
-            serde_json::from_slice(&text).map_err(|error| ClusterError::StateFile { path, reason: error.to_string() })?;
+        let state: ClusterState = serde_json::from_slice(&text)
+            .map_err(|error| ClusterError::StateFile { path, reason: error.to_string() })?;
         Ok(Some(state).filter(|state| !state.nodes.is_empty()))
     }
 
-    /// Atomically replaces the state file. A state without nodes removes the file instead; see [`Home::read`].
+    /// Atomically replaces the state file. A state without nodes removes the file instead; see
+    /// [`Home::read`].
     pub fn write(&self, state: &ClusterState) -> Result<(), ClusterError> {
         if state.nodes.is_empty() {
             return self.forget();
@@ -340,7 +408,8 @@ impl Home {
             self.write_private(OPTIONS, &serde_json::json!(state.options).to_string())?;
         }
         let path = self.dir.join(STATE);
-        let text = serde_json::to_vec_pretty(state).map_err(|error| io_error_at(&path)(error.into()))?;
+        let text =
+            serde_json::to_vec_pretty(state).map_err(|error| io_error_at(&path)(error.into()))?;
         replace_file(&path, &text).map_err(io_error_at(&path))
     }
 
@@ -357,11 +426,13 @@ impl Home {
         }
     }
 
-    /// Records the parent of the data directories, so that they can be found if the state file is lost.
+    /// Records the parent of the data directories, so that they can be found if the state file is
+    /// lost.
     pub fn note_data(&self, dir: &Path) -> Result<(), ClusterError> {
         let path = self.dir.join(DATA);
         if dir == self.dir {
-            // The default location needs no record, but a copied directory may still have the original's.
+            // The default location needs no record, but a copied directory may still have the
+            // original's.
             return self.remove_file(DATA);
         }
         if self.data().is_some_and(|recorded| recorded == dir) {
@@ -370,22 +441,33 @@ impl Home {
         replace_file(&path, dir.as_os_str().as_bytes()).map_err(io_error_at(&path))
     }
 
-    /// Returns the recorded parent of the data directories, or `None` if they are in the cluster's directory.
+    /// Returns the recorded parent of the data directories, or `None` if they are in the cluster's
+    /// directory.
     pub fn data(&self) -> Option<PathBuf> {
-        let recorded = fs::read(self.dir.join(DATA)).ok().filter(|recorded| !recorded.is_empty())?;
+        let recorded =
+            fs::read(self.dir.join(DATA)).ok().filter(|recorded| !recorded.is_empty())?;
         Some(PathBuf::from(OsString::from_vec(recorded)))
     }
 
     /// Returns the secret with which the nodes authenticate each other.
     ///
-    /// If its file is missing, the secret is recovered from a running node or generated, and then saved.
+    /// If its file is missing, the secret is recovered from a running node or generated, and then
+    /// saved.
     pub fn secret(&self) -> Result<String, ClusterError> {
         if let Some(secret) = self.read_secret()? {
             return Ok(secret);
         }
         let path = self.dir.join(SECRET);
-        let secret = spawn::secret_of_nodes(&self.dir).map_or_else(random_secret, Ok).map_err(io_error_at(&path))?;
-        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path).map_err(io_error_at(&path))?;
+        let secret = spawn::secret_of_nodes(&self.dir)
+            .map_or_else(random_secret, Ok)
+            .map_err(io_error_at(&path))?;
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&path)
+            .map_err(io_error_at(&path))?;
         file.write_all(secret.as_bytes()).map_err(io_error_at(&path))?;
         Ok(secret)
     }
@@ -400,24 +482,39 @@ impl Home {
         }
     }
 
-    /// Removes klog's files other than node data, and the directory if it is then empty. Unrelated files are kept.
+    /// Removes klog's files other than node data, and the directory if it is then empty. Unrelated
+    /// files are kept.
     pub fn remove(&self) -> Result<(), ClusterError> {
         self.remove_snapshots()?;
         let entries = match fs::read_dir(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             entries => entries.map_err(io_error_at(&self.dir))?,
         };
-        let mut names: Vec<String> = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+        let mut names: Vec<String> =
+            entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
         // Names such as ca.pem may be the user's own in a cluster that never had options.
         let had_options = self.has_options();
-        names.retain(|name| is_cluster_file(name) || had_options && credentials::is_generated(name.trim_end_matches(".tmp")));
+        names.retain(|name| {
+            is_cluster_file(name)
+                || had_options && credentials::is_generated(name.trim_end_matches(".tmp"))
+        });
         // Remove the lock file last, so that waiting commands do not see a half-removed cluster.
         names.order_by_key(|name| name == LOCK);
         names.iter().try_for_each(|name| self.remove_file(name))?;
-        let is_link_to_empty_dir = self.dir.is_symlink() && fs::read_dir(&self.dir).is_ok_and(|mut left| left.next().is_none());
-        match if is_link_to_empty_dir { fs::remove_file(&self.dir) } else { fs::remove_dir(&self.dir) } {
+        let is_link_to_empty_dir = self.dir.is_symlink()
+            && fs::read_dir(&self.dir).is_ok_and(|mut left| left.next().is_none());
+        match if is_link_to_empty_dir {
+            fs::remove_file(&self.dir)
+        } else {
+            fs::remove_dir(&self.dir)
+        } {
             Err(error)
-                if !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::NotADirectory) =>
+                if !matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound
+                        | io::ErrorKind::DirectoryNotEmpty
+                        | io::ErrorKind::NotADirectory
+                ) =>
             {
                 Err(io_error_at(&self.dir)(error))
             }
@@ -429,7 +526,9 @@ impl Home {
 /// Whether a cluster or a snapshot may have this name, which is also the name of its directory.
 pub(super) fn is_valid_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    (1..=NAME_LEN_MAX).contains(&name.len()) && !name.starts_with('.') && name.chars().all(is_allowed)
+    (1..=NAME_LEN_MAX).contains(&name.len())
+        && !name.starts_with('.')
+        && name.chars().all(is_allowed)
 }
 
 /// Returns `None` if the directory has been removed or its file system cannot lock directories.
@@ -449,7 +548,8 @@ pub fn random_secret() -> io::Result<String> {
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
-/// Whether klog writes a file of this name in a cluster's directory, including temporary files and node logs.
+/// Whether klog writes a file of this name in a cluster's directory, including temporary files and
+/// node logs.
 fn is_cluster_file(name: &str) -> bool {
     let name = name.strip_suffix(".tmp").unwrap_or(name);
     let node_id = name.strip_prefix("node-").and_then(|name| name.strip_suffix(".log"));
@@ -463,15 +563,21 @@ fn is_cluster_file(name: &str) -> bool {
 pub(in crate::cluster) fn is_same_file(file: &File, path: &Path) -> bool {
     let held = file.metadata();
     let current = fs::metadata(path);
-    held.is_ok_and(|held| current.is_ok_and(|current| (held.dev(), held.ino()) == (current.dev(), current.ino())))
+    held.is_ok_and(|held| {
+        current.is_ok_and(|current| (held.dev(), held.ino()) == (current.dev(), current.ino()))
+    })
 }
 
 /// Returns whether `error`, from reading `path` under `HOME`, means that the user has no such file.
 ///
-/// In a container or under `su`, `HOME` often belongs to another user. "Permission denied" therefore counts as absent, unless the parent of
-/// `path`, which is klog's own directory, is visible.
+/// In a container or under `su`, `HOME` often belongs to another user. "Permission denied"
+/// therefore counts as absent, unless the parent of `path`, which is klog's own directory, is
+/// visible.
 pub fn is_absent(path: &Path, error: &io::Error) -> bool {
-    let is_hidden = || error.kind() == io::ErrorKind::PermissionDenied && path.parent().is_some_and(|own| own.symlink_metadata().is_err());
+    let is_hidden = || {
+        error.kind() == io::ErrorKind::PermissionDenied
+            && path.parent().is_some_and(|own| own.symlink_metadata().is_err())
+    };
     matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) || is_hidden()
 }
 
@@ -484,7 +590,8 @@ pub fn names() -> Result<Vec<String>, ClusterError> {
         Err(error) => return Err(io_error_at(&root)(error)),
     };
     let dirs = entries.filter_map(Result::ok).filter(|entry| entry.path().is_dir());
-    let mut names: Vec<String> = dirs.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    let mut names: Vec<String> =
+        dirs.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.retain(|name| Home::named(name).is_ok());
     names.sort();
     Ok(names)
@@ -543,7 +650,8 @@ mod tests {
         drop(lock);
         drop(waiting.await.unwrap().unwrap());
 
-        // If the holder removes the cluster, the waiter gets an error instead of a lock on a deleted file.
+        // If the holder removes the cluster, the waiter gets an error instead of a lock on a
+        // deleted file.
         let lock = home.turn().await.unwrap();
         let waiting = tokio::spawn({
             let home = home.clone();
@@ -566,8 +674,8 @@ mod tests {
         assert!(!is_absent(&path, &denied));
     }
 
-    /// If two commands start a new cluster at once, the one that created the directory may get the lock second. It must not remove the
-    /// cluster when it fails.
+    /// If two commands start a new cluster at once, the one that created the directory may get the
+    /// lock second. It must not remove the cluster when it fails.
     #[tokio::test]
     async fn directory_is_unused_only_for_first_lock_holder() {
         let dir = tempfile::tempdir().unwrap();

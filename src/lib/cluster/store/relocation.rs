@@ -1,7 +1,7 @@
 //! Adjusts a cluster's state after its directory was copied or moved.
 //!
-//! The state file holds absolute paths, process ids and ports. A moved cluster keeps its processes and ports. A copy must not touch the
-//! original's. Nothing here writes to disk.
+//! The state file holds absolute paths, process ids and ports. A moved cluster keeps its processes
+//! and ports. A copy must not touch the original's. Nothing here writes to disk.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,14 +11,20 @@ use super::recovery::log_path;
 use super::state::DesiredState;
 use crate::cluster::ClusterState;
 
-/// Returns `state` with its name and paths adjusted to `home`, if it was written for another directory.
+/// Returns `state` with its name and paths adjusted to `home`, if it was written for another
+/// directory.
 pub fn relocate(home: &Home, mut state: ClusterState) -> ClusterState {
     let Some(old_dir) = written_for(home, &state) else { return state };
     let is_copy = old_dir.is_dir();
     let original = Home::at(&old_dir).read_as_written().ok().flatten();
-    // Data outside the cluster's directory was not copied. It stays with the original, so that removing the copy cannot delete it.
-    let belongs_to_original =
-        |data: &Path| is_copy && original.as_ref().is_none_or(|original| original.nodes.iter().any(|node| node.data.as_path() == data));
+    // Data outside the cluster's directory was not copied. It stays with the original, so that
+    // removing the copy cannot delete it.
+    let belongs_to_original = |data: &Path| {
+        is_copy
+            && original.as_ref().is_none_or(|original| {
+                original.nodes.iter().any(|node| node.data.as_path() == data)
+            })
+    };
     state.name = home.name();
     for node in &mut state.nodes {
         let id = node.id();
@@ -29,7 +35,8 @@ pub fn relocate(home: &Home, mut state: ClusterState) -> ClusterState {
         };
         node.log = log_path(home, id);
         if is_copy {
-            // The processes belong to the original, and the copy must be free to choose other ports.
+            // The processes belong to the original, and the copy must be free to choose other
+            // ports.
             node.process = None;
             node.wanted = DesiredState::Stopped;
             node.port_fixed = false;
@@ -41,7 +48,8 @@ pub fn relocate(home: &Home, mut state: ClusterState) -> ClusterState {
     state
 }
 
-/// Whether the directory is a copy whose state has not been rewritten yet, and whose original still exists.
+/// Whether the directory is a copy whose state has not been rewritten yet, and whose original still
+/// exists.
 pub fn is_new_copy(home: &Home) -> bool {
     let state = home.read_as_written().ok().flatten();
     state.and_then(|state| written_for(home, &state)).is_some_and(|old_dir| old_dir.is_dir())
@@ -51,7 +59,8 @@ pub fn is_new_copy(home: &Home) -> bool {
 fn written_for(home: &Home, state: &ClusterState) -> Option<PathBuf> {
     let old_dir = state.dir()?;
     // Compare inodes too, because a symlink gives one directory several paths.
-    let is_here = old_dir == home.folder() || File::open(old_dir).is_ok_and(|old_dir| is_same_file(&old_dir, home.folder()));
+    let is_here = old_dir == home.folder()
+        || File::open(old_dir).is_ok_and(|old_dir| is_same_file(&old_dir, home.folder()));
     (!is_here).then(|| old_dir.to_owned())
 }
 
@@ -82,7 +91,8 @@ mod tests {
             node.process = Process::of(std::process::id().cast_signed());
             node
         };
-        let nodes = vec![node(1, home.folder().join("node-1")), node(2, dir.join("elsewhere/node-2"))];
+        let nodes =
+            vec![node(1, home.folder().join("node-1")), node(2, dir.join("elsewhere/node-2"))];
         let state = ClusterState::new("dev".to_owned(), nodes);
         home.write(&state).unwrap();
         (home, state)
@@ -117,7 +127,13 @@ mod tests {
         let cluster = Cluster::open(&moved).await.unwrap();
         assert_eq!((cluster.state().name.as_str(), moved.secret().unwrap()), ("shop", secret));
         assert_eq!(cluster.state().living(), state.living());
-        assert!(cluster.state().nodes.iter().all(|node| node.data.join(RECORDS).exists() && node.port_fixed));
+        assert!(
+            cluster
+                .state()
+                .nodes
+                .iter()
+                .all(|node| node.data.join(RECORDS).exists() && node.port_fixed)
+        );
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! Saves, lists and deletes the snapshots of a cluster. `snapshots/NAME` in its directory has a copy of each node's data directory.
+//! Saves, lists and deletes the snapshots of a cluster. `snapshots/NAME` in its directory has a
+//! copy of each node's data directory.
 
 use std::fs;
 use std::io;
@@ -20,7 +21,8 @@ use crate::types::files::BOOT;
 use crate::types::{BrokerId, WallMs};
 
 const SNAPSHOTS: &str = "snapshots";
-/// The snapshot that is being written, and the one that is being deleted. Neither is a valid snapshot name.
+/// The snapshot that is being written, and the one that is being deleted. Neither is a valid
+/// snapshot name.
 const NEW: &str = ".new";
 const OLD: &str = ".old";
 
@@ -46,7 +48,11 @@ impl Snapshot {
 
 /// Returns the name if a snapshot may have it.
 pub fn check_snapshot_name(name: &str) -> Result<String, &'static str> {
-    if is_valid_name(name) { Ok(name.to_owned()) } else { Err("expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '.'") }
+    if is_valid_name(name) {
+        Ok(name.to_owned())
+    } else {
+        Err("expected 1 to 64 letters, digits, '-', '_' or '.', not starting with '.'")
+    }
 }
 
 impl Home {
@@ -54,7 +60,8 @@ impl Home {
     #[doc(hidden)]
     pub fn snapshots(&self) -> Vec<Snapshot> {
         let entries = fs::read_dir(self.folder().join(SNAPSHOTS)).into_iter().flatten().flatten();
-        let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+        let mut names: Vec<String> =
+            entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
         names.sort();
         names.iter().filter_map(|name| self.snapshot(name)).collect()
     }
@@ -64,15 +71,30 @@ impl Home {
     pub fn snapshot(&self, name: &str) -> Option<Snapshot> {
         let dir = self.folder().join(SNAPSHOTS).join(check_snapshot_name(name).ok()?);
         let nodes = Some(ids_in(&dir, "node-")).filter(|nodes| !nodes.is_empty())?;
-        let since_epoch = fs::metadata(&dir).ok()?.modified().ok()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-        Some(Snapshot { name: name.to_owned(), created: WallMs(i64::try_from(since_epoch.as_millis()).ok()?), nodes, dir })
+        let since_epoch = fs::metadata(&dir)
+            .ok()?
+            .modified()
+            .ok()?
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        Some(Snapshot {
+            name: name.to_owned(),
+            created: WallMs(i64::try_from(since_epoch.as_millis()).ok()?),
+            nodes,
+            dir,
+        })
     }
 
     /// Deletes all snapshots. Unrelated files are kept.
     pub(super) fn remove_snapshots(&self) -> Result<(), ClusterError> {
         let parent = self.folder().join(SNAPSHOTS);
         if parent.is_dir() {
-            for dir in self.snapshots().into_iter().map(|snapshot| snapshot.dir).chain([NEW, OLD].map(|name| parent.join(name))) {
+            for dir in self
+                .snapshots()
+                .into_iter()
+                .map(|snapshot| snapshot.dir)
+                .chain([NEW, OLD].map(|name| parent.join(name)))
+            {
                 remove_tree(&dir).map_err(io_error_at(&dir))?;
             }
             fs::remove_dir(parent).unwrap_or_default();
@@ -82,7 +104,8 @@ impl Home {
 }
 
 impl Cluster {
-    /// Saves the data of all nodes, replacing any snapshot of that name. Running nodes are paused during the copy, which blocks.
+    /// Saves the data of all nodes, replacing any snapshot of that name. Running nodes are paused
+    /// during the copy, which blocks.
     #[doc(hidden)]
     pub async fn save_snapshot(&self, name: &str) -> Result<Snapshot, ClusterError> {
         let parent = self.home.folder().join(SNAPSHOTS);
@@ -90,7 +113,11 @@ impl Cluster {
         let new = parent.join(NEW);
         let old = parent.join(OLD);
         let dir = parent.join(&name);
-        let prepare = || remove_tree(&old).and_then(|()| remove_tree(&new)).and_then(|()| fs::create_dir_all(&new));
+        let prepare = || {
+            remove_tree(&old)
+                .and_then(|()| remove_tree(&new))
+                .and_then(|()| fs::create_dir_all(&new))
+        };
         prepare().map_err(io_error_at(&new))?;
         checkpoint_logs(&self.state, &self.home.secret()?).await;
         let publish = || {
@@ -98,26 +125,47 @@ impl Cluster {
             if self.home.snapshot(&name).is_some() {
                 fs::rename(&dir, &old)?;
             }
-            fs::rename(&new, &dir).and_then(|()| sync_folder(&parent)).and_then(|()| remove_tree(&old))
+            fs::rename(&new, &dir)
+                .and_then(|()| sync_folder(&parent))
+                .and_then(|()| remove_tree(&old))
         };
         let saved = self.copy_data(&new).and_then(|()| publish().map_err(io_error_at(&dir)));
         saved.inspect_err(|_| remove_tree(&new).unwrap_or_default())?;
         self.home.snapshot(&name).ok_or_else(|| io_error_at(&dir)(io::ErrorKind::NotFound.into()))
     }
 
-    /// The copy is what a crash of all nodes would leave: a node that is paused earlier has received nothing that another sent later.
+    /// The copy is what a crash of all nodes would leave: a node that is paused earlier has
+    /// received nothing that another sent later.
     fn copy_data(&self, to: &Path) -> Result<(), ClusterError> {
-        self.state.nodes.iter().filter(|node| node.alive().is_none()).try_for_each(check_data_unlocked)?;
+        self.state
+            .nodes
+            .iter()
+            .filter(|node| node.alive().is_none())
+            .try_for_each(check_data_unlocked)?;
         let running = self.state.nodes.iter().filter(|node| node.state() == State::Running);
         let paused = ResumeOnDrop(running.filter_map(|node| node.process.clone()).collect());
-        // Signal all nodes before waiting for any, so that none has the time to notice that another has stopped.
-        paused.0.iter().try_for_each(|process| process.signal(Signal::STOP).map(drop)).map_err(io_error_at(to))?;
-        paused.0.iter().try_for_each(|process| process.pause().map(drop)).map_err(io_error_at(to))?;
-        let with_data = self.state.nodes.iter().filter(|node| data_dir::cluster_id(&node.data).is_some());
-        let pairs: Vec<_> = with_data.map(|node| (node.data.clone(), node_dir(to, node.id()))).collect();
+        // Signal all nodes before waiting for any, so that none has the time to notice that another
+        // has stopped.
+        paused
+            .0
+            .iter()
+            .try_for_each(|process| process.signal(Signal::STOP).map(drop))
+            .map_err(io_error_at(to))?;
+        paused
+            .0
+            .iter()
+            .try_for_each(|process| process.pause().map(drop))
+            .map_err(io_error_at(to))?;
+        let with_data =
+            self.state.nodes.iter().filter(|node| data_dir::cluster_id(&node.data).is_some());
+        let pairs: Vec<_> =
+            with_data.map(|node| (node.data.clone(), node_dir(to, node.id()))).collect();
         data_dir::copy_all(&pairs)?;
         // In a snapshot, this file means only that the copy is complete.
-        for (_, copy) in pairs.iter().filter(|(data, copy)| !DataFolder::is_complete(data) && copy.join(BOOT).exists()) {
+        for (_, copy) in pairs
+            .iter()
+            .filter(|(data, copy)| !DataFolder::is_complete(data) && copy.join(BOOT).exists())
+        {
             fs::remove_file(copy.join(BOOT)).map_err(io_error_at(copy))?;
         }
         drop(paused);
@@ -149,6 +197,10 @@ impl Drop for ResumeOnDrop {
 }
 
 fn tree_bytes(dir: &Path) -> u64 {
-    let size = |entry: fs::DirEntry| entry.metadata().map_or(0, |file| if file.is_dir() { tree_bytes(&entry.path()) } else { file.len() });
+    let size = |entry: fs::DirEntry| {
+        entry
+            .metadata()
+            .map_or(0, |file| if file.is_dir() { tree_bytes(&entry.path()) } else { file.len() })
+    };
     fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
 }

@@ -1,8 +1,9 @@
 //! Replaces the data directories of all nodes in one atomic step.
 //!
-//! The new directories are prepared next to the old ones, in `.klog-staging-PID`. Renaming that to `.klog-restoring` commits them. Each
-//! `node-N` in it then takes the place of the old directory, which becomes `old-N`. After an interruption, the next command that locks the
-//! cluster deletes an uncommitted directory and completes a committed one.
+//! The new directories are prepared next to the old ones, in `.klog-staging-PID`. Renaming that to
+//! `.klog-restoring` commits them. Each `node-N` in it then takes the place of the old directory,
+//! which becomes `old-N`. After an interruption, the next command that locks the cluster deletes an
+//! uncommitted directory and completes a committed one.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -29,12 +30,19 @@ pub struct StagedData {
 impl StagedData {
     /// Creates an empty staging directory. Fails if a data directory could not be renamed later.
     pub(in crate::cluster) fn new(state: &ClusterState) -> Result<StagedData, ClusterError> {
-        let parent = state.data_folder().ok_or_else(|| state.invalid("it has no nodes; run 'klog cluster up'"))?.to_owned();
+        let parent = state
+            .data_folder()
+            .ok_or_else(|| state.invalid("it has no nodes; run 'klog cluster up'"))?
+            .to_owned();
         let device = fs::metadata(&parent).map_err(io_error_at(&parent))?.dev();
         for node in &state.nodes {
-            let is_elsewhere = node.data.symlink_metadata().is_ok_and(|data| !data.is_dir() || data.dev() != device);
+            let is_elsewhere = node
+                .data
+                .symlink_metadata()
+                .is_ok_and(|data| !data.is_dir() || data.dev() != device);
             if is_elsewhere || node.data != node_dir(&parent, node.id()) {
-                let reason = "cannot replace a data directory that is a symbolic link or a mount point";
+                let reason =
+                    "cannot replace a data directory that is a symbolic link or a mount point";
                 return Err(io_error_at(&node.data)(std::io::Error::other(reason)));
             }
         }
@@ -43,9 +51,12 @@ impl StagedData {
         Ok(StagedData { parent, dir })
     }
 
-    /// Commits the new directories and moves them into place. The nodes must be down. Call [`clean_up`] afterwards.
+    /// Commits the new directories and moves them into place. The nodes must be down. Call
+    /// [`clean_up`] afterwards.
     pub(in crate::cluster) fn commit(&self) -> Result<(), ClusterError> {
-        fs::rename(&self.dir, self.parent.join(COMMITTED)).and_then(|()| sync_folder(&self.parent)).map_err(io_error_at(&self.dir))?;
+        fs::rename(&self.dir, self.parent.join(COMMITTED))
+            .and_then(|()| sync_folder(&self.parent))
+            .map_err(io_error_at(&self.dir))?;
         swap(&self.parent)
     }
 }
@@ -61,7 +72,8 @@ pub fn node_dir(parent: &Path, id: BrokerId) -> PathBuf {
     parent.join(format!("node-{id}"))
 }
 
-/// Moves the committed directories into place, if there are any. It can be repeated after an interruption.
+/// Moves the committed directories into place, if there are any. It can be repeated after an
+/// interruption.
 pub fn swap(parent: &Path) -> Result<(), ClusterError> {
     let committed = parent.join(COMMITTED);
     for id in ids_in(&committed, "node-") {
@@ -75,7 +87,8 @@ pub fn swap(parent: &Path) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Deletes uncommitted and replaced directories. Errors are ignored, because the next command tries again.
+/// Deletes uncommitted and replaced directories. Errors are ignored, because the next command tries
+/// again.
 pub fn clean_up(parent: &Path) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(STAGING_PREFIX) {
@@ -83,23 +96,34 @@ pub fn clean_up(parent: &Path) {
         }
     }
     let committed = parent.join(COMMITTED);
-    let remove_old = |id| remove_replaced(&committed.join(format!("old-{id}")), &node_dir(parent, id)).is_some();
-    if ids_in(&committed, "node-").is_empty() && ids_in(&committed, "old-").into_iter().all(remove_old) {
+    let remove_old =
+        |id| remove_replaced(&committed.join(format!("old-{id}")), &node_dir(parent, id)).is_some();
+    if ids_in(&committed, "node-").is_empty()
+        && ids_in(&committed, "old-").into_iter().all(remove_old)
+    {
         remove_tree(&committed).unwrap_or_default();
     }
 }
 
-/// Deletes the files that a node wrote in `old`, and moves all others to the directory that has replaced it.
+/// Deletes the files that a node wrote in `old`, and moves all others to the directory that has
+/// replaced it.
 fn remove_replaced(old: &Path, new: &Path) -> Option<()> {
     remove_tree(&old.join(DIVERGED_QUORUM)).ok()?;
     data_dir::remove(old).ok()?;
-    fs::read_dir(old).into_iter().flatten().flatten().try_for_each(|entry| fs::rename(entry.path(), new.join(entry.file_name())).ok())
+    fs::read_dir(old)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .try_for_each(|entry| fs::rename(entry.path(), new.join(entry.file_name())).ok())
 }
 
 /// Returns the sorted ids of the entries of `dir` that are named `PREFIX` and a node id.
 pub fn ids_in(dir: &Path, prefix: &str) -> Vec<BrokerId> {
-    let id = |entry: fs::DirEntry| BrokerId::new(entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok()?);
-    let mut ids: Vec<BrokerId> = fs::read_dir(dir).into_iter().flatten().flatten().filter_map(id).collect();
+    let id = |entry: fs::DirEntry| {
+        BrokerId::new(entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok()?)
+    };
+    let mut ids: Vec<BrokerId> =
+        fs::read_dir(dir).into_iter().flatten().flatten().filter_map(id).collect();
     ids.sort();
     ids
 }

@@ -24,16 +24,19 @@ pub struct ClusterState {
     pub name: String,
     /// The nodes, sorted by id.
     pub nodes: Vec<NodeState>,
-    /// The highest node id at the last decommission. Ids are never reused, because running nodes remember the address of a removed node.
+    /// The highest node id at the last decommission. Ids are never reused, because running nodes
+    /// remember the address of a removed node.
     #[serde(default)]
     pub last_id: i32,
-    /// The process that owns a temporary cluster. When it exits, the nodes exit and delete the cluster.
+    /// The process that owns a temporary cluster. When it exits, the nodes exit and delete the
+    /// cluster.
     #[serde(default)]
     pub owner: Option<Process>,
     /// Broker configs for all nodes.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
-    /// Ignored. Older versions saved the topics here, and recreated them even after a user had deleted them.
+    /// Ignored. Older versions saved the topics here, and recreated them even after a user had
+    /// deleted them.
     #[serde(default, skip_serializing, rename = "topics")]
     _topics: Vec<Topic>,
     /// Pairs of nodes that cannot reach each other, with the smaller id first.
@@ -69,8 +72,8 @@ pub struct NodeState {
     pub voter: bool,
     /// The data directory.
     pub data: PathBuf,
-    /// The file that receives the node's output. It is always in the cluster's directory, so it also shows which directory the state was
-    /// written for.
+    /// The file that receives the node's output. It is always in the cluster's directory, so it
+    /// also shows which directory the state was written for.
     pub log: PathBuf,
     /// Broker configs for this node only.
     #[serde(default)]
@@ -79,8 +82,8 @@ pub struct NodeState {
     pub wanted: DesiredState,
     /// The node's most recent process, which may have exited. See [`NodeState::alive`].
     pub process: Option<Process>,
-    /// In a temporary cluster, the last process that died unexpectedly. It is kept after a stop or restart, so that the owner's
-    /// [`Watch`](crate::cluster::Watch) cannot miss the death.
+    /// In a temporary cluster, the last process that died unexpectedly. It is kept after a stop or
+    /// restart, so that the owner's [`Watch`](crate::cluster::Watch) cannot miss the death.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub died: Option<Process>,
 }
@@ -147,18 +150,23 @@ impl State {
 fn known_version<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let version = u32::deserialize(deserializer)?;
     if version != VERSION {
-        return Err(serde::de::Error::custom(format!("unsupported format version {version}: expected {VERSION}")));
+        return Err(serde::de::Error::custom(format!(
+            "unsupported format version {version}: expected {VERSION}"
+        )));
     }
     Ok(version)
 }
 
 fn not_negative<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<i32, D::Error> {
     let id = i32::deserialize(deserializer)?;
-    BrokerId::new(id).map(BrokerId::get).ok_or_else(|| serde::de::Error::custom(format!("invalid node id {id}")))
+    BrokerId::new(id)
+        .map(BrokerId::get)
+        .ok_or_else(|| serde::de::Error::custom(format!("invalid node id {id}")))
 }
 
 impl NodeState {
-    /// Creates the state of a voter that has not been started. Its ports are chosen at its first start.
+    /// Creates the state of a voter that has not been started. Its ports are chosen at its first
+    /// start.
     pub fn new(id: BrokerId, data: PathBuf, log: PathBuf) -> NodeState {
         NodeState {
             id: id.get(),
@@ -241,9 +249,15 @@ impl ClusterState {
         self.nodes.iter_mut().find(|node| node.id() == id).ok_or(missing)
     }
 
-    /// Sets a node's desired state. In a temporary cluster, first records a death that this would hide.
-    pub(in crate::cluster) fn set_desired(&mut self, id: BrokerId, wanted: DesiredState) -> Result<&mut NodeState, ClusterError> {
-        // Older versions reject a state file with the `died` field, so only temporary clusters use it.
+    /// Sets a node's desired state. In a temporary cluster, first records a death that this would
+    /// hide.
+    pub(in crate::cluster) fn set_desired(
+        &mut self,
+        id: BrokerId,
+        wanted: DesiredState,
+    ) -> Result<&mut NodeState, ClusterError> {
+        // Older versions reject a state file with the `died` field, so only temporary clusters use
+        // it.
         let is_temporary = self.owner.is_some();
         let node = self.node_mut(id)?;
         if is_temporary && node.state() == State::Died {
@@ -280,7 +294,8 @@ impl ClusterState {
         self.nodes.first()?.data.parent()
     }
 
-    /// Returns whether no ports have been chosen yet, because the cluster is new or its state was rebuilt from the data directories.
+    /// Returns whether no ports have been chosen yet, because the cluster is new or its state was
+    /// rebuilt from the data directories.
     pub fn is_unplaced(&self) -> bool {
         self.nodes.iter().all(|node| node.port == 0 && node.internal_port == 0)
     }
@@ -288,10 +303,14 @@ impl ClusterState {
     /// Returns the value of `klog serve --peers`: each voter's id and inter-broker address.
     pub fn peers(&self) -> String {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        voters.map(|node| format!("{}@{}", node.id, node.internal_address())).collect::<Vec<_>>().join(",")
+        voters
+            .map(|node| format!("{}@{}", node.id, node.internal_address()))
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
-    /// Returns whether enough voters are running to elect a controller. Network faults are not considered.
+    /// Returns whether enough voters are running to elect a controller. Network faults are not
+    /// considered.
     pub fn has_majority(&self) -> bool {
         self.is_majority(|_| true)
     }
@@ -303,10 +322,17 @@ impl ClusterState {
 
     /// Returns the nodes that network faults separate from a majority of the voters.
     ///
-    /// Nodes with the most blocked links come first, because they are most likely the ones that the user isolated.
+    /// Nodes with the most blocked links come first, because they are most likely the ones that the
+    /// user isolated.
     pub fn apart(&self) -> Vec<BrokerId> {
-        let mut isolated: Vec<BrokerId> = self.ids().into_iter().filter(|id| self.has_cut(*id) && !self.reaches_majority(*id)).collect();
-        isolated.order_by_key(|id| self.cuts.iter().filter(|(one, other)| *one != id.get() && *other != id.get()).count());
+        let mut isolated: Vec<BrokerId> = self
+            .ids()
+            .into_iter()
+            .filter(|id| self.has_cut(*id) && !self.reaches_majority(*id))
+            .collect();
+        isolated.order_by_key(|id| {
+            self.cuts.iter().filter(|(one, other)| *one != id.get() && *other != id.get()).count()
+        });
         isolated
     }
 
@@ -317,7 +343,11 @@ impl ClusterState {
 
     fn is_majority(&self, counts: impl Fn(BrokerId) -> bool) -> bool {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        2 * voters.clone().filter(|node| node.state() == State::Running && counts(node.id())).count() > voters.count()
+        2 * voters
+            .clone()
+            .filter(|node| node.state() == State::Running && counts(node.id()))
+            .count()
+            > voters.count()
     }
 }
 
@@ -327,7 +357,11 @@ mod tests {
     use super::*;
 
     fn node(id: i32) -> NodeState {
-        NodeState::new(BrokerId::new(id).unwrap(), PathBuf::from(format!("/d/node-{id}")), PathBuf::from(format!("/d/node-{id}.log")))
+        NodeState::new(
+            BrokerId::new(id).unwrap(),
+            PathBuf::from(format!("/d/node-{id}")),
+            PathBuf::from(format!("/d/node-{id}.log")),
+        )
     }
 
     #[test]
@@ -346,9 +380,19 @@ mod tests {
     fn unknown_version_or_field_is_rejected() {
         let text = serde_json::to_string(&ClusterState::new("dev".to_owned(), Vec::new())).unwrap();
         let newer = text.replace("\"version\":1", "\"version\":2");
-        assert!(serde_json::from_str::<ClusterState>(&newer).unwrap_err().to_string().contains("format version 2"));
+        assert!(
+            serde_json::from_str::<ClusterState>(&newer)
+                .unwrap_err()
+                .to_string()
+                .contains("format version 2")
+        );
         let unknown = text.replacen('{', "{\"more\":1,", 1);
-        assert!(serde_json::from_str::<ClusterState>(&unknown).unwrap_err().to_string().contains("more"));
+        assert!(
+            serde_json::from_str::<ClusterState>(&unknown)
+                .unwrap_err()
+                .to_string()
+                .contains("more")
+        );
     }
 
     #[test]
@@ -366,9 +410,12 @@ mod tests {
     #[test]
     fn a_majority_is_more_than_half_of_the_voters() {
         let me = Process::of(std::process::id().cast_signed());
-        let mut state = ClusterState::new("dev".to_owned(), vec![node(1), node(2), node(3), node(4)]);
+        let mut state =
+            ClusterState::new("dev".to_owned(), vec![node(1), node(2), node(3), node(4)]);
         state.nodes[3].voter = false;
-        for (running, expected) in [(&[][..], false), (&[0], false), (&[0, 3], false), (&[0, 1], true), (&[0, 1, 2], true)] {
+        for (running, expected) in
+            [(&[][..], false), (&[0], false), (&[0, 3], false), (&[0, 1], true), (&[0, 1, 2], true)]
+        {
             for (index, node) in state.nodes.iter_mut().enumerate() {
                 node.process = running.contains(&index).then(|| me.clone()).flatten();
             }

@@ -1,4 +1,5 @@
-//! The addresses that a cluster's processes bind, and those at which the launcher reaches its nodes.
+//! The addresses that a cluster's processes bind, and those at which the launcher reaches its
+//! nodes.
 
 use super::ports::HOST;
 use crate::client::{Client, ClientError, ConnectOptions};
@@ -14,12 +15,18 @@ impl ClusterState {
         Client::connect_with(self.launcher_config(brokers), &options).await
     }
 
-    /// Makes a client reach each node at the port that the launcher bound for it. A configured advertised address may lead to any
-    /// other broker, which would get the cluster's records and its generated password.
+    /// Makes a client reach each node at the port that the launcher bound for it. A configured
+    /// advertised address may lead to any other broker, which would get the cluster's records and
+    /// its generated password.
     #[doc(hidden)]
     pub fn pin_nodes(&self, options: &mut ConnectOptions) {
         for node in &self.nodes {
-            if self.settings.keys().chain(node.settings.keys()).any(|key| key.starts_with("advertised.")) {
+            if self
+                .settings
+                .keys()
+                .chain(node.settings.keys())
+                .any(|key| key.starts_with("advertised."))
+            {
                 options.pinned.insert(node.id(), node.address());
             }
         }
@@ -28,7 +35,8 @@ impl ClusterState {
     /// Describes each address that `node` listens on.
     #[doc(hidden)]
     pub fn bound_addresses(&self, node: &NodeState) -> Vec<String> {
-        let mut addresses = vec![node.address(), format!("{} (between nodes)", node.internal_address())];
+        let mut addresses =
+            vec![node.address(), format!("{} (between nodes)", node.internal_address())];
         if let Some((ip, port)) = self.options.exposed_ip().zip(node.exposed_port) {
             addresses.push(format!("{ip}:{port} (EXPOSED)"));
         }
@@ -38,7 +46,9 @@ impl ClusterState {
         }
         // The client listener replaces the first configured one. The node binds the others itself.
         let settings = self.settings_of(node);
-        let configured = config::items_of(&settings, "listeners").skip(1).filter_map(|listener| listener.split_once("://"));
+        let configured = config::items_of(&settings, "listeners")
+            .skip(1)
+            .filter_map(|listener| listener.split_once("://"));
         for (name, address) in configured.filter(|(_, address)| !address.starts_with("fd:")) {
             let all_interfaces = if address.starts_with(':') { "0.0.0.0" } else { "" };
             addresses.push(format!("{all_interfaces}{address} ({name})"));

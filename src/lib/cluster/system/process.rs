@@ -27,7 +27,8 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// A process on this machine.
 ///
-/// It is identified by its pid, start time and boot id, so a later process with the same pid is never mistaken for it.
+/// It is identified by its pid, start time and boot id, so a later process with the same pid is
+/// never mistaken for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
     /// The process id.
@@ -45,13 +46,15 @@ impl Process {
         (life != ProcessState::Gone).then_some(Process { pid, began, boot: boot_id().ok()? })
     }
 
-    /// Returns a child of this process, even if it has exited. A child keeps its pid until [`Process::reap`] collects it.
+    /// Returns a child of this process, even if it has exited. A child keeps its pid until
+    /// [`Process::reap`] collects it.
     pub fn child(pid: i32) -> Option<Process> {
         let (_, began) = process_state(pid)?;
         Some(Process { pid, began, boot: boot_id().ok()? })
     }
 
-    /// Returns the current state. If the process is exiting, this blocks for up to 5 seconds until it has exited.
+    /// Returns the current state. If the process is exiting, this blocks for up to 5 seconds until
+    /// it has exited.
     pub fn life(&self) -> ProcessState {
         let life = self.current_state();
         if life != ProcessState::Ending {
@@ -63,7 +66,11 @@ impl Process {
 
     fn current_state(&self) -> ProcessState {
         match process_state(self.pid) {
-            Some((life, began)) if began == self.began && boot_id().is_ok_and(|boot| boot == self.boot) => life,
+            Some((life, began))
+                if began == self.began && boot_id().is_ok_and(|boot| boot == self.boot) =>
+            {
+                life
+            }
             Some(_) | None => ProcessState::Gone,
         }
     }
@@ -73,13 +80,14 @@ impl Process {
         self.life() != ProcessState::Gone
     }
 
-    /// Opens a handle (a pidfd), or returns `None` if the process has exited. Fails if handles are unavailable, as on macOS, in gVisor or
-    /// under an old seccomp profile.
+    /// Opens a handle (a pidfd), or returns `None` if the process has exited. Fails if handles are
+    /// unavailable, as on macOS, in gVisor or under an old seccomp profile.
     pub(in crate::cluster) fn handle(&self) -> io::Result<Option<OwnedFd>> {
         let Some(pid) = Pid::from_raw(self.pid) else { return Ok(None) };
         match sys::open_process(pid) {
             Err(Errno::SRCH) => Ok(None),
-            // The pid may have been reused before the handle was opened, but not afterwards, so check the identity second.
+            // The pid may have been reused before the handle was opened, but not afterwards, so
+            // check the identity second.
             handle => Ok(Some(handle?).filter(|_| self.current_state() != ProcessState::Gone)),
         }
     }
@@ -89,12 +97,18 @@ impl Process {
         self.signal_through(self.handle(), signal)
     }
 
-    fn signal_through(&self, handle: io::Result<Option<OwnedFd>>, signal: Signal) -> io::Result<bool> {
+    fn signal_through(
+        &self,
+        handle: io::Result<Option<OwnedFd>>,
+        signal: Signal,
+    ) -> io::Result<bool> {
         let sent = match (handle, Pid::from_raw(self.pid)) {
             (Ok(Some(handle)), _) => sys::signal_process(&handle, signal),
-            // Without a handle, the pid could be reused between the check and the signal. Pids are assigned in sequence, so reuse takes far
-            // longer than that.
-            (Err(_), Some(pid)) if self.current_state() != ProcessState::Gone => kill_process(pid, signal),
+            // Without a handle, the pid could be reused between the check and the signal. Pids are
+            // assigned in sequence, so reuse takes far longer than that.
+            (Err(_), Some(pid)) if self.current_state() != ProcessState::Gone => {
+                kill_process(pid, signal)
+            }
             (Ok(None) | Err(_), _) => return Ok(false),
         };
         match sent {
@@ -103,9 +117,11 @@ impl Process {
         }
     }
 
-    /// Sends SIGSTOP and blocks until all threads have stopped. Returns `false` if the process has already exited.
+    /// Sends SIGSTOP and blocks until all threads have stopped. Returns `false` if the process has
+    /// already exited.
     ///
-    /// A thread that is blocked on disk I/O stops only when the I/O completes, so the wait is limited to 5 seconds.
+    /// A thread that is blocked on disk I/O stops only when the I/O completes, so the wait is
+    /// limited to 5 seconds.
     pub fn pause(&self) -> io::Result<bool> {
         let sent = self.signal(Signal::STOP)?;
         let deadline = Instant::now() + PAUSE_TIMEOUT;
@@ -115,18 +131,23 @@ impl Process {
         Ok(sent)
     }
 
-    /// Blocks for up to `within` until the process exits, and returns whether it has. Needs no async runtime.
+    /// Blocks for up to `within` until the process exits, and returns whether it has. Needs no
+    /// async runtime.
     pub fn wait_gone(&self, within: Duration) -> bool {
         self.wait_for_exit(self.handle(), within);
         !self.lives()
     }
 
-    /// Blocks for up to `within` until all threads have exited. A signal can end the wait early, so the caller must check the state.
+    /// Blocks for up to `within` until all threads have exited. A signal can end the wait early, so
+    /// the caller must check the state.
     fn wait_for_exit(&self, handle: io::Result<Option<OwnedFd>>, within: Duration) {
         match handle {
             Ok(None) => (),
             Ok(Some(handle)) => {
-                let timeout = Timespec { tv_sec: within.as_secs().cast_signed(), tv_nsec: i64::from(within.subsec_nanos()) };
+                let timeout = Timespec {
+                    tv_sec: within.as_secs().cast_signed(),
+                    tv_nsec: i64::from(within.subsec_nanos()),
+                };
                 let _ = poll(&mut [PollFd::new(&handle, PollFlags::IN)], Some(&timeout));
             }
             Err(_) => {
@@ -150,7 +171,8 @@ impl Process {
         tokio::time::timeout(within, ended).await.is_ok()
     }
 
-    /// Collects an exited child and describes its exit status. Returns `None` if the process is still running or is not our child.
+    /// Collects an exited child and describes its exit status. Returns `None` if the process is
+    /// still running or is not our child.
     pub fn reap(&self) -> Option<String> {
         match waitpid(nix::unistd::Pid::from_raw(self.pid), Some(WaitPidFlag::WNOHANG)).ok()? {
             WaitStatus::Exited(_, code) => Some(format!("exit code {code}")),
@@ -167,18 +189,24 @@ impl Process {
 
 /// Returns the processes whose environment sets `variable` to `dir`.
 ///
-/// Only processes of the current user or of the directory's owner count, because anyone can set the variable and root sees every process.
+/// Only processes of the current user or of the directory's owner count, because anyone can set the
+/// variable and root sees every process.
 pub fn started_with(variable: &str, dir: &Path) -> impl Iterator<Item = i32> {
     let marker = [variable.as_bytes(), b"=", dir.as_os_str().as_encoded_bytes()].concat();
     let ours = [Some(getuid().as_raw()), fs::metadata(dir).ok().map(|dir| dir.uid())];
-    all_pids().filter(move |pid| variables(*pid).any(|pair| pair == marker) && user_of(*pid).is_some_and(|user| ours.contains(&Some(user))))
+    all_pids().filter(move |pid| {
+        variables(*pid).any(|pair| pair == marker)
+            && user_of(*pid).is_some_and(|user| ours.contains(&Some(user)))
+    })
 }
 
 /// Returns the value of an environment variable in each of this user's processes that has it.
 pub fn values_of(variable: &str) -> impl Iterator<Item = Vec<u8>> {
     let prefix = format!("{variable}=");
     let own = all_pids().filter(|pid| user_of(*pid) == Some(getuid().as_raw()));
-    own.filter_map(move |pid| variables(pid).find_map(|pair| Some(pair.strip_prefix(prefix.as_bytes())?.to_vec())))
+    own.filter_map(move |pid| {
+        variables(pid).find_map(|pair| Some(pair.strip_prefix(prefix.as_bytes())?.to_vec()))
+    })
 }
 
 /// Describes a process for an error message, by its pid and the start of its command line.
@@ -187,7 +215,11 @@ pub fn describe(pid: i32) -> String {
     let line = command_line(pid).join(" ");
     let shown: String = line.chars().take(SHOWN_MAX).collect();
     let more = if shown.len() < line.len() { "…" } else { "" };
-    if line.is_empty() { format!("process {pid}") } else { format!("process {pid} ({shown}{more})") }
+    if line.is_empty() {
+        format!("process {pid}")
+    } else {
+        format!("process {pid} ({shown}{more})")
+    }
 }
 
 #[cfg(test)]
@@ -240,10 +272,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("проверка");
         std::os::unix::fs::symlink("/bin/sh", &program).unwrap();
-        let mut child = Command::new(program).args(["-c", "echo; read line"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = Command::new(program)
+            .args(["-c", "echo; read line"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         let process = Process::of(child.id().cast_signed());
-        assert!(process.is_some_and(|process| process.lives() && process.private_bytes().is_some()));
+        assert!(
+            process.is_some_and(|process| process.lives() && process.private_bytes().is_some())
+        );
         child.wait().unwrap();
     }
 

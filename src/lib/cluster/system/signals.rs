@@ -8,10 +8,12 @@ use std::time::{Duration, Instant};
 use nix::unistd::Pid;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// The same signal within this window counts once. `timeout` signals both the process and its process group.
+/// The same signal within this window counts once. `timeout` signals both the process and its
+/// process group.
 const DUPLICATE_WINDOW: Duration = Duration::from_millis(200);
 
-/// A listener for SIGINT, SIGTERM and SIGHUP. Once it is created, these signals no longer terminate the process.
+/// A listener for SIGINT, SIGTERM and SIGHUP. Once it is created, these signals no longer terminate
+/// the process.
 #[derive(Debug)]
 pub struct ShutdownSignals {
     interrupt: Signal,
@@ -51,15 +53,23 @@ impl ShutdownSignals {
     ///
     /// Panics if called outside a Tokio runtime.
     pub fn new() -> io::Result<ShutdownSignals> {
-        let hangup = if ignores_hangup(Pid::this()) { None } else { Some(signal(SignalKind::hangup())?) };
-        Ok(ShutdownSignals { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())?, hangup, last: None })
+        let hangup =
+            if ignores_hangup(Pid::this()) { None } else { Some(signal(SignalKind::hangup())?) };
+        Ok(ShutdownSignals {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            hangup,
+            last: None,
+        })
     }
 
-    /// Returns a flag that the signal handler sets immediately. [`ShutdownSignals::next`] sees the signal only after the runtime has woken
-    /// up.
+    /// Returns a flag that the signal handler sets immediately. [`ShutdownSignals::next`] sees the
+    /// signal only after the runtime has woken up.
     pub fn has_come(&self) -> io::Result<Arc<AtomicBool>> {
         let flag = Arc::new(AtomicBool::new(false));
-        for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(self.hangup.as_ref().map(|_| SignalKind::hangup()))
+        for kind in [SignalKind::interrupt(), SignalKind::terminate()]
+            .into_iter()
+            .chain(self.hangup.as_ref().map(|_| SignalKind::hangup()))
         {
             signal_hook::flag::register(kind.as_raw_value(), Arc::clone(&flag))?;
         }
@@ -70,7 +80,10 @@ impl ShutdownSignals {
     pub async fn next(&mut self) -> ShutdownSignal {
         loop {
             let received = self.next_any().await;
-            if self.last.is_none_or(|(last, at)| last != received || at.elapsed() > DUPLICATE_WINDOW) {
+            if self
+                .last
+                .is_none_or(|(last, at)| last != received || at.elapsed() > DUPLICATE_WINDOW)
+            {
                 self.last = Some((received, Instant::now()));
                 return received;
             }
@@ -88,7 +101,8 @@ impl ShutdownSignals {
             _ = self.interrupt.recv() => ShutdownSignal::Interrupt,
             _ = self.terminate.recv() => ShutdownSignal::Terminate,
             _ = hangup => {
-                // Closing a terminal sends SIGHUP twice: from the shell, and from the kernel once the shell has exited.
+                // Closing a terminal sends SIGHUP twice: from the shell, and from the kernel once
+                // the shell has exited.
                 self.hangup = None;
                 ShutdownSignal::Hangup
             }

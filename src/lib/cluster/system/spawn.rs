@@ -1,7 +1,7 @@
 //! Spawns node and service processes, and reads the tail of their logs.
 //!
-//! A node is `klog serve` with its listening sockets already bound. Each process gets its own session, so that neither Ctrl-C nor closing
-//! the terminal affects it.
+//! A node is `klog serve` with its listening sockets already bound. Each process gets its own
+//! session, so that neither Ctrl-C nor closing the terminal affects it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{CString, OsStr, OsString};
@@ -33,7 +33,8 @@ const SECRET: &str = "KLOG_CLUSTER_SECRET";
 pub const SENSITIVE_CONFIGS: &str = "KLOG_CLUSTER_SENSITIVE_CONFIGS";
 /// The marker variable of a service.
 pub const SERVICE_OF: &str = "KLOG_CLUSTER_SERVICE_OF";
-/// The variable that identifies the owner of a temporary cluster. Nodes and services exit when that process does.
+/// The variable that identifies the owner of a temporary cluster. Nodes and services exit when that
+/// process does.
 pub const OWNER: &str = "KLOG_CLUSTER_OWNER";
 /// The variable that lists the ports of a node's listeners, in the order of their descriptors.
 const PORTS: &str = "KLOG_CLUSTER_NODE_PORTS";
@@ -41,7 +42,8 @@ const PORTS: &str = "KLOG_CLUSTER_NODE_PORTS";
 pub const CLIENT_LISTENER_FD: i32 = 3;
 /// The descriptor of a node's inter-broker listener.
 pub const INTERNAL_LISTENER_FD: i32 = 4;
-/// The descriptor of the listener for containers, if there is one. The listeners of a Compose project follow it or take its place.
+/// The descriptor of the listener for containers, if there is one. The listeners of a Compose
+/// project follow it or take its place.
 pub const EXPOSED_LISTENER_FD: i32 = 5;
 /// How much of a failed node's log is shown, in bytes.
 const SHOWN_BYTES_MAX: usize = 4096;
@@ -58,12 +60,22 @@ pub struct SpawnParams<'a> {
     pub secret: &'a str,
 }
 
-/// Spawns a node and passes it `sockets`. Our copies are closed, so that its ports refuse connections as soon as it exits.
-pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, sockets: Vec<BoundPort>) -> Result<Process, ClusterError> {
+/// Spawns a node and passes it `sockets`. Our copies are closed, so that its ports refuse
+/// connections as soon as it exits.
+pub fn spawn(
+    params: &SpawnParams<'_>,
+    state: &ClusterState,
+    node: &NodeState,
+    sockets: Vec<BoundPort>,
+) -> Result<Process, ClusterError> {
     // Secrets go in the environment, because any user can read a command line.
-    let mut environment = with_markers(std::env::vars_os().collect_map(), NODE_OF, params.home, state);
+    let mut environment =
+        with_markers(std::env::vars_os().collect_map(), NODE_OF, params.home, state);
     environment.insert(SECRET.into(), params.secret.into());
-    environment.insert(PORTS.into(), Vec::from_iter(sockets.iter().map(|socket| socket.port.to_string())).join(",").into());
+    environment.insert(
+        PORTS.into(),
+        Vec::from_iter(sockets.iter().map(|socket| socket.port.to_string())).join(",").into(),
+    );
     let mut sensitive = state.options.broker_configs(node);
     sensitive.retain(|name, _| is_sensitive(name));
     environment.insert(SENSITIVE_CONFIGS.into(), serde_json::json!(sensitive).to_string().into());
@@ -72,15 +84,29 @@ pub fn spawn(params: &SpawnParams<'_>, state: &ClusterState, node: &NodeState, s
         args.extend(["--first-user", credentials::USER].map(OsString::from));
         environment.insert("KLOG_NEW_PASSWORD".into(), state.security().password.reveal().into());
     }
-    let spawned = spawn_detached(params.program, &args, &environment, [&node.log, &node.log], &sockets);
-    spawned.map_err(|source| ClusterError::Spawn { id: node.id(), program: params.program.to_owned(), source })
+    let spawned =
+        spawn_detached(params.program, &args, &environment, [&node.log, &node.log], &sockets);
+    spawned.map_err(|source| ClusterError::Spawn {
+        id: node.id(),
+        program: params.program.to_owned(),
+        source,
+    })
 }
 
 /// Starts the process of a service. `output` names the files for stdout and stderr.
-pub fn spawn_service(program: &Path, home: &Home, state: &ClusterState, args: &[OsString], output: [&Path; 2]) -> io::Result<Process> {
+pub fn spawn_service(
+    program: &Path,
+    home: &Home,
+    state: &ClusterState,
+    args: &[OsString],
+    output: [&Path; 2],
+) -> io::Result<Process> {
     let mut environment = with_markers(client_environment(home), SERVICE_OF, home.folder(), state);
-    let needs_token = state.options.compose.as_ref().is_some_and(|project| project.console_needs_token);
-    if let Some(token) = home.console_token().filter(|_| needs_token || state.options.sasl.is_some()) {
+    let needs_token =
+        state.options.compose.as_ref().is_some_and(|project| project.console_needs_token);
+    if let Some(token) =
+        home.console_token().filter(|_| needs_token || state.options.sasl.is_some())
+    {
         environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(token.into());
     } else if needs_token {
         environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(random_secret()?.into());
@@ -95,33 +121,53 @@ fn spawn_detached(
     output: [&Path; 2],
     sockets: &[BoundPort],
 ) -> io::Result<Process> {
-    let [stdout, stderr] = output.map(|path| OpenOptions::new().append(true).create(true).mode(0o600).open(path));
-    // The sources close at exec. They are numbered above all targets, as the sockets are, so no copy overwrites another's source.
-    let standard = [File::open("/dev/null")?, stdout?, stderr?].map(|file| rustix::io::fcntl_dupfd_cloexec(&file, EXPOSED_LISTENER_FD + 1));
+    let [stdout, stderr] =
+        output.map(|path| OpenOptions::new().append(true).create(true).mode(0o600).open(path));
+    // The sources close at exec. They are numbered above all targets, as the sockets are, so no
+    // copy overwrites another's source.
+    let standard = [File::open("/dev/null")?, stdout?, stderr?]
+        .map(|file| rustix::io::fcntl_dupfd_cloexec(&file, EXPOSED_LISTENER_FD + 1));
     let standard = standard.into_iter().collect::<Result<Vec<_>, _>>()?;
     let mut files = PosixSpawnFileActions::init()?;
     let mut last = 0;
-    for (source, number) in standard.iter().chain(sockets.iter().map(|socket| &socket.fd)).zip(0..) {
+    for (source, number) in standard.iter().chain(sockets.iter().map(|socket| &socket.fd)).zip(0..)
+    {
         last = number;
         files.add_dup2(source.as_raw_fd(), number)?;
     }
-    // Our own descriptors are close-on-exec, but inherited ones may not be. The node would keep them, and their locks, until it exits.
+    // Our own descriptors are close-on-exec, but inherited ones may not be. The node would keep
+    // them, and their locks, until it exits.
     for other in sys::inheritable_descriptors()?.into_iter().filter(|other| *other > last) {
-        // libc rejects a descriptor above `ulimit -n`, which may have been lowered after it was opened. It then stays open.
-        files.add_close(other).or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
+        // libc rejects a descriptor above `ulimit -n`, which may have been lowered after it was
+        // opened. It then stays open.
+        files
+            .add_close(other)
+            .or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
     }
     let mut attributes = PosixSpawnAttr::init()?;
     // The node must not inherit blocked signals, such as SIGTERM.
     attributes.set_sigmask(&SigSet::empty())?;
     attributes.set_flags(sys::SPAWN_DETACHED | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
     let args = c_strings(args.iter().map(OsString::as_os_str))?;
-    let pairs: Vec<OsString> = environment.iter().map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("="))).collect();
-    let pid = posix_spawn(program, &files, &attributes, &args, &c_strings(pairs.iter().map(OsString::as_os_str))?)?.as_raw();
+    let pairs: Vec<OsString> = environment
+        .iter()
+        .map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("=")))
+        .collect();
+    let pid = posix_spawn(
+        program,
+        &files,
+        &attributes,
+        &args,
+        &c_strings(pairs.iter().map(OsString::as_os_str))?,
+    )?
+    .as_raw();
     Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process"))
 }
 
-/// Default configs of local clusters. All nodes share one machine, so an unresponsive node can be fenced after one second.
-const LOCAL_SETTINGS: [(&str, &str); 2] = [("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "1000")];
+/// Default configs of local clusters. All nodes share one machine, so an unresponsive node can be
+/// fenced after one second.
+const LOCAL_SETTINGS: [(&str, &str); 2] =
+    [("broker.heartbeat.interval.ms", "200"), ("broker.session.timeout.ms", "1000")];
 
 fn arguments(state: &ClusterState, node: &NodeState) -> Vec<OsString> {
     let mut args: Vec<OsString> = ["klog", "serve", "--node-id"].map(OsString::from).to_vec();
@@ -143,12 +189,21 @@ fn arguments(state: &ClusterState, node: &NodeState) -> Vec<OsString> {
 impl ClusterState {
     /// Returns the broker configs that `node` gets at its next start, without sensitive ones.
     pub fn settings_of(&self, node: &NodeState) -> BTreeMap<String, String> {
-        let mut settings: BTreeMap<String, String> = LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let mut settings: BTreeMap<String, String> =
+            LOCAL_SETTINGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         // The node's own settings come last, so that they win.
-        settings.extend(self.settings.iter().chain(&node.settings).map(|(key, value)| (key.clone(), value.clone())));
+        settings.extend(
+            self.settings
+                .iter()
+                .chain(&node.settings)
+                .map(|(key, value)| (key.clone(), value.clone())),
+        );
         settings.extend(self.options.broker_configs(node));
-        if let Some((chosen, own)) = self.options.sasl.as_deref().zip(self.options.password_mechanism()) {
-            let mechanisms: BTreeSet<&str> = config::items_of(&settings, MECHANISMS).chain([chosen, own]).collect();
+        if let Some((chosen, own)) =
+            self.options.sasl.as_deref().zip(self.options.password_mechanism())
+        {
+            let mechanisms: BTreeSet<&str> =
+                config::items_of(&settings, MECHANISMS).chain([chosen, own]).collect();
             settings.insert(MECHANISMS.to_owned(), Vec::from_iter(mechanisms).join(","));
         }
         // Any user can read a command line. A PEM key store needs no password.
@@ -164,30 +219,51 @@ fn is_sensitive(name: &str) -> bool {
 type Variables = BTreeMap<OsString, OsString>;
 
 /// Adds the variables that identify the cluster and its owner, replacing inherited ones.
-fn with_markers(mut environment: Variables, marker: &str, home: &Path, state: &ClusterState) -> Variables {
+fn with_markers(
+    mut environment: Variables,
+    marker: &str,
+    home: &Path,
+    state: &ClusterState,
+) -> Variables {
     environment.retain(|name, _| ![NODE_OF, SERVICE_OF, OWNER].iter().any(|own| name == own));
     environment.insert(marker.into(), home.into());
-    environment.extend(state.owner.as_ref().map(|owner| (OWNER.into(), serde_json::json!(owner).to_string().into())));
+    environment.extend(
+        state
+            .owner
+            .as_ref()
+            .map(|owner| (OWNER.into(), serde_json::json!(owner).to_string().into())),
+    );
     environment
 }
 
-/// The environment of a klog client of this cluster. The user's variables and profiles could point it to another registry or user.
+/// The environment of a klog client of this cluster. The user's variables and profiles could point
+/// it to another registry or user.
 pub fn client_environment(home: &Home) -> Variables {
-    let inherited = std::env::vars_os()
-        .filter(|(name, _)| name == "KLOG_LOG" || name == "KLOG_CONSOLE_TOKEN" || !name.as_bytes().starts_with(b"KLOG_"));
-    inherited.chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into()))).collect_map()
+    let inherited = std::env::vars_os().filter(|(name, _)| {
+        name == "KLOG_LOG" || name == "KLOG_CONSOLE_TOKEN" || !name.as_bytes().starts_with(b"KLOG_")
+    });
+    inherited
+        .chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.folder().into())))
+        .collect_map()
 }
 
 fn c_strings<'a>(args: impl Iterator<Item = &'a OsStr>) -> io::Result<Vec<CString>> {
     args.map(|word| CString::new(word.as_bytes()).map_err(io::Error::other)).collect()
 }
 
-/// Returns the end of a log, starting no earlier than byte `from`, without events below the warning level.
+/// Returns the end of a log, starting no earlier than byte `from`, without events below the warning
+/// level.
 pub fn log_tail(log: &Path, from: u64) -> String {
-    let is_routine = |line: &str| matches!(line.split_whitespace().nth(1), Some("INFO" | "DEBUG" | "TRACE"));
+    let is_routine =
+        |line: &str| matches!(line.split_whitespace().nth(1), Some("INFO" | "DEBUG" | "TRACE"));
     let tail = tail(log, from).unwrap_or_default();
     let starts_mid_line = log_len(log) > from.saturating_add(TAIL_BYTES_MAX);
-    let mut text = tail.lines().skip(usize::from(starts_mid_line)).filter(|line| !is_routine(line)).collect::<Vec<_>>().join("\n");
+    let mut text = tail
+        .lines()
+        .skip(usize::from(starts_mid_line))
+        .filter(|line| !is_routine(line))
+        .collect::<Vec<_>>()
+        .join("\n");
     text.split_off(text.ceil_char_boundary(text.len().saturating_sub(SHOWN_BYTES_MAX)))
 }
 
@@ -205,13 +281,15 @@ fn tail(path: &Path, from: u64) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned())
 }
 
-/// Returns the pid and arguments of each running node of the cluster in `home`, without using the state file.
+/// Returns the pid and arguments of each running node of the cluster in `home`, without using the
+/// state file.
 pub fn running_nodes_of(home: &Path) -> Vec<(i32, Vec<String>)> {
     let nodes = process::started_with(NODE_OF, home).map(|pid| (pid, process::command_line(pid)));
     nodes.filter(|(_, args)| args.get(1).is_some_and(|subcommand| subcommand == "serve")).collect()
 }
 
-/// Returns the port of a running node's listener. Without process handles, an isolated node's port shows only in its environment.
+/// Returns the port of a running node's listener. Without process handles, an isolated node's port
+/// shows only in its environment.
 pub fn port_of(node: &Process, descriptor: i32) -> Option<u16> {
     super::ports::port_of(node, descriptor).or_else(|| {
         let ports = variable_of(node.pid, PORTS)?;
@@ -227,7 +305,8 @@ pub fn secret_of_nodes(home: &Path) -> Option<String> {
 
 fn variable_of(pid: i32, name: &str) -> Option<String> {
     let prefix = format!("{name}=");
-    process::variables(pid).find_map(|pair| String::from_utf8(pair.strip_prefix(prefix.as_bytes())?.to_vec()).ok())
+    process::variables(pid)
+        .find_map(|pair| String::from_utf8(pair.strip_prefix(prefix.as_bytes())?.to_vec()).ok())
 }
 
 #[cfg(test)]

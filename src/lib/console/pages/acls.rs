@@ -27,9 +27,17 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
         }
         listed => listed?,
     };
-    listed.retain(|acl| request.filter_matches(&acl.rule.principal) || request.filter_matches(&acls::display_name(acl)));
-    let (rows, pager) = table::arrange(request, listed.iter().map(describe).collect(), listed.len())?;
-    render::page(request, "acls", json!({ "command": command, "has_authorizer": true, "acls": rows, "pager": pager }))
+    listed.retain(|acl| {
+        request.filter_matches(&acl.rule.principal)
+            || request.filter_matches(&acls::display_name(acl))
+    });
+    let (rows, pager) =
+        table::arrange(request, listed.iter().map(describe).collect(), listed.len())?;
+    render::page(
+        request,
+        "acls",
+        json!({ "command": command, "has_authorizer": true, "acls": rows, "pager": pager }),
+    )
 }
 
 fn describe(acl: &Acl) -> Value {
@@ -47,12 +55,27 @@ fn describe(acl: &Acl) -> Value {
 
 /// Identifies an ACL by all of its fields.
 fn id_of(Acl { kind, name, pattern, rule }: &Acl) -> String {
-    json!([rule.principal, rule.host, rule.permission.name(), rule.operation.name(), kind.name(), pattern.name(), name]).to_string()
+    json!([
+        rule.principal,
+        rule.host,
+        rule.permission.name(),
+        rule.operation.name(),
+        kind.name(),
+        pattern.name(),
+        name
+    ])
+    .to_string()
 }
 
 pub async fn form(request: &PageRequest) -> Result<Response> {
-    let resources = RESOURCES.map(|(kind, _)| (kind.name(), Vec::from_iter(kind.operations().iter().map(|operation| operation.name()))));
-    render::page(request, "acl_add", json!({ "command": request.command("acl add").arg("OPERATION"), "resources": resources }))
+    let resources = RESOURCES.map(|(kind, _)| {
+        (kind.name(), Vec::from_iter(kind.operations().iter().map(|operation| operation.name())))
+    });
+    render::page(
+        request,
+        "acl_add",
+        json!({ "command": request.command("acl add").arg("OPERATION"), "resources": resources }),
+    )
 }
 
 pub async fn add(request: &PageRequest) -> Result<Response> {
@@ -62,43 +85,82 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
     let user = request.text("user").trim();
     let name = if is_cluster { CLUSTER_NAME } else { request.text("name").trim() };
     if name.is_empty() {
-        return Err(PageError::invalid(format!("enter the name of a {}, a prefix followed by *, or * for all", kind.name())));
+        return Err(PageError::invalid(format!(
+            "enter the name of a {}, a prefix followed by *, or * for all",
+            kind.name()
+        )));
     }
     // The form has a set of checkboxes for each resource type.
-    let operations = request.all(kind.name()).map(AclOperation::of_name).collect::<Option<Vec<_>>>().filter(|all| !all.is_empty());
-    let operations = operations.ok_or_else(|| PageError::invalid("select at least one operation"))?;
-    let permission = Permission::of_name(request.text("permission")).ok_or_else(|| PageError::invalid("select allow or deny"))?;
+    let operations = request
+        .all(kind.name())
+        .map(AclOperation::of_name)
+        .collect::<Option<Vec<_>>>()
+        .filter(|all| !all.is_empty());
+    let operations =
+        operations.ok_or_else(|| PageError::invalid("select at least one operation"))?;
+    let permission = Permission::of_name(request.text("permission"))
+        .ok_or_else(|| PageError::invalid("select allow or deny"))?;
     let host = request.text("host").trim();
-    let added =
-        acls::combine(&[acls::principal_of(user)], &[(kind, name)], &operations, if host.is_empty() { ANY } else { host }, permission)?;
+    let added = acls::combine(
+        &[acls::principal_of(user)],
+        &[(kind, name)],
+        &operations,
+        if host.is_empty() { ANY } else { host },
+        permission,
+    )?;
     if request.has("preview") {
-        let command = operations.iter().fold(request.command("acl add"), |command, operation| command.arg(operation.name()));
-        let command = command.flag("--user", user).flag(flag, if is_cluster { "" } else { name }).switch(flag, is_cluster);
-        return render::preview(command.flag("--from", host).switch("--deny", permission == Permission::Deny));
+        let command = operations
+            .iter()
+            .fold(request.command("acl add"), |command, operation| command.arg(operation.name()));
+        let command = command
+            .flag("--user", user)
+            .flag(flag, if is_cluster { "" } else { name })
+            .switch(flag, is_cluster);
+        return render::preview(
+            command.flag("--from", host).switch("--deny", permission == Permission::Deny),
+        );
     }
     if permission == Permission::Deny && !request.has("confirmed") {
-        let sentences = Vec::from_iter(added.iter().map(|acl| visible(&acl.to_string()))).join("\n");
+        let sentences =
+            Vec::from_iter(added.iter().map(|acl| visible(&acl.to_string()))).join("\n");
         return render::confirm(
-            format!("A deny ACL overrides all allow ACLs, and applies to running clients. Add it?\n\n{sentences}"),
+            format!(
+                "A deny ACL overrides all allow ACLs, and applies to running clients. Add it?\n\n\
+                 {sentences}"
+            ),
             "on",
         );
     }
     let results = request.console.dedicated_client().await?.admin().create_acls(&added).await?;
     let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
     if let Some(error) = errors.first() {
-        return Err(PageError::conflict(format!("{} of {} ACLs were not added: {error}", errors.len(), results.len())));
+        return Err(PageError::conflict(format!(
+            "{} of {} ACLs were not added: {error}",
+            errors.len(),
+            results.len()
+        )));
     }
     render::done(format!("Added {}", count_of(added.len() as u64, "ACL")), "/acls".to_owned())
 }
 
 pub async fn remove(request: &PageRequest) -> Result<Response> {
-    let found = request.console.client().await?.admin().describe_acls().await?.into_iter().find(|acl| id_of(acl) == request.text("id"));
+    let found = request
+        .console
+        .client()
+        .await?
+        .admin()
+        .describe_acls()
+        .await?
+        .into_iter()
+        .find(|acl| id_of(acl) == request.text("id"));
     let acl = found.ok_or_else(|| PageError::not_found("this ACL no longer exists"))?;
     let sentence = visible(&acl.to_string());
     if !request.has("confirmed") {
         return render::confirm(format!("Remove this ACL?\n\n{sentence}"), "on");
     }
-    for (_, removed) in request.console.dedicated_client().await?.admin().delete_acls(&[acl]).await? {
+    for (_, removed) in
+        request.console.dedicated_client().await?.admin().delete_acls(&[acl]).await?
+    {
         removed?;
     }
     render::message(format!("Removed the ACL: {sentence}"))

@@ -17,8 +17,14 @@ use crate::types::BrokerId;
 
 const CHART_WIDTH: u32 = 540;
 /// The subcommands of `klog cluster` that have a button, and their past tense.
-const ACTIONS: [(&str, &str); 6] =
-    [("kill", "Killed"), ("start", "Started"), ("pause", "Paused"), ("resume", "Resumed"), ("isolate", "Isolated"), ("heal", "Healed")];
+const ACTIONS: [(&str, &str); 6] = [
+    ("kill", "Killed"),
+    ("start", "Started"),
+    ("pause", "Paused"),
+    ("resume", "Resumed"),
+    ("isolate", "Isolated"),
+    ("heal", "Healed"),
+];
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
@@ -30,7 +36,9 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     };
     let records = console.history.samples().records.points();
     let bytes = console.history.samples().bytes.points();
-    let latest = |points: &[(f64, f64)]| points.last().map(|(_, value)| *value).filter(|_| unreachable.is_none());
+    let latest = |points: &[(f64, f64)]| {
+        points.last().map(|(_, value)| *value).filter(|_| unreachable.is_none())
+    };
     let context = json!({
         "command": request.command("top"),
         "id": cluster.id,
@@ -50,8 +58,11 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
     let local = topology::local_state(console);
     let partitions = || cluster.topics.values().flat_map(|topic| &topic.partitions);
-    let mut ids: BTreeSet<BrokerId> =
-        partitions().flat_map(|partition| &partition.replicas).chain(cluster.brokers.keys()).copied().collect();
+    let mut ids: BTreeSet<BrokerId> = partitions()
+        .flat_map(|partition| &partition.replicas)
+        .chain(cluster.brokers.keys())
+        .copied()
+        .collect();
     ids.extend(local.iter().flat_map(|state| state.ids()));
     let isolated = local.as_ref().map(|state| state.apart()).unwrap_or_default();
     let describe = |id: BrokerId| {
@@ -65,8 +76,12 @@ pub fn nodes(console: &Console, cluster: &Cluster) -> Vec<Value> {
             _ => "offline".to_owned(),
         };
         let has_fault = local.as_ref().is_some_and(|state| {
-            let has_partial_cut = isolated.is_empty() && state.cuts.iter().any(|(one, other)| [*one, *other].contains(&id.get()));
-            isolated.contains(&id) || has_partial_cut || state.hidden.contains(&id.get()) || state.delays.contains_key(&id.get())
+            let has_partial_cut = isolated.is_empty()
+                && state.cuts.iter().any(|(one, other)| [*one, *other].contains(&id.get()));
+            isolated.contains(&id)
+                || has_partial_cut
+                || state.hidden.contains(&id.get())
+                || state.delays.contains_key(&id.get())
         });
         let actions = process.filter(|_| !console.config.read_only).map(|state| {
             [
@@ -104,20 +119,37 @@ pub async fn remove_fault(request: &PageRequest) -> Result<Response> {
     render::message(format!("Removed fault {id}\n{command}"))
 }
 
-/// Runs `klog cluster ARGS` and returns that command. A process completes even if the tab closes, and the nodes that it starts are not the
-/// console's children.
+/// Runs `klog cluster ARGS` and returns that command. A process completes even if the tab closes,
+/// and the nodes that it starts are not the console's children.
 async fn run(request: &PageRequest, args: &[&str], purpose: &str) -> Result<CommandLine> {
     let config = &request.console.config;
-    let home = config.local.as_ref().ok_or_else(|| PageError::invalid("only a local cluster can be controlled"))?;
+    let home = config
+        .local
+        .as_ref()
+        .ok_or_else(|| PageError::invalid("only a local cluster can be controlled"))?;
     let mut process = tokio::process::Command::new(&config.program);
-    process.arg0("klog").arg("cluster").args(args).arg("--quiet").env(VARIABLE, home.folder()).env_remove(TOKEN_VARIABLE);
+    process
+        .arg0("klog")
+        .arg("cluster")
+        .args(args)
+        .arg("--quiet")
+        .env(VARIABLE, home.folder())
+        .env_remove(TOKEN_VARIABLE);
     let output = process.stdin(Stdio::null()).output().await.map_err(PageError::internal)?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let reason = Vec::from_iter(stderr.lines().filter(|line| !line.trim_start().starts_with("hint: "))).join("\n");
-        return Err(PageError::conflict(format!("cannot {purpose}: {}", reason.trim_start_matches("klog: "))));
+        let reason =
+            Vec::from_iter(stderr.lines().filter(|line| !line.trim_start().starts_with("hint: ")))
+                .join("\n");
+        return Err(PageError::conflict(format!(
+            "cannot {purpose}: {}",
+            reason.trim_start_matches("klog: ")
+        )));
     }
     let has_name = Home::named(&home.name()).is_ok_and(|named| named.folder() == home.folder());
     let name = if has_name { home.name() } else { home.folder().display().to_string() };
-    Ok(args.iter().fold(CommandLine::new("cluster", String::new()), CommandLine::arg).flag("--name", &name))
+    Ok(args
+        .iter()
+        .fold(CommandLine::new("cluster", String::new()), CommandLine::arg)
+        .flag("--name", &name))
 }

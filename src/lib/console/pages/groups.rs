@@ -20,7 +20,8 @@ use crate::toolkit::lag::LagSnapshot;
 use crate::toolkit::reset::{ResetPlan, ResetTarget};
 use crate::types::{Offset, TopicPartition, visible};
 
-/// The stylesheet shows one of these charts, whose labels would be too small if it scaled the other.
+/// The stylesheet shows one of these charts, whose labels would be too small if it scaled the
+/// other.
 const CHART_WIDTH: u32 = 1120;
 const NARROW_CHART_WIDTH: u32 = 480;
 
@@ -35,7 +36,11 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     for (broker, error) in failed {
         warnings.warn(&format!("The groups of node {broker} are missing: {error}"));
     }
-    let names: Vec<_> = listings.into_iter().map(|listing| listing.group).filter(|name| request.filter_matches(name)).collect();
+    let names: Vec<_> = listings
+        .into_iter()
+        .map(|listing| listing.group)
+        .filter(|name| request.filter_matches(name))
+        .collect();
     let described = groups::describe(&admin, &names[table::needed(request, names.len())?]).await;
     let states: Vec<_> = described.iter().filter_map(|(_, state)| state.as_ref().ok()).collect();
     let lags = groups::fetch_lags(client, &states, &warnings).await?;
@@ -52,13 +57,22 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
 pub async fn of_topic(request: &PageRequest) -> Result<Response> {
     let topic = topics::find(request).await?.name;
     let warnings = Warnings::default();
-    let readers = Box::pin(groups::readers(request.console.client().await?, std::slice::from_ref(&topic), &warnings)).await?;
+    let readers = Box::pin(groups::readers(
+        request.console.client().await?,
+        std::slice::from_ref(&topic),
+        &warnings,
+    ))
+    .await?;
     let rows = readers.iter().map(|TopicReader { info, lag, .. }| {
         json!({ "name": info.group, "kind": info.kind.as_str(), "state": info.state, "members": info.members_count(), "lag": lag.value() })
     });
     let (rows, pager) = table::arrange(request, rows.collect(), readers.len())?;
     let command = request.command("topic describe").arg(&topic).switch("--groups", true);
-    render::page(request, "topic_consumers", json!({ "command": command, "groups": rows, "pager": pager, "warnings": warnings.take() }))
+    render::page(
+        request,
+        "topic_consumers",
+        json!({ "command": command, "groups": rows, "pager": pager, "warnings": warnings.take() }),
+    )
 }
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
@@ -77,7 +91,14 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         })
     });
     let (partitions, pager) = table::arrange(request, partitions.collect(), rows.len())?;
-    let points = request.console.history.samples().lag.get(&state.info.group).map(Series::points).unwrap_or_default();
+    let points = request
+        .console
+        .history
+        .samples()
+        .lag
+        .get(&state.info.group)
+        .map(Series::points)
+        .unwrap_or_default();
     let context = json!({
         "command": request.command("group describe").arg(&state.info.group),
         "group": summary(&state, &lags),
@@ -94,7 +115,11 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 async fn find(request: &PageRequest) -> Result<GroupState> {
     let name = request.text("name");
     let state = Box::pin(GroupState::fetch(&request.console.client().await?.admin(), name)).await?;
-    if state.exists() { Ok(state) } else { Err(PageError::not_found(format!("group '{name}' does not exist"))) }
+    if state.exists() {
+        Ok(state)
+    } else {
+        Err(PageError::not_found(format!("group '{name}' does not exist")))
+    }
 }
 
 fn summary(state: &GroupState, lags: &LagSnapshot) -> Value {
@@ -123,17 +148,33 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
     let state = find(request).await?;
     let name = request.text("name");
     if state.info.members_count() != Some(0) {
-        return Err(PageError::conflict(format!("group '{name}' has active members: stop its consumers first")));
+        return Err(PageError::conflict(format!(
+            "group '{name}' has active members: stop its consumers first"
+        )));
     }
-    let offsets = json!(Vec::from_iter(state.committed.iter().map(|(tp, at)| format!("{tp}:{}", at.offset)))).to_string();
+    let offsets =
+        json!(Vec::from_iter(state.committed.iter().map(|(tp, at)| format!("{tp}:{}", at.offset))))
+            .to_string();
     if !request.has("confirmed") {
         let partitions = count_of(state.committed.len() as u64, "partition");
-        return render::confirm(format!("Delete group '{}' and its offsets in {partitions}?", visible(name)), &offsets);
+        return render::confirm(
+            format!("Delete group '{}' and its offsets in {partitions}?", visible(name)),
+            &offsets,
+        );
     }
     if request.text("confirmed") != offsets {
-        return Err(PageError::conflict(format!("group '{name}' has just committed offsets, so it was not deleted")));
+        return Err(PageError::conflict(format!(
+            "group '{name}' has just committed offsets, so it was not deleted"
+        )));
     }
-    for (_, deleted) in request.console.dedicated_client().await?.admin().delete_groups(std::slice::from_ref(&state.info.group)).await? {
+    for (_, deleted) in request
+        .console
+        .dedicated_client()
+        .await?
+        .admin()
+        .delete_groups(std::slice::from_ref(&state.info.group))
+        .await?
+    {
         deleted?;
     }
     render::done(format!("Deleted group {}", visible(name)), "/groups".to_owned())
@@ -144,11 +185,19 @@ pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
     let warnings = Warnings::default();
     let to = if request.has("to") { request.text("to").trim() } else { "earliest" };
     let scope = [request.text("topic"), request.text("partition")].join(":");
-    let command = request.command("group reset").arg(&state.info.group).flag("--to", &in_utc(to)).flag("-t", scope.trim_end_matches(':'));
-    let mut context = json!({ "command": command, "group": summary(&state, &LagSnapshot::default()), "to": to });
+    let command = request
+        .command("group reset")
+        .arg(&state.info.group)
+        .flag("--to", &in_utc(to))
+        .flag("-t", scope.trim_end_matches(':'));
+    let mut context =
+        json!({ "command": command, "group": summary(&state, &LagSnapshot::default()), "to": to });
     if request.has("to") {
         match plan_reset(request, to, &warnings).await {
-            Ok(planned) => (context["plan_json"], context["plan"]) = (json!(json!(planned).to_string()), json!(planned)),
+            Ok(planned) => {
+                (context["plan_json"], context["plan"]) =
+                    (json!(json!(planned).to_string()), json!(planned))
+            }
             Err(error) => context["error"] = json!(error.message),
         }
     }
@@ -156,41 +205,72 @@ pub async fn preview_reset(request: &PageRequest) -> Result<Response> {
     render::page(request, "group_reset", context)
 }
 
-async fn plan_reset(request: &PageRequest, to: &str, warnings: &Warnings) -> Result<Vec<PlannedOffset>> {
+async fn plan_reset(
+    request: &PageRequest,
+    to: &str,
+    warnings: &Warnings,
+) -> Result<Vec<PlannedOffset>> {
     let topics = match (request.text("topic"), request.number("partition")?) {
         ("", None) => Vec::new(),
-        ("", Some(_)) => return Err(PageError::invalid("select a topic to reset a single partition")),
-        (topic, partition) => vec![(topic.to_owned(), partition.map(|partition| BTreeSet::from([partition])))],
+        ("", Some(_)) => {
+            return Err(PageError::invalid("select a topic to reset a single partition"));
+        }
+        (topic, partition) => {
+            vec![(topic.to_owned(), partition.map(|partition| BTreeSet::from([partition])))]
+        }
     };
     let target = ResetTarget::parse(&in_utc(to), now_ms()).map_err(|_| {
-        let expected = "earliest, latest, an offset, a shift such as -100, or a past time such as @-1h or 2026-01-31 12:00";
+        let expected = "earliest, latest, an offset, a shift such as -100, or a past time such as \
+             @-1h or 2026-01-31 12:00";
         PageError::invalid(format!("invalid position '{to}': use {expected}"))
     })?;
     let client = request.console.dedicated_client().await?;
-    Ok(planned_offsets(&Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings)).await?))
+    Ok(planned_offsets(
+        &Box::pin(ResetPlan::new(&client, request.text("name"), &target, &topics, warnings))
+            .await?,
+    ))
 }
 
 fn planned_offsets(plan: &ResetPlan) -> Vec<PlannedOffset> {
-    plan.offsets.iter().map(|(tp, offset)| (tp.to_string(), plan.previous(tp).map(Offset::get), offset.get())).collect()
+    plan.offsets
+        .iter()
+        .map(|(tp, offset)| (tp.to_string(), plan.previous(tp).map(Offset::get), offset.get()))
+        .collect()
 }
 
 /// Applies exactly the offsets that the preview showed, if the group's offsets are still the same.
 pub async fn reset(request: &PageRequest) -> Result<Response> {
     let malformed = || PageError::invalid("the reset plan is malformed: preview it again");
-    let previewed: Vec<PlannedOffset> = serde_json::from_str(request.text("plan")).map_err(|_| malformed())?;
-    let offsets = previewed.iter().map(|(tp, _, offset)| TopicPartition::parse(tp).zip(Offset::new(*offset))).collect::<Option<_>>();
-    let target = ResetTarget::File { name: "the preview".to_owned(), offsets: offsets.ok_or_else(malformed)? };
+    let previewed: Vec<PlannedOffset> =
+        serde_json::from_str(request.text("plan")).map_err(|_| malformed())?;
+    let offsets = previewed
+        .iter()
+        .map(|(tp, _, offset)| TopicPartition::parse(tp).zip(Offset::new(*offset)))
+        .collect::<Option<_>>();
+    let target = ResetTarget::File {
+        name: "the preview".to_owned(),
+        offsets: offsets.ok_or_else(malformed)?,
+    };
     let name = request.text("name");
     let client = request.console.dedicated_client().await?;
     let warnings = Warnings::default();
     let plan = Box::pin(ResetPlan::new(&client, name, &target, &[], &warnings)).await?;
     if planned_offsets(&plan) != previewed {
-        return Err(PageError::conflict("the offsets have changed since the preview: preview the reset again"));
+        return Err(PageError::conflict(
+            "the offsets have changed since the preview: preview the reset again",
+        ));
     }
     let results = Box::pin(plan.apply(&client.admin(), &warnings)).await?;
     let errors: Vec<_> = results.iter().filter_map(|(_, result)| result.as_ref().err()).collect();
     if let Some(error) = errors.first() {
-        return Err(PageError::conflict(format!("{} of {} partitions were not reset: {error}", errors.len(), results.len())));
+        return Err(PageError::conflict(format!(
+            "{} of {} partitions were not reset: {error}",
+            errors.len(),
+            results.len()
+        )));
     }
-    render::done([vec!["Reset the offsets".to_owned()], warnings.take()].concat().join("\n"), format!("/groups/show?name={}", encode(name)))
+    render::done(
+        [vec!["Reset the offsets".to_owned()], warnings.take()].concat().join("\n"),
+        format!("/groups/show?name={}", encode(name)),
+    )
 }

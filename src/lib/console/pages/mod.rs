@@ -36,7 +36,8 @@ macro_rules! routes {
     ($($method:ident $path:literal => $handler:path,)*) => { &[$((MethodFilter::$method, $path, |request| Box::pin($handler(request)))),*] };
 }
 
-/// Groups, subjects and users are named in the query, because a name such as `..` cannot be a path segment.
+/// Groups, subjects and users are named in the query, because a name such as `..` cannot be a path
+/// segment.
 const ROUTES: &[(MethodFilter, &str, Handler)] = routes! {
     GET "/" => cluster::show,
     POST "/nodes/{node}/{action}" => cluster::act,
@@ -99,13 +100,25 @@ const STATIC_FILES: &[(&str, &str, &str)] = &[
 ];
 
 pub fn router(console: Arc<Console>) -> Router {
-    let adapt = |handler: Handler| move |State(console): State<Arc<Console>>, request: Request| dispatch(console, request, handler);
-    let mut router = Router::new().fallback(adapt(|_| Box::pin(async { Err(PageError::not_found("this page does not exist")) })));
+    let adapt = |handler: Handler| {
+        move |State(console): State<Arc<Console>>, request: Request| {
+            dispatch(console, request, handler)
+        }
+    };
+    let mut router = Router::new().fallback(adapt(|_| {
+        Box::pin(async { Err(PageError::not_found("this page does not exist")) })
+    }));
     for &(method, path, handler) in ROUTES {
         router = router.route(path, on(method, adapt(handler)));
     }
     for &(path, content_type, text) in STATIC_FILES {
-        router = router.route(path, get(move || async move { ([(header::CONTENT_TYPE, content_type)], text).into_response() }));
+        router =
+            router.route(
+                path,
+                get(move || async move {
+                    ([(header::CONTENT_TYPE, content_type)], text).into_response()
+                }),
+            );
     }
     let guard = axum::middleware::from_fn_with_state(Arc::clone(&console), guard::middleware);
     let router: Router = router.layer(DefaultBodyLimit::max(FORM_BYTES_MAX)).with_state(console);
@@ -113,14 +126,16 @@ pub fn router(console: Arc<Console>) -> Router {
     Router::new().fallback_service(router).layer(guard)
 }
 
-/// Returns whether `path` is served without a token. Any other response may name the brokers, even that for an unknown path.
+/// Returns whether `path` is served without a token. Any other response may name the brokers, even
+/// that for an unknown path.
 pub fn is_static_file(path: &str) -> bool {
     STATIC_FILES.iter().any(|(known, ..)| *known == path)
 }
 
 /// Returns whether a route's path starts with this segment.
 pub fn is_section(segment: &str) -> bool {
-    let mut paths = ROUTES.iter().map(|(_, path, _)| path).chain(STATIC_FILES.iter().map(|(path, ..)| path));
+    let mut paths =
+        ROUTES.iter().map(|(_, path, _)| path).chain(STATIC_FILES.iter().map(|(path, ..)| path));
     paths.any(|path| path.split('/').nth(1) == Some(segment))
 }
 
@@ -136,7 +151,10 @@ async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Res
 }
 
 /// Runs code that calls the schema registry, whose client blocks.
-async fn blocking<T: Send + 'static>(request: &PageRequest, work: impl FnOnce(&PageRequest) -> Result<T> + Send + 'static) -> Result<T> {
+async fn blocking<T: Send + 'static>(
+    request: &PageRequest,
+    work: impl FnOnce(&PageRequest) -> Result<T> + Send + 'static,
+) -> Result<T> {
     let request = request.clone();
     tokio::task::spawn_blocking(move || work(&request)).await.map_err(PageError::internal)?
 }

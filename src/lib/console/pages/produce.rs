@@ -1,4 +1,5 @@
-//! Produces a new record, or an edited copy of a stored one. Fields that are not edited keep their exact bytes.
+//! Produces a new record, or an edited copy of a stored one. Fields that are not edited keep their
+//! exact bytes.
 
 use axum::response::Response;
 use base64::Engine;
@@ -28,9 +29,13 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
         let record = record::fetch(request).await?;
         blocking(request, move |request| copy_of(request, &record.view(&record.headers()))).await?
     } else {
-        let TopicSchemas { selectors: [key, value], warning } = Box::pin(topic_schemas::detect(request)).await?;
+        let TopicSchemas { selectors: [key, value], warning } =
+            Box::pin(topic_schemas::detect(request)).await?;
         let field = |schema: Option<String>, default: Option<&[u8]>| {
-            schema.map_or_else(|| editable(default), |schema| json!({ "encoding": "schema", "text": "", "schema": schema }))
+            schema.map_or_else(
+                || editable(default),
+                |schema| json!({ "encoding": "schema", "text": "", "schema": schema }),
+            )
         };
         json!({ "key": field(key, None), "value": field(value, Some(b"")), "headers": [], "warnings": Vec::from_iter(warning) })
     };
@@ -39,36 +44,51 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
     render::page(request, "produce", context)
 }
 
-/// Picks an encoding that a textarea preserves. Browsers change carriage returns, so text with one is edited as hex.
+/// Picks an encoding that a textarea preserves. Browsers change carriage returns, so text with one
+/// is edited as hex.
 fn editable(bytes: Option<&[u8]>) -> Value {
     match bytes.map(|bytes| (bytes, as_text(bytes))) {
         None => json!({ "encoding": "null", "text": "" }),
-        Some((_, Some(text))) if !text.contains('\r') => json!({ "encoding": "text", "text": text }),
+        Some((_, Some(text))) if !text.contains('\r') => {
+            json!({ "encoding": "text", "text": text })
+        }
         Some((bytes, _)) => json!({ "encoding": "hex", "text": hex(bytes) }),
     }
 }
 
 fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
     if stored.headers.len() > record::HEADERS_MAX {
-        return Err(PageError::invalid(format!("the record has more than {} headers, too many to edit here", record::HEADERS_MAX)));
+        return Err(PageError::invalid(format!(
+            "the record has more than {} headers, too many to edit here",
+            record::HEADERS_MAX
+        )));
     }
     let mut decoder = Decoder::new(&request.console, stored.topic, Formats::parse(request)?);
     let (shown, _) = decoder.decode(stored);
-    let texts = [shown.key, shown.value].map(|bytes| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned());
+    let texts = [shown.key, shown.value]
+        .map(|bytes| String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned());
     let field = |index: usize, bytes: Option<&[u8]>| {
-        let (Some(bytes), Some(decoded)) = (bytes, decoder.decoded[index].filter(|decoded| decoded.schema.is_some())) else {
+        let (Some(bytes), Some(decoded)) =
+            (bytes, decoder.decoded[index].filter(|decoded| decoded.schema.is_some()))
+        else {
             return editable(bytes);
         };
-        let text = if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
+        let text =
+            if decoded.is_json { texts[index].clone() } else { json!(texts[index]).to_string() };
         let schema = topic_schemas::selector(decoded, bytes);
         let original = STANDARD.encode(bytes);
         json!({ "encoding": "schema", "text": text, "schema": schema, "original": original, "digest": digest(&schema, &text) })
     };
-    let headers: Vec<_> = stored.headers.iter().map(|header| [Some(header.name), header.value].map(editable)).collect();
+    let headers: Vec<_> = stored
+        .headers
+        .iter()
+        .map(|header| [Some(header.name), header.value].map(editable))
+        .collect();
     Ok(json!({ "key": field(0, stored.key), "value": field(1, stored.value), "headers": headers }))
 }
 
-/// Detects whether a decoded field was edited. Encoding it again could reorder maps or drop unknown fields.
+/// Detects whether a decoded field was edited. Encoding it again could reorder maps or drop unknown
+/// fields.
 fn digest(schema: &str, text: &str) -> String {
     STANDARD.encode(<sha2::Sha256 as sha2::Digest>::digest(format!("{schema}\n{text}")))
 }
@@ -78,20 +98,38 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
     let partition = request.number("partition")?.and_then(PartitionIndex::new);
     let draft = blocking(request, Draft::parse).await?;
     if request.has("preview") {
-        let command = request.command("produce").arg(&topic).flag("-p", request.text("partition")).switch("-J", true);
-        return render::preview(format!("printf '%s\\n' {} | {command}", quote(&draft.envelope().to_string())));
+        let command = request
+            .command("produce")
+            .arg(&topic)
+            .flag("-p", request.text("partition"))
+            .switch("-J", true);
+        return render::preview(format!(
+            "printf '%s\\n' {} | {command}",
+            quote(&draft.envelope().to_string())
+        ));
     }
     if !request.has("confirmed")
         && let Some(risk) = Box::pin(risk_of_text(request)).await?
     {
         return render::confirm(format!("{risk}\n\nProduce plain text anyway?"), "on");
     }
-    let headers: Vec<_> = draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
-    let record = NewRecord { key: draft.key.as_deref(), value: draft.value.as_deref(), headers: &headers, timestamp: None, partition };
+    let headers: Vec<_> =
+        draft.headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+    let record = NewRecord {
+        key: draft.key.as_deref(),
+        value: draft.value.as_deref(),
+        headers: &headers,
+        timestamp: None,
+        partition,
+    };
     let producer = Producer::new(&request.console.dedicated_client().await?, |_| {});
     let (partition, stored) = producer.topic(&topic).await?.send(&record).await?;
-    let offset = stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
-    render::done(format!("Produced to partition {partition}{offset}"), format!("/topics/{topic}/records"))
+    let offset =
+        stored.base_offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
+    render::done(
+        format!("Produced to partition {partition}{offset}"),
+        format!("/topics/{topic}/records"),
+    )
 }
 
 /// Explains why consumers may be unable to read a key or value that is sent as text.
@@ -103,8 +141,13 @@ async fn risk_of_text(request: &PageRequest) -> Result<Option<String>> {
     }
     let TopicSchemas { selectors, warning } = Box::pin(topic_schemas::detect(request)).await?;
     let topic = request.topic()?;
-    let mismatch = parts.into_iter().zip(selectors).find(|(part, schema)| is_text(*part) && schema.is_some());
-    let risk = mismatch.map(|(part, _)| format!("The {part}s of {topic} have a schema. Its consumers may fail on a record without one."));
+    let mismatch =
+        parts.into_iter().zip(selectors).find(|(part, schema)| is_text(*part) && schema.is_some());
+    let risk = mismatch.map(|(part, _)| {
+        format!(
+            "The {part}s of {topic} have a schema. Its consumers may fail on a record without one."
+        )
+    });
     Ok(risk.or(warning.filter(|_| is_text(RecordPart::Value))))
 }
 
@@ -130,7 +173,10 @@ impl Draft {
         if names.len() != values.len() || names.contains(&None) {
             return Err(PageError::invalid("each header needs a name and a value"));
         }
-        let mut draft = Draft { headers: names.into_iter().flatten().zip(values).collect(), ..Draft::default() };
+        let mut draft = Draft {
+            headers: names.into_iter().flatten().zip(values).collect(),
+            ..Draft::default()
+        };
         draft.key = draft.parse_part(request, RecordPart::Key)?;
         draft.value = draft.parse_part(request, RecordPart::Value)?;
         Ok(draft)
@@ -147,9 +193,16 @@ impl Draft {
             return STANDARD.decode(param("_original")).map(Some).map_err(PageError::invalid);
         }
         if schema.is_empty() {
-            return Err(PageError::invalid(format!("name the {part} schema: SUBJECT[:VERSION] or id:N, then #MESSAGE for Protobuf")));
+            return Err(PageError::invalid(format!(
+                "name the {part} schema: SUBJECT[:VERSION] or id:N, then #MESSAGE for Protobuf"
+            )));
         }
-        let registry = request.console.config.registry.as_ref().ok_or_else(|| PageError::invalid("no schema registry is configured"))?;
+        let registry = request
+            .console
+            .config
+            .registry
+            .as_ref()
+            .ok_or_else(|| PageError::invalid("no schema registry is configured"))?;
         let mut bytes = Vec::new();
         Serializer::registered(registry, schema, Some(&part.subject(request.topic()?.as_str())))
             .and_then(|serializer| serializer.encode(text.as_bytes(), Scalars::Typed, &mut bytes))
@@ -161,13 +214,22 @@ impl Draft {
 
     /// Returns the input line of `klog produce -J`.
     fn envelope(&self) -> Value {
-        let field = |name: &str, bytes: Option<&[u8]>| match bytes.map(|bytes| as_text(bytes).ok_or(bytes)).transpose() {
+        let field = |name: &str, bytes: Option<&[u8]>| match bytes
+            .map(|bytes| as_text(bytes).ok_or(bytes))
+            .transpose()
+        {
             Ok(text) => (name.to_owned(), json!(text)),
             Err(binary) => (format!("{name}_b64"), json!(STANDARD.encode(binary))),
         };
-        let mut envelope = Value::from_iter([field("key", self.key.as_deref()), field("value", self.value.as_deref())]);
+        let mut envelope = Value::from_iter([
+            field("key", self.key.as_deref()),
+            field("value", self.value.as_deref()),
+        ]);
         if !self.headers.is_empty() {
-            let headers = self.headers.iter().map(|(name, value)| [field("name", Some(name)), field("value", value.as_deref())]);
+            let headers = self
+                .headers
+                .iter()
+                .map(|(name, value)| [field("name", Some(name)), field("value", value.as_deref())]);
             envelope["headers"] = headers.map(Value::from_iter).collect();
         }
         envelope
@@ -178,9 +240,11 @@ fn bytes_of(label: &str, encoding: &str, text: &str) -> Result<Nullable> {
     match encoding {
         "null" => Ok(None),
         "text" => Ok(Some(text.into())),
-        "hex" => {
-            parse_hex(text).map(Some).ok_or_else(|| PageError::invalid(format!("invalid {label}: expected hex bytes such as 00 ff 1a")))
-        }
-        _ => Err(PageError::invalid(format!("unknown encoding '{encoding}' for the {label}: use text, hex or null"))),
+        "hex" => parse_hex(text).map(Some).ok_or_else(|| {
+            PageError::invalid(format!("invalid {label}: expected hex bytes such as 00 ff 1a"))
+        }),
+        _ => Err(PageError::invalid(format!(
+            "unknown encoding '{encoding}' for the {label}: use text, hex or null"
+        ))),
     }
 }

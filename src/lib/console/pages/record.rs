@@ -16,9 +16,16 @@ pub const HEADERS_MAX: usize = 1000;
 
 /// Reads the record that the URL names.
 pub async fn fetch(request: &PageRequest) -> Result<OwnedRecord> {
-    let position = PartitionIndex::new(request.required_number("partition")?).zip(Offset::new(request.required_number("offset")?));
-    let (partition, offset) = position.ok_or_else(|| PageError::invalid("the partition or offset is out of range"))?;
-    Box::pin(scan::read_one(&request.console, &TopicPartition { topic: request.topic()?, partition }, offset)).await
+    let position = PartitionIndex::new(request.required_number("partition")?)
+        .zip(Offset::new(request.required_number("offset")?));
+    let (partition, offset) =
+        position.ok_or_else(|| PageError::invalid("the partition or offset is out of range"))?;
+    Box::pin(scan::read_one(
+        &request.console,
+        &TopicPartition { topic: request.topic()?, partition },
+        offset,
+    ))
+    .await
 }
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
@@ -30,14 +37,27 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         let mut decoder = Decoder::new(&request.console, stored.topic, formats);
         let (shown, _) = decoder.decode(&stored);
         let [key_style, value_style] = formats.styles();
-        let mut parts = [payload::detail(shown.key, key_style), payload::detail(shown.value, value_style)];
-        for ((part, bytes), decoded) in parts.iter_mut().zip([stored.key, stored.value]).zip(decoder.decoded) {
+        let mut parts =
+            [payload::detail(shown.key, key_style), payload::detail(shown.value, value_style)];
+        for ((part, bytes), decoded) in
+            parts.iter_mut().zip([stored.key, stored.value]).zip(decoder.decoded)
+        {
             part["size"] = json!(bytes.map(<[u8]>::len));
-            part["schema"] = json!(decoded.and_then(|decoded| decoded.schema).map(|(kind, id)| format!("{kind}, {id}")));
+            part["schema"] = json!(
+                decoded
+                    .and_then(|decoded| decoded.schema)
+                    .map(|(kind, id)| format!("{kind}, {id}"))
+            );
         }
-        let command = request.registry_command("consume").arg(stored.topic).flag("-p", &stored.partition.to_string());
+        let command = request
+            .registry_command("consume")
+            .arg(stored.topic)
+            .flag("-p", &stored.partition.to_string());
         let command = command.flag("-o", &stored.offset.to_string()).flag("-c", "1");
-        let listed = headers.iter().take(HEADERS_MAX).map(|header| [Some(header.name), header.value].map(payload::inline));
+        let listed = headers
+            .iter()
+            .take(HEADERS_MAX)
+            .map(|header| [Some(header.name), header.value].map(payload::inline));
         let context = json!({
             "command": formats.add_flags(request, command),
             "formats": request.query(FORMAT_PARAMS),
@@ -60,9 +80,14 @@ pub async fn download(request: &PageRequest) -> Result<Response> {
     let record = fetch(request).await?;
     let view = record.view(&[]);
     let part = request.text("part");
-    let bytes = [("key", view.key), ("value", view.value)].into_iter().find_map(|(name, bytes)| bytes.filter(|_| name == part));
+    let bytes = [("key", view.key), ("value", view.value)]
+        .into_iter()
+        .find_map(|(name, bytes)| bytes.filter(|_| name == part));
     let bytes = bytes.ok_or_else(|| PageError::not_found(format!("the record has no {part}")))?;
-    Ok(render::download(&format!("{}-{}-{}.{part}", view.topic, view.partition, view.offset), bytes.to_vec().into()))
+    Ok(render::download(
+        &format!("{}-{}-{}.{part}", view.topic, view.partition, view.offset),
+        bytes.to_vec().into(),
+    ))
 }
 
 pub fn utc_time(ms: i64) -> String {

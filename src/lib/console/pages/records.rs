@@ -51,23 +51,35 @@ pub async fn scan(request: &PageRequest) -> Result<Response> {
     let query = RecordQuery::parse(request)?;
     let owned = request.clone();
     let limit = if request.has("tail") { TAIL_TIME_MAX } else { SEARCH_TIME_MAX };
-    let stream = move |output: &Output| stream_rows(&owned, &query, output).or_else(|error| send(output, &error.json()));
-    Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], scan::spawn(&request.console, limit, stream).await?).into_response())
+    let stream = move |output: &Output| {
+        stream_rows(&owned, &query, output).or_else(|error| send(output, &error.json()))
+    };
+    Ok((
+        [(header::CONTENT_TYPE, "application/x-ndjson")],
+        scan::spawn(&request.console, limit, stream).await?,
+    )
+        .into_response())
 }
 
 fn send(output: &Output, event: &Value) -> Result<()> {
     output.send(format!("{event}\n").into_bytes())
 }
 
-/// Sends one page. A live tail then keeps sending the newest page of the records that were appended since.
+/// Sends one page. A live tail then keeps sending the newest page of the records that were appended
+/// since.
 fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> Result<()> {
-    let mut cursor = parse_cursor(request.text(if query.order == Order::OldestFirst { "after" } else { "before" }))?;
+    let mut cursor = parse_cursor(request.text(if query.order == Order::OldestFirst {
+        "after"
+    } else {
+        "before"
+    }))?;
     let format_query = request.query(FORMAT_PARAMS);
     let mut scanner = Scanner::new(&request.console, query, output)?;
     let mut shown_ends = BTreeMap::new();
     loop {
         let (ranges, unavailable) = output.wait(Box::pin(query.ranges(&scanner.client)))??;
-        let unavailable = unavailable.map(|error| format!("The records of unavailable partitions are missing: {error}"));
+        let unavailable = unavailable
+            .map(|error| format!("The records of unavailable partitions are missing: {error}"));
         let unread = ranges.iter().map(|(tp, range)| {
             let index = tp.partition.get();
             let end = range.end.get();
@@ -83,7 +95,10 @@ fn stream_rows(request: &PageRequest, query: &RecordQuery, output: &Output) -> R
         let total = merge.unread_count();
         let mut wanted = PAGE_LEN;
         loop {
-            let rows: Vec<Value> = std::iter::from_fn(|| merge.pop()).take(wanted).map(|row| row.json(query.formats)).collect();
+            let rows: Vec<Value> = std::iter::from_fn(|| merge.pop())
+                .take(wanted)
+                .map(|row| row.json(query.formats))
+                .collect();
             wanted -= rows.len();
             cursor.extend(merge.cursor());
             let done = wanted == 0 || merge.is_finished() || started.elapsed() > SEARCH_TIME;
@@ -114,7 +129,10 @@ fn read_windows(scanner: &mut Scanner<'_>, merge: &mut Merge<Row>, ranges: &Rang
     let started = Instant::now();
     let windows = merge.windows();
     let offsets = |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
-    let ranges = ranges.keys().filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?))).collect_map();
+    let ranges = ranges
+        .keys()
+        .filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?)))
+        .collect_map();
     let timestamps = scanner.read(ranges, &mut |view, _, results| {
         merge.push(view.partition, view.offset, view.timestamp, Row::of(view, results));
         Ok(())
@@ -136,7 +154,14 @@ impl Row {
     fn of(view: &RecordView<'_>, jq_results: Option<&str>) -> Row {
         let RecordView { partition, offset, timestamp, .. } = *view;
         let value = Preview::of(jq_results.map(str::as_bytes).or(view.value));
-        Row { partition, offset, timestamp, key: Preview::of(view.key), value, is_projected: jq_results.is_some() }
+        Row {
+            partition,
+            offset,
+            timestamp,
+            key: Preview::of(view.key),
+            value,
+            is_projected: jq_results.is_some(),
+        }
     }
 
     fn json(self, formats: Formats) -> Value {
@@ -152,14 +177,19 @@ impl Row {
     }
 }
 
-/// Downloads all matches in offset order. A failure aborts the download, so that a partial file cannot pass for a complete one.
+/// Downloads all matches in offset order. A failure aborts the download, so that a partial file
+/// cannot pass for a complete one.
 pub async fn export(request: &PageRequest) -> Result<Response> {
     let query = RecordQuery::parse(request)?;
     let console = request.console.clone();
     let mut csv = match request.text("format") {
         "jsonl" => None,
         "csv" => Some(CsvWriter::new(true)),
-        other => return Err(PageError::invalid(format!("unknown export format '{other}': use jsonl or csv"))),
+        other => {
+            return Err(PageError::invalid(format!(
+                "unknown export format '{other}': use jsonl or csv"
+            )));
+        }
     };
     let file_name = format!("{}.{}", query.topic, request.text("format"));
     let write = move |output: &Output| {
@@ -177,10 +207,17 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
                 (None, Some(lines)) => chunk.extend(lines.bytes().chain([b'\n'])),
                 (Some(csv), None) => csv.write_record(&mut chunk, view),
                 (Some(csv), Some(lines)) => {
-                    lines.lines().try_for_each(|line| csv.write_json(&mut chunk, line.as_bytes())).map_err(PageError::invalid)?;
+                    lines
+                        .lines()
+                        .try_for_each(|line| csv.write_json(&mut chunk, line.as_bytes()))
+                        .map_err(PageError::invalid)?;
                 }
             }
-            if chunk.len() < EXPORT_CHUNK_BYTES { Ok(()) } else { output.send(std::mem::take(&mut chunk)) }
+            if chunk.len() < EXPORT_CHUNK_BYTES {
+                Ok(())
+            } else {
+                output.send(std::mem::take(&mut chunk))
+            }
         })?;
         output.send(chunk)
     };

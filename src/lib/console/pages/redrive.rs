@@ -1,6 +1,7 @@
 //! Sends dead letters back to their topics, after a preview.
 //!
-//! Both steps read the whole range, which can take longer than a handler may. They therefore run as scans that send one chunk.
+//! Both steps read the whole range, which can take longer than a handler may. They therefore run as
+//! scans that send one chunk.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,17 +27,23 @@ use crate::types::{Offset, TopicName};
 
 /// Limits the selection of records. Sending them has no limit, and continues if the tab closes.
 const PLAN_TIME_MAX: Duration = Duration::from_secs(600);
-const FORM_PARAMS: &[&str] = &["in", "q", "partition", "from", "to", "target", "again", "overwrite"];
+const FORM_PARAMS: &[&str] =
+    &["in", "q", "partition", "from", "to", "target", "again", "overwrite"];
 
 pub async fn preview(request: &PageRequest) -> Result<Response> {
     topics::find(request).await?;
-    let command = request.registry_command("topic redrive").arg(request.topic()?).flag("--to", request.text("target").trim());
+    let command = request
+        .registry_command("topic redrive")
+        .arg(request.topic()?)
+        .flag("--to", request.text("target").trim());
     let command = match RecordQuery::parse(request) {
         Ok(query) => query.add_redrive_flags(request, command),
         Err(_) => command,
     };
     let command = command.flag("-p", request.text("partition").trim());
-    let command = command.switch("--again", request.has("again")).switch("--overwrite", request.has("overwrite"));
+    let command = command
+        .switch("--again", request.has("again"))
+        .switch("--overwrite", request.has("overwrite"));
     let mut context = json!({ "command": command, "selection": request.query(FORM_PARAMS) });
     if !request.has("preview") {
         return render::page(request, "redrive", context);
@@ -52,7 +59,11 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         context["warnings"] = json!(warnings.take());
         output.send(render::html(&request, "redrive", context)?.into_bytes())
     };
-    Ok(([(header::CONTENT_TYPE, "text/html; charset=utf-8")], scan::spawn(&console, PLAN_TIME_MAX, stream).await?).into_response())
+    Ok((
+        [(header::CONTENT_TYPE, "text/html; charset=utf-8")],
+        scan::spawn(&console, PLAN_TIME_MAX, stream).await?,
+    )
+        .into_response())
 }
 
 fn describe(plan: &Redrive) -> Value {
@@ -74,38 +85,63 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         let warnings = Warnings::default();
         let sent = with_plan(&owned, output, &warnings, &|plan, endpoint| {
             if plan.records() != previewed {
-                return Err(PageError::conflict("the selection has changed since the preview, so nothing was sent: preview it again"));
+                return Err(PageError::conflict(
+                    "the selection has changed since the preview, so nothing was sent: preview it \
+                     again",
+                ));
             }
             // The preview has shown the warnings of the plan.
             warnings.take();
             let outcome = plan.send(endpoint, None, &mut |_| {}, &warnings).map_err(|error| {
-                PageError::conflict(format!("{error}\nSome records may have been sent. Preview again to see what is left."))
+                PageError::conflict(format!(
+                    "{error}\nSome records may have been sent. Preview again to see what is left."
+                ))
             })?;
             let mut lines = vec![format!("Sent {} from {topic}", count_of(outcome.sent, "record"))];
             if outcome.held_back > 0 {
-                lines.push(format!("Held back {} that may replace newer state", count_of(outcome.held_back, "record")));
+                lines.push(format!(
+                    "Held back {} that may replace newer state",
+                    count_of(outcome.held_back, "record")
+                ));
             }
             lines.extend(warnings.take());
             Ok(json!({ "message": lines.join("\n"), "location": format!("/topics/{topic}") }))
         });
         output.send(sent.unwrap_or_else(|error| error.json()).to_string().into_bytes())
     };
-    Ok(([(header::CONTENT_TYPE, "application/json")], scan::spawn(&request.console, PLAN_TIME_MAX, stream).await?).into_response())
+    Ok((
+        [(header::CONTENT_TYPE, "application/json")],
+        scan::spawn(&request.console, PLAN_TIME_MAX, stream).await?,
+    )
+        .into_response())
 }
 
 type PlanUser<'a> = dyn Fn(&Redrive, Endpoint<'_>) -> Result<Value> + 'a;
 
 /// Selects the records with the search of the record list, and passes the plan to `use_plan`.
-fn with_plan(request: &PageRequest, output: &Output, warnings: &Warnings, use_plan: &PlanUser<'_>) -> Result<Value> {
+fn with_plan(
+    request: &PageRequest,
+    output: &Output,
+    warnings: &Warnings,
+    use_plan: &PlanUser<'_>,
+) -> Result<Value> {
     let query = RecordQuery::parse(request)?;
     let target = Some(request.text("target").trim()).filter(|target| !target.is_empty());
-    let ends = request.all("end").map(|end| end.parse().ok().and_then(Offset::new)).collect::<Option<Vec<_>>>();
+    let ends = request
+        .all("end")
+        .map(|end| end.parse().ok().and_then(Offset::new))
+        .collect::<Option<Vec<_>>>();
     let params = RedriveParams {
         topic: query.topic.clone(),
         to: target.map(TopicName::new).transpose().map_err(PageError::invalid)?,
-        partitions: request.number::<u16>("partition")?.map(|partition| BTreeSet::from([i32::from(partition)])),
+        partitions: request
+            .number::<u16>("partition")?
+            .map(|partition| BTreeSet::from([i32::from(partition)])),
         range: query.range(),
-        ends: Some(ends.ok_or_else(|| PageError::invalid("the plan is malformed: preview it again"))?).filter(|ends| !ends.is_empty()),
+        ends: Some(
+            ends.ok_or_else(|| PageError::invalid("the plan is malformed: preview it again"))?,
+        )
+        .filter(|ends| !ends.is_empty()),
         again: request.has("again"),
         overwrite: request.has("overwrite"),
     };
@@ -117,13 +153,21 @@ fn with_plan(request: &PageRequest, output: &Output, warnings: &Warnings, use_pl
     if matches!(config.producer.partitioner, Partitioner::Random | Partitioner::Sticky) {
         config.producer.partitioner = Partitioner::Murmur2;
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().map_err(PageError::internal)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .map_err(PageError::internal)?;
     let client = runtime.block_on(Client::connect_with(config, &request.console.config.options))?;
     let endpoint = Endpoint { client: &client, runtime: &runtime };
 
     let mut scanner = Scanner::new(&request.console, &query, output)?;
     let mut selects = |view: &RecordView<'_>| {
-        scanner.selects(view).map_err(|error| ToolError { kind: ToolErrorKind::Cancelled, message: error.message, hint: None })
+        scanner.selects(view).map_err(|error| ToolError {
+            kind: ToolErrorKind::Cancelled,
+            message: error.message,
+            hint: None,
+        })
     };
     let plan = Redrive::plan(endpoint, params, Some(&mut selects), warnings)?;
     if request.has("q") {

@@ -28,14 +28,21 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let client = console.client().await?;
     // In this order, no in-sync replica appears to end before the high watermark.
     let watermarks = topology::watermarks(client, &[topic]).await;
-    let current = log_ends(client, topic, partitions, Vec::from_iter(metadata.brokers.keys().copied())).await;
+    let current =
+        log_ends(client, topic, partitions, Vec::from_iter(metadata.brokers.keys().copied())).await;
 
     let mut rows = Vec::new();
     for partition in partitions {
         let tp = topic.tp(partition);
         let mut samples = console.history.samples();
-        let (start, high_watermark) = watermarks.of(&tp).map(|(start, end)| (start.get(), end.get())).unzip();
-        let mut row = picture(partition, high_watermark, &current, samples.log_ends.entry((name.clone(), topic.id)).or_default());
+        let (start, high_watermark) =
+            watermarks.of(&tp).map(|(start, end)| (start.get(), end.get())).unzip();
+        let mut row = picture(
+            partition,
+            high_watermark,
+            &current,
+            samples.log_ends.entry((name.clone(), topic.id)).or_default(),
+        );
         row["start"] = json!(start);
         row["size"] = json!(samples.partitions.get(&tp).and_then(|sample| sample.size.value()));
         rows.push(row);
@@ -50,29 +57,52 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     render::page(request, "topic_partitions", context)
 }
 
-async fn log_ends(client: &Client, topic: &TopicInfo, partitions: &[PartitionInfo], brokers: Vec<BrokerId>) -> ReplicaOffsets {
+async fn log_ends(
+    client: &Client,
+    topic: &TopicInfo,
+    partitions: &[PartitionInfo],
+    brokers: Vec<BrokerId>,
+) -> ReplicaOffsets {
     let admin = &topology::best_effort(client);
     let mut requests = Vec::new();
     for broker in brokers {
-        let tps: Vec<_> = partitions.iter().filter(|partition| partition.replicas.contains(&broker)).map(|held| topic.tp(held)).collect();
+        let tps: Vec<_> = partitions
+            .iter()
+            .filter(|partition| partition.replicas.contains(&broker))
+            .map(|held| topic.tp(held))
+            .collect();
         if !tps.is_empty() {
             requests.push(async move { (broker, admin.replica_log_ends(broker, &tps).await) });
         }
     }
     let mut ends = BTreeMap::new();
     for (broker, listed) in join_all(requests).await {
-        ends.extend(listed.into_iter().flatten().map(|(tp, end)| ((tp.partition, broker), end.get())));
+        ends.extend(
+            listed.into_iter().flatten().map(|(tp, end)| ((tp.partition, broker), end.get())),
+        );
     }
     ends
 }
 
-fn picture(partition: &PartitionInfo, high_watermark: Option<i64>, current: &ReplicaOffsets, last_known: &mut ReplicaOffsets) -> Value {
-    let mut keys: Vec<_> = partition.replicas.iter().map(|broker| (partition.index, *broker)).collect();
+fn picture(
+    partition: &PartitionInfo,
+    high_watermark: Option<i64>,
+    current: &ReplicaOffsets,
+    last_known: &mut ReplicaOffsets,
+) -> Value {
+    let mut keys: Vec<_> =
+        partition.replicas.iter().map(|broker| (partition.index, *broker)).collect();
     keys.sort();
     last_known.extend(keys.iter().filter_map(|key| current.get_key_value(key)));
-    let newest = keys.iter().filter_map(|key| last_known.get(key).copied()).chain(high_watermark).max().unwrap_or(0);
+    let newest = keys
+        .iter()
+        .filter_map(|key| last_known.get(key).copied())
+        .chain(high_watermark)
+        .max()
+        .unwrap_or(0);
     // A logarithmic scale shows a lag of one record as well as one of millions.
-    let percent = |offset: i64| (96.0 - 13.0 * ((newest - offset) as f64 + 1.0).log10()).max(2.0).round();
+    let percent =
+        |offset: i64| (96.0 - 13.0 * ((newest - offset) as f64 + 1.0).log10()).max(2.0).round();
     let replica = |key @ (_, broker): &(_, BrokerId)| {
         let role = if partition.leader == Some(*broker) {
             "leader"

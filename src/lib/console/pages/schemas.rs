@@ -1,4 +1,5 @@
-//! The subjects of the schema registry, their versions and differences, and the registration of schemas.
+//! The subjects of the schema registry, their versions and differences, and the registration of
+//! schemas.
 
 use axum::response::Response;
 use imara_diff::{Algorithm, Diff, InternedInput};
@@ -10,12 +11,17 @@ use crate::console::error::{PageError, Result};
 use crate::console::request::{PageRequest, encode};
 use crate::console::{payload, render, table};
 use crate::registry::serdes::ensure_registered;
-use crate::registry::{Reference, RegistryClient, SchemaText, SubjectVersion, Version, relative_to};
+use crate::registry::{
+    Reference, RegistryClient, SchemaText, SubjectVersion, Version, relative_to,
+};
 use crate::schema::SchemaType;
 
 /// The names that `klog schema register --type` takes.
-const SCHEMA_TYPES: [(&str, SchemaType); 3] =
-    [("avro", SchemaType::Avro), ("protobuf", SchemaType::Protobuf), ("json-schema", SchemaType::Json)];
+const SCHEMA_TYPES: [(&str, SchemaType); 3] = [
+    ("avro", SchemaType::Avro),
+    ("protobuf", SchemaType::Protobuf),
+    ("json-schema", SchemaType::Json),
+];
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
@@ -71,7 +77,8 @@ pub async fn register_form(request: &PageRequest) -> Result<Response> {
     .await
 }
 
-/// Checks a schema against the subject's compatibility level. Then registers it, unless `check` is set.
+/// Checks a schema against the subject's compatibility level. Then registers it, unless `check` is
+/// set.
 pub async fn register(request: &PageRequest) -> Result<Response> {
     blocking(request, |request| {
         let registry = registry_of(request)?;
@@ -80,22 +87,40 @@ pub async fn register(request: &PageRequest) -> Result<Response> {
             return Err(PageError::invalid("enter a subject, such as orders-value"));
         }
         let known = SCHEMA_TYPES.into_iter().find(|(name, _)| *name == request.text("type"));
-        let (type_name, schema_type) = known.ok_or_else(|| PageError::invalid("select a schema type"))?;
-        let lines = request.text("references").lines().map(str::trim).filter(|line| !line.is_empty());
+        let (type_name, schema_type) =
+            known.ok_or_else(|| PageError::invalid("select a schema type"))?;
+        let lines =
+            request.text("references").lines().map(str::trim).filter(|line| !line.is_empty());
         if request.has("preview") {
-            let command = request.registry_command("schema register").arg(subject).arg("-").flag("--type", type_name);
+            let command = request
+                .registry_command("schema register")
+                .arg(subject)
+                .arg("-")
+                .flag("--type", type_name);
             let command = lines.fold(command, |command, line| command.flag("--reference", line));
-            return render::preview(format!("printf %s {} | {command}", quote(request.text("schema"))));
+            return render::preview(format!(
+                "printf %s {} | {command}",
+                quote(request.text("schema"))
+            ));
         }
-        let references = lines.map(|line| parse_reference(registry, subject, line)).collect::<Result<_>>()?;
-        let text = SchemaText { schema_type, schema: request.text("schema").to_owned(), references };
+        let references =
+            lines.map(|line| parse_reference(registry, subject, line)).collect::<Result<_>>()?;
+        let text =
+            SchemaText { schema_type, schema: request.text("schema").to_owned(), references };
         let verdict = check(registry, subject, &text)?;
         if request.has("check") {
             return render::message(verdict);
         }
         let (found, is_new) = ensure_registered(registry, subject, &text, false)?;
-        let message = if is_new { format!("Registered version {} with ID {}", found.version, found.id) } else { verdict };
-        render::done(message, format!("/schemas/show?name={}&version={}", encode(&found.subject), found.version))
+        let message = if is_new {
+            format!("Registered version {} with ID {}", found.version, found.id)
+        } else {
+            verdict
+        };
+        render::done(
+            message,
+            format!("/schemas/show?name={}&version={}", encode(&found.subject), found.version),
+        )
     })
     .await
 }
@@ -107,9 +132,15 @@ fn check(registry: &RegistryClient, subject: &str, text: &SchemaText) -> Result<
         return Ok(format!("The subject already has this schema as version {}", found.version));
     }
     let reasons = registry.check(subject, None, text)?;
-    let level = registry.compatibility(Some(subject)).map(|level| format!(" ({level})")).unwrap_or_default();
+    let level = registry
+        .compatibility(Some(subject))
+        .map(|level| format!(" ({level})"))
+        .unwrap_or_default();
     if !reasons.is_empty() {
-        return Err(PageError::conflict(format!("The schema is not compatible with {subject}{level}:\n{}", reasons.join("\n"))));
+        return Err(PageError::conflict(format!(
+            "The schema is not compatible with {subject}{level}:\n{}",
+            reasons.join("\n")
+        )));
     }
     Ok(if is_first {
         format!("{subject} has no versions to check against")
@@ -120,16 +151,26 @@ fn check(registry: &RegistryClient, subject: &str, text: &SchemaText) -> Result<
 
 /// Parses `NAME=SUBJECT[:VERSION]`. A subject may itself contain colons.
 fn parse_reference(registry: &RegistryClient, parent: &str, line: &str) -> Result<Reference> {
-    let parts = line.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
-    let (name, target) = parts.ok_or_else(|| PageError::invalid(format!("invalid reference '{line}': expected NAME=SUBJECT[:VERSION]")))?;
-    let versioned = target.rsplit_once(':').and_then(|(subject, version)| Some((subject, version.parse::<Version>().ok()?)));
+    let parts =
+        line.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
+    let (name, target) = parts.ok_or_else(|| {
+        PageError::invalid(format!("invalid reference '{line}': expected NAME=SUBJECT[:VERSION]"))
+    })?;
+    let versioned = target
+        .rsplit_once(':')
+        .and_then(|(subject, version)| Some((subject, version.parse::<Version>().ok()?)));
     let (subject, version) = versioned.unwrap_or((target, Version::Latest));
     let version = registry.version(&relative_to(parent, subject), version)?.version;
     Ok(Reference { name: name.to_owned(), subject: subject.to_owned(), version })
 }
 
 fn registry_of(request: &PageRequest) -> Result<&RegistryClient> {
-    request.console.config.registry.as_ref().ok_or_else(|| PageError::not_found("no schema registry is configured"))
+    request
+        .console
+        .config
+        .registry
+        .as_ref()
+        .ok_or_else(|| PageError::not_found("no schema registry is configured"))
 }
 
 fn summary(version: &SubjectVersion) -> Value {
@@ -137,7 +178,8 @@ fn summary(version: &SubjectVersion) -> Value {
 }
 
 fn diff(old: &SubjectVersion, new: &SubjectVersion) -> Vec<Value> {
-    let [old, new] = [old, new].map(|version| format!("{}\n", payload::indented(&version.text.schema).trim_end()));
+    let [old, new] = [old, new]
+        .map(|version| format!("{}\n", payload::indented(&version.text.schema).trim_end()));
     let diff = Diff::compute(Algorithm::Myers, &InternedInput::new(old.as_str(), new.as_str()));
     let mut old = (0..).zip(old.lines()).peekable();
     let mut new = (0..).zip(new.lines());

@@ -1,4 +1,5 @@
-//! Finds the schemas that a topic's consumers expect, so that the produce form does not send them plain text.
+//! Finds the schemas that a topic's consumers expect, so that the produce form does not send them
+//! plain text.
 
 use super::blocking;
 use crate::console::error::Result;
@@ -10,7 +11,8 @@ use crate::registry::Version;
 use crate::registry::serdes::{Decoded, RecordPart, SchemaId};
 use crate::schema::SchemaType;
 
-/// The position of the message indexes in a Protobuf payload. A zero there means the schema's first message.
+/// The position of the message indexes in a Protobuf payload. A zero there means the schema's first
+/// message.
 const MESSAGE_INDEXES_AT: usize = 5;
 
 #[derive(Default)]
@@ -21,14 +23,20 @@ pub struct TopicSchemas {
     pub warning: Option<String>,
 }
 
-/// Prefers the subjects that are named after the topic. Other naming strategies show only in the topic's records.
+/// Prefers the subjects that are named after the topic. Other naming strategies show only in the
+/// topic's records.
 pub async fn detect(request: &PageRequest) -> Result<TopicSchemas> {
     let console = &request.console;
     let topic = request.topic()?;
     // A user may be allowed to write to a topic but not to read it.
-    let read = tokio::time::timeout(console.config.client.api_timeout, Box::pin(read_recent(console, &topic))).await;
+    let read = tokio::time::timeout(
+        console.config.client.api_timeout,
+        Box::pin(read_recent(console, &topic)),
+    )
+    .await;
     let recent = read.ok().and_then(Result::ok).flatten();
-    blocking(request, move |request| Ok(from_registry(request, topic.as_str(), recent.as_ref()))).await
+    blocking(request, move |request| Ok(from_registry(request, topic.as_str(), recent.as_ref())))
+        .await
 }
 
 fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord>) -> TopicSchemas {
@@ -36,18 +44,23 @@ fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord
     let headers = recent.map(OwnedRecord::headers).unwrap_or_default();
     let recent = recent.map(|record| record.view(&headers));
     let Some(registry) = &request.console.config.registry else {
-        let has_header = headers.iter().any(|header| header.name == RecordPart::Value.header().as_bytes());
+        let has_header =
+            headers.iter().any(|header| header.name == RecordPart::Value.header().as_bytes());
         let has_prefix = matches!(recent.and_then(|view| view.value), Some([0, 0, a, b, c, _, ..]) if (a | b | c) != 0);
-        let warning = "The topic's values seem to have a schema ID, but the console has no schema registry to encode them with.";
+        let warning = "The topic's values seem to have a schema ID, but the console has no schema \
+             registry to encode them with.";
         schemas.warning = (has_header || has_prefix).then(|| warning.to_owned());
         return schemas;
     };
-    for (part, schema) in [RecordPart::Key, RecordPart::Value].into_iter().zip(&mut schemas.selectors) {
+    for (part, schema) in
+        [RecordPart::Key, RecordPart::Value].into_iter().zip(&mut schemas.selectors)
+    {
         match registry.version(&part.subject(topic), Version::Latest) {
             Ok(_) => *schema = Some(part.subject(topic)),
             Err(error) if error.is_not_found() => {}
             Err(error) => {
-                schemas.warning = Some(format!("Cannot tell whether the topic has a schema: {error}"));
+                schemas.warning =
+                    Some(format!("Cannot tell whether the topic has a schema: {error}"));
                 return schemas;
             }
         }
@@ -55,17 +68,26 @@ fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord
     if let Some(stored) = recent {
         let mut decoder = Decoder::new(&request.console, topic, Formats::AUTO);
         decoder.decode(&stored);
-        for ((schema, decoded), bytes) in schemas.selectors.iter_mut().zip(decoder.decoded).zip([stored.key, stored.value]) {
-            *schema = schema.take().or(decoded.zip(bytes).map(|(decoded, bytes)| selector(decoded, bytes)));
+        for ((schema, decoded), bytes) in
+            schemas.selectors.iter_mut().zip(decoder.decoded).zip([stored.key, stored.value])
+        {
+            *schema = schema
+                .take()
+                .or(decoded.zip(bytes).map(|(decoded, bytes)| selector(decoded, bytes)));
         }
     }
     schemas
 }
 
-/// Names the schema of stored bytes. The result is empty if the id alone could select another message type, so the user must name it.
+/// Names the schema of stored bytes. The result is empty if the id alone could select another
+/// message type, so the user must name it.
 pub fn selector(decoded: Decoded, bytes: &[u8]) -> String {
     match decoded.schema {
-        Some((kind, SchemaId::Id(id))) if kind != SchemaType::Protobuf || bytes.get(MESSAGE_INDEXES_AT) == Some(&0) => format!("id:{id}"),
+        Some((kind, SchemaId::Id(id)))
+            if kind != SchemaType::Protobuf || bytes.get(MESSAGE_INDEXES_AT) == Some(&0) =>
+        {
+            format!("id:{id}")
+        }
         _ => String::new(),
     }
 }

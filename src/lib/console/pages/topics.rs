@@ -20,14 +20,22 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
     let cluster = topology::fetch(console, Topics::All).await?;
     let with_internal = request.has("internal");
-    let is_listed = |topic: &&TopicInfo| (with_internal || !topic.internal) && request.filter_matches(topic.name.as_str());
+    let is_listed = |topic: &&TopicInfo| {
+        (with_internal || !topic.internal) && request.filter_matches(topic.name.as_str())
+    };
     let listed: Vec<_> = cluster.topics.values().filter(is_listed).collect();
     let topics = &listed[table::needed(request, listed.len())?];
     let watermarks = topology::watermarks(console.client().await?, topics).await;
-    let (rows, pager) = table::arrange(request, topics.iter().map(|topic| summary(console, topic, &watermarks)).collect(), listed.len())?;
+    let (rows, pager) = table::arrange(
+        request,
+        topics.iter().map(|topic| summary(console, topic, &watermarks)).collect(),
+        listed.len(),
+    )?;
     let mut command = request.command("topic list").switch("-i", with_internal);
     if request.has("q") {
-        command = command.switch("-r", true).arg(format!("(?i).*{}.*", regex::escape(request.text("q").trim())));
+        command = command
+            .switch("-r", true)
+            .arg(format!("(?i).*{}.*", regex::escape(request.text("q").trim())));
     }
     render::page(request, "topics", json!({ "command": command, "topics": rows, "pager": pager }))
 }
@@ -56,26 +64,37 @@ pub async fn find(request: &PageRequest) -> Result<TopicInfo> {
 }
 
 pub async fn create_form(request: &PageRequest) -> Result<Response> {
-    render::page(request, "topic_create", json!({ "command": request.command("topic create").arg("NAME") }))
+    render::page(
+        request,
+        "topic_create",
+        json!({ "command": request.command("topic create").arg("NAME") }),
+    )
 }
 
 pub async fn create(request: &PageRequest) -> Result<Response> {
     let name = request.topic()?;
     let partitions = request.number("partitions")?;
     let replicas = request.number("replicas")?;
-    let mut topic = NewTopic { name: name.to_string(), partitions, replicas, ..NewTopic::default() };
-    let mut command =
-        request.command("topic create").arg(&name).flag("-p", request.text("partitions")).flag("-r", request.text("replicas"));
+    let mut topic =
+        NewTopic { name: name.to_string(), partitions, replicas, ..NewTopic::default() };
+    let mut command = request
+        .command("topic create")
+        .arg(&name)
+        .flag("-p", request.text("partitions"))
+        .flag("-r", request.text("replicas"));
     for line in request.text("configs").lines().filter(|line| !line.trim().is_empty()) {
-        let (key, value) =
-            line.split_once('=').ok_or_else(|| PageError::invalid(format!("invalid config '{line}': expected KEY=VALUE")))?;
+        let (key, value) = line.split_once('=').ok_or_else(|| {
+            PageError::invalid(format!("invalid config '{line}': expected KEY=VALUE"))
+        })?;
         topic.configs.insert(key.trim().to_owned(), value.trim().to_owned());
         command = command.flag("-c", &format!("{}={}", key.trim(), value.trim()));
     }
     if request.has("preview") {
         return render::preview(command);
     }
-    for (_, created) in request.console.dedicated_client().await?.admin().create_topics(&[topic], false).await? {
+    for (_, created) in
+        request.console.dedicated_client().await?.admin().create_topics(&[topic], false).await?
+    {
         created?;
     }
     // The next page should find the topic. It has been created even if this wait fails.
@@ -103,7 +122,10 @@ pub async fn grow(request: &PageRequest) -> Result<Response> {
     let client = request.console.dedicated_client().await?;
     check_changeable(request, &client.refresh_topic(&name, false).await?)?;
     client.admin().create_partitions(&name, count, &[], false).await?;
-    render::done(format!("Topic {name} now has {count} partitions"), format!("/topics/{name}/partitions"))
+    render::done(
+        format!("Topic {name} now has {count} partitions"),
+        format!("/topics/{name}/partitions"),
+    )
 }
 
 /// Deletes the records that the confirmation counted. Those that arrive later are kept.
@@ -111,35 +133,73 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
     let name = request.topic()?;
     let partition = request.number::<i32>("partition")?;
     if request.has("preview") {
-        return render::preview(request.command("topic trim").arg(&name).flag("-o", "end").flag("-p", request.text("partition").trim()));
+        return render::preview(
+            request
+                .command("topic trim")
+                .arg(&name)
+                .flag("-o", "end")
+                .flag("-p", request.text("partition").trim()),
+        );
     }
     let client = request.console.dedicated_client().await?;
     check_changeable(request, &client.refresh_topic(&name, false).await?)?;
     let admin = client.admin();
     // The broker also rejects this, but without a reason.
-    if policy_of(&admin.try_configs_of(ConfigResource::topic(name.as_str()), false).await.unwrap_or_default()) == "compact" {
-        return Err(PageError::invalid(format!("cannot purge compacted topic '{name}': first set its cleanup.policy to compact,delete")));
+    if policy_of(
+        &admin
+            .try_configs_of(ConfigResource::topic(name.as_str()), false)
+            .await
+            .unwrap_or_default(),
+    ) == "compact"
+    {
+        return Err(PageError::invalid(format!(
+            "cannot purge compacted topic '{name}': first set its cleanup.policy to compact,delete"
+        )));
     }
-    let tps = offsets::list_partitions(&client, name.as_str(), partition.map(|partition| BTreeSet::from([partition])).as_ref()).await?;
+    let tps = offsets::list_partitions(
+        &client,
+        name.as_str(),
+        partition.map(|partition| BTreeSet::from([partition])).as_ref(),
+    )
+    .await?;
     if !request.has("confirmed") {
-        let watermarks = Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?.require_all()?;
-        let total: i64 = tps.iter().filter_map(|tp| watermarks.of(tp)).map(|(start, end)| (end - start).get()).sum();
+        let watermarks =
+            Watermarks::fetch(&admin, &tps, Isolation::ReadUncommitted).await?.require_all()?;
+        let total: i64 = tps
+            .iter()
+            .filter_map(|tp| watermarks.of(tp))
+            .map(|(start, end)| (end - start).get())
+            .sum();
         if total == 0 {
             return render::message("There are no records to delete".to_owned());
         }
         let records = count_of(total.unsigned_abs(), "record");
         let partitions = count_of(tps.len() as u64, "partition");
-        let ends = watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
-        return render::confirm(format!("Permanently delete {records} from {partitions} of {name}?"), &format_cursor(&ends));
+        let ends =
+            watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
+        return render::confirm(
+            format!("Permanently delete {records} from {partitions} of {name}?"),
+            &format_cursor(&ends),
+        );
     }
     let ends = parse_cursor(request.text("confirmed"))?;
-    let targets = Vec::from_iter(tps.iter().filter_map(|tp| Some((tp.clone(), Some(Offset::new(*ends.get(&tp.partition.get())?)?)))));
+    let targets =
+        Vec::from_iter(tps.iter().filter_map(|tp| {
+            Some((tp.clone(), Some(Offset::new(*ends.get(&tp.partition.get())?)?)))
+        }));
     let results = admin.delete_records(&targets).await?;
     let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
     if let Some(error) = errors.first() {
-        return Err(PageError::conflict(format!("{} of {} partitions were not purged: {error}", errors.len(), results.len())));
+        return Err(PageError::conflict(format!(
+            "{} of {} partitions were not purged: {error}",
+            errors.len(),
+            results.len()
+        )));
     }
-    render::done(format!("Purged {} of {name}", count_of(results.len() as u64, "partition")), format!("/topics/{name}"))
+    render::done(
+        format!("Purged {} of {name}", count_of(results.len() as u64, "partition")),
+        format!("/topics/{name}"),
+    )
 }
 
 pub async fn delete(request: &PageRequest) -> Result<Response> {
@@ -160,10 +220,16 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
 
 fn check_changeable(request: &PageRequest, topic: &TopicInfo) -> Result<()> {
     if topic.internal {
-        return Err(PageError::forbidden(format!("topic '{}' is internal: the brokers manage it", topic.name)));
+        return Err(PageError::forbidden(format!(
+            "topic '{}' is internal: the brokers manage it",
+            topic.name
+        )));
     }
     if request.text("id") != id_text(topic) {
-        return Err(PageError::conflict(format!("topic '{}' was deleted and recreated: reload the page", topic.name)));
+        return Err(PageError::conflict(format!(
+            "topic '{}' was deleted and recreated: reload the page",
+            topic.name
+        )));
     }
     Ok(())
 }

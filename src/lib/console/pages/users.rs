@@ -15,13 +15,21 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     let mut rows = Vec::new();
     for (name, credentials) in request.console.client().await?.admin().describe_users(&[]).await? {
         if request.filter_matches(&name) {
-            let credentials = Vec::from_iter(credentials?.iter().map(|credential| (credential.mechanism.name(), credential.iterations)));
+            let credentials = Vec::from_iter(
+                credentials?
+                    .iter()
+                    .map(|credential| (credential.mechanism.name(), credential.iterations)),
+            );
             rows.push(json!({ "name": name, "credentials": credentials }));
         }
     }
     let total = rows.len();
     let (rows, pager) = table::arrange(request, rows, total)?;
-    render::page(request, "users", json!({ "command": request.command("user list"), "users": rows, "pager": pager }))
+    render::page(
+        request,
+        "users",
+        json!({ "command": request.command("user list"), "users": rows, "pager": pager }),
+    )
 }
 
 /// Shows the form for a new user, or with `name` for a new password.
@@ -30,7 +38,11 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
         "" => request.command("user create").arg("NAME"),
         name => request.command("user password").arg(name),
     };
-    render::page(request, "user", json!({ "command": command, "mechanisms": Mechanism::ALL.map(Mechanism::name) }))
+    render::page(
+        request,
+        "user",
+        json!({ "command": command, "mechanisms": Mechanism::ALL.map(Mechanism::name) }),
+    )
 }
 
 pub async fn save(request: &PageRequest) -> Result<Response> {
@@ -38,14 +50,20 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
     let user = if is_new { request.text("user").trim() } else { request.text("name") };
     let password = request.text("password");
     if user.is_empty() || (is_new && user.starts_with(USER_PREFIX)) {
-        return Err(PageError::invalid(format!("enter a user name, without the '{USER_PREFIX}' prefix of ACL principals")));
+        return Err(PageError::invalid(format!(
+            "enter a user name, without the '{USER_PREFIX}' prefix of ACL principals"
+        )));
     }
     let only = match request.text("mechanism") {
         "" => None,
-        name => Some(Mechanism::of_name(name).ok_or_else(|| PageError::invalid(format!("unknown SCRAM mechanism '{name}'")))?),
+        name => Some(
+            Mechanism::of_name(name)
+                .ok_or_else(|| PageError::invalid(format!("unknown SCRAM mechanism '{name}'")))?,
+        ),
     };
     if request.has("preview") {
-        let command = request.command(if is_new { "user create" } else { "user password" }).arg(user);
+        let command =
+            request.command(if is_new { "user create" } else { "user password" }).arg(user);
         return render::preview(command.flag("--mechanism", only.map_or("", Mechanism::name)));
     }
     if password.is_empty() || password != request.text("repeated") {
@@ -54,31 +72,51 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
     let admin = request.console.dedicated_client().await?.admin();
     let shown = visible(user);
     let warnings = Warnings::default();
-    // A broker with stale metadata could miss an existing user, whose password would then be replaced.
+    // A broker with stale metadata could miss an existing user, whose password would then be
+    // replaced.
     Box::pin(admin.catch_up()).await?;
     let existing = users::fetch_credentials(&admin, user).await?;
     match (is_new, existing.is_empty()) {
         (true, false) => return Err(PageError::conflict(format!("user '{shown}' already exists"))),
-        (false, true) => return Err(PageError::not_found(format!("user '{shown}' does not exist"))),
+        (false, true) => {
+            return Err(PageError::not_found(format!("user '{shown}' does not exist")));
+        }
         (false, false) if !request.has("confirmed") => {
-            return render::confirm(format!("Replace the password of '{shown}'? Clients with the old one cannot connect again."), "on");
+            return render::confirm(
+                format!(
+                    "Replace the password of '{shown}'? Clients with the old one cannot connect \
+                     again."
+                ),
+                "on",
+            );
         }
         (true, true) | (false, false) => {}
     }
     let credentials = users::new_credentials(&existing, only, None);
-    if let Err(error) = Box::pin(users::set_password(&admin, user, &credentials, password, &warnings)).await {
+    if let Err(error) =
+        Box::pin(users::set_password(&admin, user, &credentials, password, &warnings)).await
+    {
         let mut error = PageError::from(error);
         error.message.extend(warnings.take().iter().map(|warning| format!("\n{warning}")));
         return Err(error);
     }
-    render::done(format!("{} {shown}", if is_new { "Created user" } else { "Changed the password of" }), "/users".to_owned())
+    render::done(
+        format!("{} {shown}", if is_new { "Created user" } else { "Changed the password of" }),
+        "/users".to_owned(),
+    )
 }
 
 pub async fn delete(request: &PageRequest) -> Result<Response> {
     let user = request.text("name");
     let shown = visible(request.text("name"));
     if !request.has("confirmed") {
-        return render::confirm(format!("Delete user '{shown}'? Its clients cannot connect again. Its ACLs and quotas are kept."), "on");
+        return render::confirm(
+            format!(
+                "Delete user '{shown}'? Its clients cannot connect again. Its ACLs and quotas are \
+                 kept."
+            ),
+            "on",
+        );
     }
     let admin = request.console.dedicated_client().await?.admin();
     if Box::pin(users::delete(&admin, user, None, false)).await?.is_empty() {

@@ -15,7 +15,8 @@ pub struct Decoder {
     deserializers: Vec<(RecordPart, Deserializer, Vec<u8>)>,
     /// How the last record's key and value were decoded.
     pub decoded: [Option<Decoded>; 2],
-    /// The last decoding error. A registry error ends decoding, because every further record would wait for the registry.
+    /// The last decoding error. A registry error ends decoding, because every further record would
+    /// wait for the registry.
     pub error: Option<SerdeError>,
 }
 
@@ -24,27 +25,54 @@ impl Decoder {
         let deserializers = [RecordPart::Key, RecordPart::Value]
             .into_iter()
             .zip(formats.decodings())
-            .map(|(part, decoding)| (part, Deserializer::new(part, decoding, console.config.registry.clone()), Vec::new()));
-        let is_internal = formats == Formats::AUTO && [GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);
-        Decoder { is_internal, internal: None, deserializers: deserializers.collect(), decoded: [None; 2], error: None }
+            .map(|(part, decoding)| {
+                (
+                    part,
+                    Deserializer::new(part, decoding, console.config.registry.clone()),
+                    Vec::new(),
+                )
+            });
+        let is_internal =
+            formats == Formats::AUTO && [GROUPS_TOPIC, TRANSACTIONS_TOPIC].contains(&topic);
+        Decoder {
+            is_internal,
+            internal: None,
+            deserializers: deserializers.collect(),
+            decoded: [None; 2],
+            error: None,
+        }
     }
 
-    /// Returns the record as it is shown, and which fields have become JSON. Blocks if a schema is not cached.
+    /// Returns the record as it is shown, and which fields have become JSON. Blocks if a schema is
+    /// not cached.
     pub fn decode<'a>(&'a mut self, stored: &RecordView<'a>) -> (RecordView<'a>, Embed) {
         let mut view = *stored;
         if self.is_internal {
             self.internal = DecodedRecord::of(stored);
             let Some(record) = &self.internal else { return (view, Embed::Nothing) };
-            (view.key, view.value) = (Some(record.key.as_bytes()), record.value.as_ref().map(String::as_bytes));
+            (view.key, view.value) =
+                (Some(record.key.as_bytes()), record.value.as_ref().map(String::as_bytes));
             return (view, Embed::Both);
         }
         self.decoded = [None; 2];
         let fields = [&mut view.key, &mut view.value].into_iter().zip(&mut self.decoded);
-        for ((part, deserializer, buffer), (field, decoded)) in self.deserializers.iter_mut().zip(fields) {
-            let Some(bytes) = field.filter(|_| !matches!(self.error, Some(SerdeError::Registry(_)))) else { continue };
-            let header = stored.headers.iter().rfind(|header| header.name == part.header().as_bytes());
+        for ((part, deserializer, buffer), (field, decoded)) in
+            self.deserializers.iter_mut().zip(fields)
+        {
+            let Some(bytes) =
+                field.filter(|_| !matches!(self.error, Some(SerdeError::Registry(_))))
+            else {
+                continue;
+            };
+            let header =
+                stored.headers.iter().rfind(|header| header.name == part.header().as_bytes());
             buffer.clear();
-            match deserializer.decode(stored.topic, bytes, header.and_then(|header| header.value), buffer) {
+            match deserializer.decode(
+                stored.topic,
+                bytes,
+                header.and_then(|header| header.value),
+                buffer,
+            ) {
                 Ok(None) => {}
                 Ok(how) => (*field, *decoded) = (Some(buffer.as_slice()), how),
                 Err(error) => self.error = Some(error),
@@ -75,15 +103,28 @@ impl OwnedRecord {
             topic: view.topic.to_owned(),
             key: view.key.map(<[u8]>::to_vec),
             value: view.value.map(<[u8]>::to_vec),
-            headers: view.headers.iter().map(|header| (header.name.to_vec(), header.value.map(<[u8]>::to_vec))).collect(),
+            headers: view
+                .headers
+                .iter()
+                .map(|header| (header.name.to_vec(), header.value.map(<[u8]>::to_vec)))
+                .collect(),
         }
     }
 
     pub fn headers(&self) -> Vec<HeaderView<'_>> {
-        self.headers.iter().map(|(name, value)| HeaderView { name, value: value.as_deref() }).collect()
+        self.headers
+            .iter()
+            .map(|(name, value)| HeaderView { name, value: value.as_deref() })
+            .collect()
     }
 
     pub fn view<'a>(&'a self, headers: &'a [HeaderView<'a>]) -> RecordView<'a> {
-        RecordView { topic: &self.topic, key: self.key.as_deref(), value: self.value.as_deref(), headers, ..self.metadata }
+        RecordView {
+            topic: &self.topic,
+            key: self.key.as_deref(),
+            value: self.value.as_deref(),
+            headers,
+            ..self.metadata
+        }
     }
 }

@@ -8,7 +8,8 @@ use crate::registry::serdes::Decoding;
 
 /// The parameters that select formats. `raw` changes the default of both.
 pub const FORMAT_PARAMS: &[&str] = &["key_format", "value_format", "raw"];
-/// The names and labels. `text` and `hex` display the stored bytes, and the others are deserializers of `klog consume -s`.
+/// The names and labels. `text` and `hex` display the stored bytes, and the others are
+/// deserializers of `klog consume -s`.
 pub const FORMATS: &[(&str, &str)] = &[
     ("auto", "Auto"),
     ("raw", "Raw"),
@@ -35,11 +36,13 @@ impl Formats {
     pub fn parse(request: &PageRequest) -> Result<Formats> {
         let format = |param| match request.text(param) {
             "" => Ok(if request.has("raw") { "raw" } else { "auto" }),
-            given => FORMATS
-                .iter()
-                .map(|(name, _)| *name)
-                .find(|name| *name == given)
-                .ok_or_else(|| PageError::invalid(format!("unknown format '{given}': select one from the list"))),
+            given => {
+                FORMATS.iter().map(|(name, _)| *name).find(|name| *name == given).ok_or_else(|| {
+                    PageError::invalid(format!(
+                        "unknown format '{given}': select one from the list"
+                    ))
+                })
+            }
         };
         Ok(Formats([format("key_format")?, format("value_format")?]))
     }
@@ -59,11 +62,21 @@ impl Formats {
     /// Adds the flags with which `klog consume` decodes records as the page does.
     pub fn add_flags(self, request: &PageRequest, command: CommandLine) -> CommandLine {
         let has_registry = request.console.config.registry.is_some();
-        let names = self.0.map(|name| if matches!(name, "text" | "hex") || (name == "auto" && !has_registry) { "raw" } else { name });
+        let names = self.0.map(|name| {
+            if matches!(name, "text" | "hex") || (name == "auto" && !has_registry) {
+                "raw"
+            } else {
+                name
+            }
+        });
         let command = match names {
-            _ if self == Formats::AUTO => command.flag("-s", if has_registry { "auto" } else { "" }),
+            _ if self == Formats::AUTO => {
+                command.flag("-s", if has_registry { "auto" } else { "" })
+            }
             ["raw", "raw"] => command.switch("--raw", true),
-            [key, value] => command.flag("-s", &format!("key={key}")).flag("-s", &format!("value={value}")),
+            [key, value] => {
+                command.flag("-s", &format!("key={key}")).flag("-s", &format!("value={value}"))
+            }
         };
         command.switch("-J", true)
     }

@@ -1,7 +1,9 @@
-//! Runs a jq expression in a child process with an empty environment and limits on memory, time and output.
+//! Runs a jq expression in a child process with an empty environment and limits on memory, time and
+//! output.
 //!
-//! Both directions carry frames with a big-endian `u32` length. The first request is the expression, and its response is an error message
-//! or empty. Each further request is a batch of JSON lines, and its response is a JSON array of [`JqOutcome`].
+//! Both directions carry frames with a big-endian `u32` length. The first request is the
+//! expression, and its response is an error message or empty. Each further request is a batch of
+//! JSON lines, and its response is a JSON array of [`JqOutcome`].
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -41,22 +43,32 @@ pub enum JqOutcome {
 pub struct JqWorker(Child);
 
 impl JqWorker {
-    /// Starts a worker. It also compiles the expression, because deep nesting overflows the parser's stack.
+    /// Starts a worker. It also compiles the expression, because deep nesting overflows the
+    /// parser's stack.
     pub async fn start(program: &Path, code: &str) -> Result<JqWorker> {
         let mut command = Command::new(program);
         command.arg0(JQ_WORKER_NAME).arg("console").env_clear().kill_on_drop(true);
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
-        let mut worker = JqWorker(child.map_err(|error| PageError::internal(format!("cannot run {}: {error}", program.display())))?);
+        let child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+        let mut worker = JqWorker(child.map_err(|error| {
+            PageError::internal(format!("cannot run {}: {error}", program.display()))
+        })?);
         let error = worker.exchange(code.as_bytes(), START_TIMEOUT).await?;
-        if error.is_empty() { Ok(worker) } else { Err(PageError::invalid(String::from_utf8_lossy(&error))) }
+        if error.is_empty() {
+            Ok(worker)
+        } else {
+            Err(PageError::invalid(String::from_utf8_lossy(&error)))
+        }
     }
 
     pub async fn run(&mut self, lines: &[u8]) -> Result<Vec<JqOutcome>> {
-        serde_json::from_slice(&self.exchange(lines, BATCH_TIMEOUT).await?).map_err(PageError::internal)
+        serde_json::from_slice(&self.exchange(lines, BATCH_TIMEOUT).await?)
+            .map_err(PageError::internal)
     }
 
     async fn exchange(&mut self, request: &[u8], timeout: Duration) -> Result<Vec<u8>> {
-        let (stdin, stdout) = self.0.stdin.as_mut().zip(self.0.stdout.as_mut()).expect("both are piped");
+        let (stdin, stdout) =
+            self.0.stdin.as_mut().zip(self.0.stdout.as_mut()).expect("both are piped");
         let exchange = async {
             stdin.write_u32(u32::try_from(request.len()).map_err(io::Error::other)?).await?;
             stdin.write_all(request).await?;
@@ -69,19 +81,30 @@ impl JqWorker {
         };
         let reason = match tokio::time::timeout(timeout, exchange).await {
             Ok(Ok(Some(response))) => return Ok(response),
-            Ok(Ok(None)) => format!("its results for one batch of records exceed {} MiB", RESPONSE_BYTES_MAX >> 20),
-            Ok(Err(_)) => format!("it recursed too deeply or needed more than {} MiB of memory", MEMORY_BYTES_MAX >> 20),
-            Err(_) => format!("it ran for more than {} s on one batch of records", timeout.as_secs()),
+            Ok(Ok(None)) => format!(
+                "its results for one batch of records exceed {} MiB",
+                RESPONSE_BYTES_MAX >> 20
+            ),
+            Ok(Err(_)) => format!(
+                "it recursed too deeply or needed more than {} MiB of memory",
+                MEMORY_BYTES_MAX >> 20
+            ),
+            Err(_) => {
+                format!("it ran for more than {} s on one batch of records", timeout.as_secs())
+            }
         };
         Err(PageError::invalid(format!("the jq expression was stopped: {reason}")))
     }
 }
 
-/// Serves the console's jq requests on stdin and stdout, after limiting the resources of this process.
+/// Serves the console's jq requests on stdin and stdout, after limiting the resources of this
+/// process.
 pub fn run_jq_worker() -> io::Result<()> {
     // An endless loop must end even if the console is killed.
     sys::confine_worker(MEMORY_BYTES_MAX)?;
-    for (resource, limit) in [(Resource::Stack, STACK_BYTES_MAX), (Resource::Core, 0), (Resource::Nofile, 0)] {
+    for (resource, limit) in
+        [(Resource::Stack, STACK_BYTES_MAX), (Resource::Core, 0), (Resource::Nofile, 0)]
+    {
         sys::lower_limit(resource, limit)?;
     }
     let filter = match JqFilter::parse(&String::from_utf8_lossy(&read_frame()?)) {
@@ -91,7 +114,10 @@ pub fn run_jq_worker() -> io::Result<()> {
     let identity = JqFilter::parse(".").map_err(io::Error::other)?;
     write_frame(b"")?;
     loop {
-        let outcomes: Vec<_> = String::from_utf8_lossy(&read_frame()?).lines().map(|line| evaluate(&filter, &identity, line)).collect();
+        let outcomes: Vec<_> = String::from_utf8_lossy(&read_frame()?)
+            .lines()
+            .map(|line| evaluate(&filter, &identity, line))
+            .collect();
         write_frame(&serde_json::to_vec(&outcomes)?)?;
     }
 }
@@ -99,13 +125,22 @@ pub fn run_jq_worker() -> io::Result<()> {
 fn evaluate(filter: &JqFilter, identity: &JqFilter, input: &str) -> JqOutcome {
     let run = |filter: &JqFilter| {
         let results = filter.run_json(input.as_bytes())?;
-        Ok(results.iter().map(|result| String::from_utf8_lossy(result.json())).collect::<Vec<_>>().join("\n"))
+        Ok(results
+            .iter()
+            .map(|result| String::from_utf8_lossy(result.json()))
+            .collect::<Vec<_>>()
+            .join("\n"))
     };
     match run(filter) {
         Err(reason) => JqOutcome::Failed(reason),
         Ok(lines) if lines.is_empty() => JqOutcome::Dropped,
         // jq normalizes escapes, so an unchanged record can differ from its input text.
-        Ok(lines) if lines == input || (lines.starts_with("{\"topic\":") && run(identity).as_ref() == Ok(&lines)) => JqOutcome::Unchanged,
+        Ok(lines)
+            if lines == input
+                || (lines.starts_with("{\"topic\":") && run(identity).as_ref() == Ok(&lines)) =>
+        {
+            JqOutcome::Unchanged
+        }
         Ok(lines) => JqOutcome::Results(lines),
     }
 }

@@ -1,16 +1,20 @@
-//! Merges partitions by timestamp. Kafka reads only forwards, so each partition is read in windows that move towards its start.
+//! Merges partitions by timestamp. Kafka reads only forwards, so each partition is read in windows
+//! that move towards its start.
 //!
-//! Offsets order the rows of a partition, and timestamps decide which partition is next. The rows returned from a partition are therefore
-//! always a suffix of its matches, and one offset per partition is an exact cursor, even if timestamps are out of order.
+//! Offsets order the rows of a partition, and timestamps decide which partition is next. The rows
+//! returned from a partition are therefore always a suffix of its matches, and one offset per
+//! partition is an exact cursor, even if timestamps are out of order.
 //!
-//! The comments describe the newest-first order. For oldest first, offsets and timestamps are mirrored as they enter and leave.
+//! The comments describe the newest-first order. For oldest first, offsets and timestamps are
+//! mirrored as they enter and leave.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use crate::types::CollectMap as _;
 
-/// Bounds the rows that are buffered for all partitions together. Each partition may buffer at least one.
+/// Bounds the rows that are buffered for all partitions together. Each partition may buffer at
+/// least one.
 const BUFFERED_ROWS_MAX: usize = 4096;
 /// Bounds the offsets of one round of windows, so that progress is reported regularly.
 const ROUND_OFFSETS_MAX: i64 = 1 << 21;
@@ -72,10 +76,19 @@ impl<T> Merge<T> {
     pub fn new(ranges: BTreeMap<i32, Range<i64>>, page_len: usize, order: Order) -> Merge<T> {
         let rows_per_partition = (BUFFERED_ROWS_MAX / ranges.len().max(1)).clamp(1, page_len);
         let window_len = rows_per_partition as i64;
-        let partition = |unread| Partition { unread, window_len, frontier: i64::MAX, rows: VecDeque::new(), overflowed: false };
+        let partition = |unread| Partition {
+            unread,
+            window_len,
+            frontier: i64::MAX,
+            rows: VecDeque::new(),
+            overflowed: false,
+        };
         Merge {
             order,
-            partitions: ranges.into_iter().map(|(index, range)| (index, partition(order.range(&range)))).collect_map(),
+            partitions: ranges
+                .into_iter()
+                .map(|(index, range)| (index, partition(order.range(&range))))
+                .collect_map(),
             rows_per_partition,
         }
     }
@@ -83,9 +96,16 @@ impl<T> Merge<T> {
     /// Returns the ranges that must be read before the next row is known.
     pub fn windows(&self) -> BTreeMap<i32, Range<i64>> {
         let newest = self.partitions.values().filter_map(Partition::newest).max();
-        let blocking = self.partitions.iter().filter(|(_, partition)| partition.needs_read() && Some(partition.frontier) > newest);
-        let window = |Partition { unread, window_len, .. }: &Partition<T>| unread.start.max(unread.end - window_len)..unread.end;
-        blocking.map(|(index, partition)| (*index, self.order.range(&window(partition)))).collect_map()
+        let blocking = self
+            .partitions
+            .iter()
+            .filter(|(_, partition)| partition.needs_read() && Some(partition.frontier) > newest);
+        let window = |Partition { unread, window_len, .. }: &Partition<T>| {
+            unread.start.max(unread.end - window_len)..unread.end
+        };
+        blocking
+            .map(|(index, partition)| (*index, self.order.range(&window(partition))))
+            .collect_map()
     }
 
     /// Adds a match of the current window, in offset order.
@@ -103,10 +123,17 @@ impl<T> Merge<T> {
     }
 
     /// Marks windows as read. The next ones are larger if these were read quickly.
-    pub fn complete(&mut self, windows: &BTreeMap<i32, Range<i64>>, timestamps: &Timestamps, was_quick: bool) {
+    pub fn complete(
+        &mut self,
+        windows: &BTreeMap<i32, Range<i64>>,
+        timestamps: &Timestamps,
+        was_quick: bool,
+    ) {
         for (index, window) in windows {
             let Some(partition) = self.partitions.get_mut(index) else { continue };
-            if let Some((offset, timestamp, _)) = partition.rows.front().filter(|_| partition.overflowed) {
+            if let Some((offset, timestamp, _)) =
+                partition.rows.front().filter(|_| partition.overflowed)
+            {
                 // The dropped matches are read again if the page needs them.
                 partition.unread.end = *offset;
                 partition.frontier = *timestamp;
@@ -115,10 +142,15 @@ impl<T> Merge<T> {
             } else {
                 partition.unread.end = self.order.range(window).start;
                 if let Some(&(first, last)) = timestamps.get(index) {
-                    partition.frontier = self.order.point(if self.order == Order::OldestFirst { last } else { first });
+                    partition.frontier = self.order.point(if self.order == Order::OldestFirst {
+                        last
+                    } else {
+                        first
+                    });
                 }
                 if was_quick {
-                    partition.window_len = (partition.window_len * WINDOW_GROWTH).min(1 + ROUND_OFFSETS_MAX / windows.len() as i64);
+                    partition.window_len = (partition.window_len * WINDOW_GROWTH)
+                        .min(1 + ROUND_OFFSETS_MAX / windows.len() as i64);
                 }
             }
         }
@@ -129,21 +161,35 @@ impl<T> Merge<T> {
         if !self.windows().is_empty() {
             return None;
         }
-        self.partitions.values_mut().max_by_key(|partition| partition.newest())?.rows.pop_back().map(|(_, _, row)| row)
+        self.partitions
+            .values_mut()
+            .max_by_key(|partition| partition.newest())?
+            .rows
+            .pop_back()
+            .map(|(_, _, row)| row)
     }
 
     pub fn unread_count(&self) -> i64 {
-        self.partitions.values().map(|partition| (partition.unread.end - partition.unread.start).max(0)).sum()
+        self.partitions
+            .values()
+            .map(|partition| (partition.unread.end - partition.unread.start).max(0))
+            .sum()
     }
 
     pub fn is_finished(&self) -> bool {
-        self.partitions.values().all(|partition| partition.rows.is_empty() && partition.unread.is_empty())
+        self.partitions
+            .values()
+            .all(|partition| partition.rows.is_empty() && partition.unread.is_empty())
     }
 
     /// Returns the offset of each partition below which no row has been returned.
     pub fn cursor(&self) -> impl Iterator<Item = (i32, i64)> {
-        let end = |partition: &Partition<T>| partition.rows.back().map_or(partition.unread.end, |row| row.0 + 1);
-        self.partitions.iter().map(move |(index, partition)| (*index, self.order.boundary(end(partition))))
+        let end = |partition: &Partition<T>| {
+            partition.rows.back().map_or(partition.unread.end, |row| row.0 + 1)
+        };
+        self.partitions
+            .iter()
+            .map(move |(index, partition)| (*index, self.order.boundary(end(partition))))
     }
 }
 
@@ -151,9 +197,11 @@ impl<T> Merge<T> {
 mod tests {
     use super::*;
 
-    /// Reads all pages of logs of `(timestamp, matches)`, and returns `(timestamp, partition, offset)` rows.
+    /// Reads all pages of logs of `(timestamp, matches)`, and returns
+    /// `(timestamp, partition, offset)` rows.
     fn all_pages(logs: &[Vec<(i64, bool)>], page_len: usize, order: Order) -> Vec<(i64, i32, i64)> {
-        let mut ranges: BTreeMap<_, _> = (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
+        let mut ranges: BTreeMap<_, _> =
+            (0..).zip(logs).map(|(index, log)| (index, 0..log.len() as i64)).collect();
         let mut rows = Vec::new();
         while ranges.values().any(|range| !range.is_empty()) {
             let mut merge = Merge::new(ranges, page_len, order);
@@ -161,7 +209,10 @@ mod tests {
             while rows.len() < page_end && !merge.is_finished() {
                 let windows = merge.windows();
                 let mut timestamps = Timestamps::new();
-                for (index, offset) in windows.iter().flat_map(|(index, window)| window.clone().map(|offset| (*index, offset))) {
+                for (index, offset) in windows
+                    .iter()
+                    .flat_map(|(index, window)| window.clone().map(|offset| (*index, offset)))
+                {
                     let (timestamp, matches) = logs[index as usize][offset as usize];
                     timestamps.entry(index).or_insert((timestamp, timestamp)).1 = timestamp;
                     if matches {
@@ -171,7 +222,13 @@ mod tests {
                 merge.complete(&windows, &timestamps, true);
                 rows.extend(merge.pop());
             }
-            let rest = |index: i32, at| if order == Order::OldestFirst { at..logs[index as usize].len() as i64 } else { 0..at };
+            let rest = |index: i32, at| {
+                if order == Order::OldestFirst {
+                    at..logs[index as usize].len() as i64
+                } else {
+                    0..at
+                }
+            };
             ranges = merge.cursor().map(|(index, at)| (index, rest(index, at))).collect();
         }
         rows
@@ -188,13 +245,15 @@ mod tests {
                 let mut timestamp = 0;
                 let density = random.f32();
                 for offset in 0..random.i64(0..120) {
-                    timestamp = if is_ordered { timestamp + random.i64(0..4) } else { random.i64(-1..100) };
+                    timestamp =
+                        if is_ordered { timestamp + random.i64(0..4) } else { random.i64(-1..100) };
                     let matches = random.f32() < density;
                     log.push((timestamp, matches));
                     expected.extend(matches.then_some((timestamp, index, offset)));
                 }
             }
-            let (order, sign) = if seed < 200 { (Order::NewestFirst, -1) } else { (Order::OldestFirst, 1) };
+            let (order, sign) =
+                if seed < 200 { (Order::NewestFirst, -1) } else { (Order::OldestFirst, 1) };
             let mut rows = all_pages(&logs, random.usize(1..8), order);
             assert!(!is_ordered || rows.is_sorted_by_key(|row| sign * row.0), "seed {seed}");
             rows.sort();

@@ -1,4 +1,5 @@
-//! Reads offset ranges on a blocking thread, within a deadline and only while the browser waits for the result.
+//! Reads offset ranges on a blocking thread, within a deadline and only while the browser waits for
+//! the result.
 
 pub mod decode;
 pub mod formats;
@@ -42,7 +43,8 @@ const JQ_BATCH_BYTES: usize = 64 << 10;
 /// The last offsets of a partition may be transaction markers or tombstones.
 const RECENT_OFFSETS: u64 = 10;
 
-/// Receives each match, with the results of the jq expression (one per line) if they differ from the record.
+/// Receives each match, with the results of the jq expression (one per line) if they differ from
+/// the record.
 pub type Sink<'a> = dyn FnMut(&RecordView<'_>, Embed, Option<&str>) -> Result<()> + 'a;
 
 /// A scan's connection to its HTTP response.
@@ -70,11 +72,23 @@ impl Output {
     }
 }
 
-/// Starts a scan and returns its output. An error before the first chunk is returned. A later one aborts the response.
-pub async fn spawn(console: &Console, limit: Duration, scan: impl FnOnce(&Output) -> Result<()> + Send + 'static) -> Result<Body> {
-    let slot = tokio::time::timeout(SLOT_TIMEOUT, Arc::clone(&console.scans).acquire_owned()).await.map_err(|_| {
-        PageError::unavailable("The console is busy", format!("{SCANS_MAX} scans are already running: stop a search, live tail or export"))
-    })?;
+/// Starts a scan and returns its output. An error before the first chunk is returned. A later one
+/// aborts the response.
+pub async fn spawn(
+    console: &Console,
+    limit: Duration,
+    scan: impl FnOnce(&Output) -> Result<()> + Send + 'static,
+) -> Result<Body> {
+    let slot = tokio::time::timeout(SLOT_TIMEOUT, Arc::clone(&console.scans).acquire_owned())
+        .await
+        .map_err(|_| {
+            PageError::unavailable(
+                "The console is busy",
+                format!(
+                    "{SCANS_MAX} scans are already running: stop a search, live tail or export"
+                ),
+            )
+        })?;
     let (sender, mut receiver) = mpsc::channel(2);
     tokio::task::spawn_blocking(move || {
         let output = Output { sender, deadline: Instant::now() + limit };
@@ -83,9 +97,16 @@ pub async fn spawn(console: &Console, limit: Duration, scan: impl FnOnce(&Output
         }
         drop(slot);
     });
-    let first = tokio::time::timeout(FIRST_CHUNK_TIMEOUT, receiver.recv()).await.unwrap_or_default().transpose()?.map(Ok);
-    let chunks = futures_util::stream::iter(first).chain(futures_util::stream::poll_fn(move |context| receiver.poll_recv(context)));
-    Ok(Body::from_stream(chunks.map(|chunk| chunk.map_err(|error| io::Error::other(error.message)))))
+    let first = tokio::time::timeout(FIRST_CHUNK_TIMEOUT, receiver.recv())
+        .await
+        .unwrap_or_default()
+        .transpose()?
+        .map(Ok);
+    let chunks = futures_util::stream::iter(first)
+        .chain(futures_util::stream::poll_fn(move |context| receiver.poll_recv(context)));
+    Ok(Body::from_stream(
+        chunks.map(|chunk| chunk.map_err(|error| io::Error::other(error.message))),
+    ))
 }
 
 /// Finds the records that match a query.
@@ -111,7 +132,9 @@ impl<'a> Scanner<'a> {
         let (filter, jq) = match &query.search {
             Search::All => (None, None),
             Search::Grep(text) => (Some(RecordFilter::parse(text)?), None),
-            Search::Jq(code) => (None, Some(output.wait(JqWorker::start(&console.config.program, code))??)),
+            Search::Jq(code) => {
+                (None, Some(output.wait(JqWorker::start(&console.config.program, code))??))
+            }
         };
         let client = output.wait(console.dedicated_client())??;
         let consumer = Consumer::new(&client);
@@ -133,9 +156,14 @@ impl<'a> Scanner<'a> {
 
     fn check_strict(&self) -> Result<()> {
         let message = match (&self.jq_error, &self.decoder.error) {
-            (Some(error), _) if self.is_strict => format!("the jq expression failed at {error}\nto skip such records, use try (EXPR)"),
+            (Some(error), _) if self.is_strict => {
+                format!("the jq expression failed at {error}\nto skip such records, use try (EXPR)")
+            }
             (_, Some(error)) if self.is_strict => {
-                format!("cannot decode a record: {error}\nto export the stored bytes, select the Raw format")
+                format!(
+                    "cannot decode a record: {error}\nto export the stored bytes, select the Raw \
+                     format"
+                )
             }
             _ => return Ok(()),
         };
@@ -143,17 +171,29 @@ impl<'a> Scanner<'a> {
     }
 
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let jq = self.jq_error.iter().map(|error| format!("Records on which the expression fails are skipped, such as {error}"));
-        jq.chain(self.decoder.error.iter().map(|error| format!("Records that cannot be decoded are shown as stored: {error}")))
+        let jq = self.jq_error.iter().map(|error| {
+            format!("Records on which the expression fails are skipped, such as {error}")
+        });
+        jq.chain(
+            self.decoder.error.iter().map(|error| {
+                format!("Records that cannot be decoded are shown as stored: {error}")
+            }),
+        )
     }
 
-    /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns each range's outer timestamps.
+    /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns
+    /// each range's outer timestamps.
     pub fn read(&mut self, ranges: Ranges, sink: &mut Sink<'_>) -> Result<Timestamps> {
-        let mut reader = self.output.wait(Box::pin(RangeReader::start(&mut self.consumer, ranges)))??;
+        let mut reader =
+            self.output.wait(Box::pin(RangeReader::start(&mut self.consumer, ranges)))??;
         let mut timestamps = Timestamps::new();
         while !reader.is_done() {
             self.check_strict()?;
-            let Some((fetched, end)) = self.output.wait(Box::pin(next_records(&mut reader, &mut self.consumer)))?? else { continue };
+            let Some((fetched, end)) =
+                self.output.wait(Box::pin(next_records(&mut reader, &mut self.consumer)))??
+            else {
+                continue;
+            };
             let mut outer = None;
             for_each_view(&fetched, end, &mut |view| {
                 outer.get_or_insert((view.timestamp, view.timestamp)).1 = view.timestamp;
@@ -168,12 +208,14 @@ impl<'a> Scanner<'a> {
         Ok(timestamps)
     }
 
-    /// Returns whether one record matches. A jq expression must have a result that is neither `false` nor `null`.
+    /// Returns whether one record matches. A jq expression must have a result that is neither
+    /// `false` nor `null`.
     pub fn selects(&mut self, stored: &RecordView<'_>) -> Result<bool> {
         self.output.wait(async {})?;
         let mut is_selected = false;
         let sink: &mut Sink<'_> = &mut |_, _, results| {
-            is_selected = results.is_none_or(|lines| lines.lines().any(|line| !matches!(line, "false" | "null")));
+            is_selected = results
+                .is_none_or(|lines| lines.lines().any(|line| !matches!(line, "false" | "null")));
             Ok(())
         };
         self.examine(stored, sink)?;
@@ -196,14 +238,17 @@ impl<'a> Scanner<'a> {
         if self.jq.is_none() {
             return sink(&view, embed, None);
         }
-        let input_embed = if matches!(embed, Embed::Key | Embed::Both) { Embed::Both } else { Embed::Value };
+        let input_embed =
+            if matches!(embed, Embed::Key | Embed::Both) { Embed::Both } else { Embed::Value };
         jsonl::write(&mut self.pending_lines, &view, input_embed);
         self.pending.push((OwnedRecord::of(&view), embed));
         if self.pending_lines.len() >= JQ_BATCH_BYTES { self.run_jq(sink) } else { Ok(()) }
     }
 
     fn run_jq(&mut self, sink: &mut Sink<'_>) -> Result<()> {
-        let Some(worker) = self.jq.as_mut().filter(|_| !self.pending.is_empty()) else { return Ok(()) };
+        let Some(worker) = self.jq.as_mut().filter(|_| !self.pending.is_empty()) else {
+            return Ok(());
+        };
         let outcomes = self.output.wait(worker.run(&self.pending_lines))??;
         self.pending_lines.clear();
         for ((record, embed), outcome) in self.pending.drain(..).zip(outcomes) {
@@ -214,7 +259,9 @@ impl<'a> Scanner<'a> {
                 JqOutcome::Unchanged => sink(&view, embed, None)?,
                 JqOutcome::Results(lines) => sink(&view, embed, Some(&lines))?,
                 JqOutcome::Failed(reason) => {
-                    self.jq_error.get_or_insert_with(|| format!("partition {}, offset {}: {reason}", view.partition, view.offset));
+                    self.jq_error.get_or_insert_with(|| {
+                        format!("partition {}, offset {}: {reason}", view.partition, view.offset)
+                    });
                 }
             }
         }
@@ -223,12 +270,26 @@ impl<'a> Scanner<'a> {
 }
 
 /// Reads one record as it is stored.
-pub async fn read_one(console: &Console, tp: &TopicPartition, offset: Offset) -> Result<OwnedRecord> {
-    let missing = || PageError::not_found(format!("{tp} has no record at offset {offset}: it is deleted, compacted or not committed"));
+pub async fn read_one(
+    console: &Console,
+    tp: &TopicPartition,
+    offset: Offset,
+) -> Result<OwnedRecord> {
+    let missing = || {
+        PageError::not_found(format!(
+            "{tp} has no record at offset {offset}: it is deleted, compacted or not committed"
+        ))
+    };
     let end = offset.get().checked_add(1).and_then(Offset::new).ok_or_else(missing)?;
     let mut consumer = Consumer::new(&console.dedicated_client().await?);
-    let mut reader = RangeReader::start(&mut consumer, Ranges::from([(tp.clone(), offset..end)])).await?;
-    if consumer.end_offsets(std::slice::from_ref(tp)).await?.get(tp).is_none_or(|log_end| *log_end < end) {
+    let mut reader =
+        RangeReader::start(&mut consumer, Ranges::from([(tp.clone(), offset..end)])).await?;
+    if consumer
+        .end_offsets(std::slice::from_ref(tp))
+        .await?
+        .get(tp)
+        .is_none_or(|log_end| *log_end < end)
+    {
         return Err(missing());
     }
     let mut found = None;
@@ -246,11 +307,22 @@ pub async fn read_one(console: &Console, tp: &TopicPartition, offset: Offset) ->
 pub async fn read_recent(console: &Console, topic: &TopicName) -> Result<Option<OwnedRecord>> {
     let client = console.dedicated_client().await?;
     let topic = client.refresh_topic(topic, false).await?;
-    let tps = Vec::from_iter(topic.partitions.iter().filter(|partition| !partition.is_leaderless()).map(|partition| topic.tp(partition)));
-    let watermarks = Watermarks::fetch(&client.admin(), &tps, client.config().consumer.isolation).await?;
-    let largest = tps.iter().filter_map(|tp| Some((tp.clone(), watermarks.of(tp)?))).max_by_key(|(_, (start, end))| (*end - *start).get());
+    let tps = Vec::from_iter(
+        topic
+            .partitions
+            .iter()
+            .filter(|partition| !partition.is_leaderless())
+            .map(|partition| topic.tp(partition)),
+    );
+    let watermarks =
+        Watermarks::fetch(&client.admin(), &tps, client.config().consumer.isolation).await?;
+    let largest = tps
+        .iter()
+        .filter_map(|tp| Some((tp.clone(), watermarks.of(tp)?)))
+        .max_by_key(|(_, (start, end))| (*end - *start).get());
     let Some((tp, (start, end))) = largest else { return Ok(None) };
-    let start = offsets::resolve_within(OffsetExpr::BeforeEnd(RECENT_OFFSETS), start, end).unwrap_or(start);
+    let start =
+        offsets::resolve_within(OffsetExpr::BeforeEnd(RECENT_OFFSETS), start, end).unwrap_or(start);
     let mut consumer = Consumer::new(&client);
     let mut found = None;
     let mut reader = RangeReader::start(&mut consumer, Ranges::from([(tp, start..end)])).await?;
@@ -266,11 +338,18 @@ pub async fn read_recent(console: &Console, topic: &TopicName) -> Result<Option<
     Ok(found)
 }
 
-/// Returns the next records and the end of their range. Fails if the offsets no longer refer to the records that were requested.
-async fn next_records(reader: &mut RangeReader, consumer: &mut Consumer) -> Result<Option<(Fetched, Offset)>> {
-    let truncated = |tp: &TopicPartition| PageError::conflict(format!("{tp} was truncated during the scan"));
+/// Returns the next records and the end of their range. Fails if the offsets no longer refer to the
+/// records that were requested.
+async fn next_records(
+    reader: &mut RangeReader,
+    consumer: &mut Consumer,
+) -> Result<Option<(Fetched, Offset)>> {
+    let truncated =
+        |tp: &TopicPartition| PageError::conflict(format!("{tp} was truncated during the scan"));
     match reader.next(consumer, &Warnings::default()).await? {
-        Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => Err(truncated(fetched.tp())),
+        Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
+            Err(truncated(fetched.tp()))
+        }
         Some(RangeEvent::Records { fetched, end }) => Ok(Some((fetched, end))),
         Some(RangeEvent::Truncated { tp, .. }) => Err(truncated(&tp)),
         Some(RangeEvent::Failed { error: ClientError::Remade { .. }, .. }) => {
@@ -281,7 +360,11 @@ async fn next_records(reader: &mut RangeReader, consumer: &mut Consumer) -> Resu
     }
 }
 
-fn for_each_view(fetched: &Fetched, end: Offset, visit: &mut dyn FnMut(&RecordView<'_>) -> Result<()>) -> Result<()> {
+fn for_each_view(
+    fetched: &Fetched,
+    end: Offset,
+    visit: &mut dyn FnMut(&RecordView<'_>) -> Result<()>,
+) -> Result<()> {
     let flow = fetched.for_each(|record| {
         if record.offset >= end {
             return ControlFlow::Break(Ok(()));
@@ -295,7 +378,9 @@ fn for_each_view(fetched: &Fetched, end: Offset, visit: &mut dyn FnMut(&RecordVi
         let view = RecordView {
             key: record.key,
             value: record.value,
-            headers: &Vec::from_iter(record.headers.map(|header| HeaderView { name: header.key, value: header.value })),
+            headers: &Vec::from_iter(
+                record.headers.map(|header| HeaderView { name: header.key, value: header.value }),
+            ),
             topic: fetched.tp().topic.as_str(),
             partition: fetched.tp().partition.get(),
             offset: record.offset.get(),

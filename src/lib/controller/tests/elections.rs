@@ -1,4 +1,5 @@
-//! The script commands that stand in for the controller's node: its connections, its surveys of logs, and its internal commands.
+//! The script commands that stand in for the controller's node: its connections, its surveys of
+//! logs, and its internal commands.
 
 use super::*;
 use crate::types::Offset;
@@ -12,10 +13,17 @@ impl Harness {
                 Some("done\n".to_owned())
             }
             ["survey", topic, reports @ ..] => {
-                let offline = Trigger::Request(Some(vec![((*topic).to_owned(), 0)])).select(&self.image);
+                let offline =
+                    Trigger::Request(Some(vec![((*topic).to_owned(), 0)])).select(&self.image);
                 let reports: LogReports = reports.iter().map(|word| report(word)).collect();
-                self.surveys = offline.into_iter().map(|partition| Survey { partition, reports: reports.clone() }).collect();
-                let is_complete = self.surveys.iter().all(|survey| survey.is_complete(&self.image, &self.contacts()));
+                self.surveys = offline
+                    .into_iter()
+                    .map(|partition| Survey { partition, reports: reports.clone() })
+                    .collect();
+                let is_complete = self
+                    .surveys
+                    .iter()
+                    .all(|survey| survey.is_complete(&self.image, &self.contacts()));
                 Some(if is_complete { "complete\n" } else { "waits\n" }.to_owned())
             }
             _ => None,
@@ -26,13 +34,21 @@ impl Harness {
         self.contacts.clone().unwrap_or_else(|| Contacts::assumed(&self.image))
     }
 
-    /// Parses `elect-surveyed config`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`. Returns `None` for any other command.
+    /// Parses `elect-surveyed config`, `elect-surveyed t-0` and `recover BROKER TOPIC EPOCH`.
+    /// Returns `None` for any other command.
     pub(super) fn parse_internal(&self, words: &[&str]) -> Option<InternalCommand> {
         let trigger = match words {
             ["recover", broker, topic, epoch] => {
                 let topic = self.image.topic(topic).expect("a topic").id;
-                let log = (topic, PartitionIndex::new(0).expect("an index"), LeaderEpoch::new(number(epoch)).expect("an epoch"));
-                return Some(InternalCommand::RecoverLogs(self.broker_ref(broker).broker, vec![log]));
+                let log = (
+                    topic,
+                    PartitionIndex::new(0).expect("an index"),
+                    LeaderEpoch::new(number(epoch)).expect("an epoch"),
+                );
+                return Some(InternalCommand::RecoverLogs(
+                    self.broker_ref(broker).broker,
+                    vec![log],
+                ));
             }
             ["elect-surveyed", "config"] => Trigger::Config,
             ["elect-surveyed", partition] => {
@@ -41,7 +57,10 @@ impl Harness {
             }
             _ => return None,
         };
-        Some(InternalCommand::ElectUncleanly(UncleanElection { trigger, surveys: self.surveys.clone() }))
+        Some(InternalCommand::ElectUncleanly(UncleanElection {
+            trigger,
+            surveys: self.surveys.clone(),
+        }))
     }
 }
 
@@ -49,7 +68,10 @@ impl Harness {
 fn contact(word: &str) -> (BrokerId, Contact) {
     let (id, rest) = word.split_once('=').expect("broker=incarnation");
     let incarnation = Uuid::from_bytes([number(rest.trim_end_matches("/gone")); 16]);
-    (BrokerId::new(number(id)).expect("an id"), Contact { incarnation, is_connected: !rest.ends_with("/gone") })
+    (
+        BrokerId::new(number(id)).expect("an id"),
+        Contact { incarnation, is_connected: !rest.ends_with("/gone") },
+    )
 }
 
 /// Parses `BROKER=EPOCH/END`, with `/damaged` if the log is, or `BROKER=unavailable`.

@@ -1,4 +1,5 @@
-//! The server-side assignors, which compute target assignments from subscriptions and previous targets.
+//! The server-side assignors, which compute target assignments from subscriptions and previous
+//! targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -12,7 +13,8 @@ use crate::types::{CollectMap as _, OrderBy as _, PartitionIndex, TopicId};
 pub enum Assignor {
     /// Balances the partition counts, and moves as few partitions as possible.
     Uniform,
-    /// Assigns a contiguous range of each topic. Topics of equal size are split identically, so a member gets the same keys from each.
+    /// Assigns a contiguous range of each topic. Topics of equal size are split identically, so a
+    /// member gets the same keys from each.
     Range,
 }
 
@@ -31,10 +33,18 @@ impl Assignor {
     }
 
     /// Assigns the partitions of `topics`. Returns one set per member, in the order of `members`.
-    pub(super) fn assign(self, topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<BTreeSet<TopicIdPartition>> {
+    pub(super) fn assign(
+        self,
+        topics: &BTreeMap<TopicId, i32>,
+        members: &[MemberSpec<'_>],
+    ) -> Vec<BTreeSet<TopicIdPartition>> {
         match self {
             Assignor::Range => range(topics, members),
-            Assignor::Uniform if members.windows(2).all(|pair| pair[0].topics == pair[1].topics) => uniform_homogeneous(topics, members),
+            Assignor::Uniform
+                if members.windows(2).all(|pair| pair[0].topics == pair[1].topics) =>
+            {
+                uniform_homogeneous(topics, members)
+            }
             Assignor::Uniform => uniform(topics, members),
         }
     }
@@ -59,12 +69,16 @@ fn quota(partitions_count: usize, count: usize) -> (usize, usize) {
     (partitions_count / count, partitions_count % count)
 }
 
-fn range(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<BTreeSet<TopicIdPartition>> {
+fn range(
+    topics: &BTreeMap<TopicId, i32>,
+    members: &[MemberSpec<'_>],
+) -> Vec<BTreeSet<TopicIdPartition>> {
     let mut order: Vec<usize> = (0..members.len()).collect();
     order.order_by_key(|at| members[*at].name);
     let mut assignments = vec![BTreeSet::new(); members.len()];
     for (topic, count) in topics {
-        let subscribers: Vec<usize> = order.iter().copied().filter(|at| members[*at].topics.contains(topic)).collect();
+        let subscribers: Vec<usize> =
+            order.iter().copied().filter(|at| members[*at].topics.contains(topic)).collect();
         if subscribers.is_empty() {
             continue;
         }
@@ -77,11 +91,16 @@ fn range(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<BTr
     assignments
 }
 
-/// Assigns identical subscriptions. Each member keeps its previous partitions up to its quota, and the rest fill the gaps.
-fn uniform_homogeneous(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<BTreeSet<TopicIdPartition>> {
+/// Assigns identical subscriptions. Each member keeps its previous partitions up to its quota, and
+/// the rest fill the gaps.
+fn uniform_homogeneous(
+    topics: &BTreeMap<TopicId, i32>,
+    members: &[MemberSpec<'_>],
+) -> Vec<BTreeSet<TopicIdPartition>> {
     let Some(first) = members.first() else { return Vec::new() };
     let subscribed = topics.iter().filter(|(topic, _)| first.topics.contains(topic));
-    let mut free: BTreeSet<TopicIdPartition> = subscribed.flat_map(|(topic, count)| partitions(*topic, *count)).collect();
+    let mut free: BTreeSet<TopicIdPartition> =
+        subscribed.flat_map(|(topic, count)| partitions(*topic, *count)).collect();
     let (per_member, mut extra) = quota(free.len(), members.len());
     let mut assignments = Vec::with_capacity(members.len());
     for member in members {
@@ -109,9 +128,12 @@ fn uniform_homogeneous(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_
     assignments
 }
 
-/// Assigns differing subscriptions. Each unowned partition goes to the subscriber with the fewest, then partitions move until the counts
-/// are balanced.
-fn uniform(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<BTreeSet<TopicIdPartition>> {
+/// Assigns differing subscriptions. Each unowned partition goes to the subscriber with the fewest,
+/// then partitions move until the counts are balanced.
+fn uniform(
+    topics: &BTreeMap<TopicId, i32>,
+    members: &[MemberSpec<'_>],
+) -> Vec<BTreeSet<TopicIdPartition>> {
     let mut assignments: Vec<BTreeSet<TopicIdPartition>> = vec![BTreeSet::new(); members.len()];
     let mut held: BTreeSet<TopicIdPartition> = BTreeSet::new();
     for (at, member) in members.iter().enumerate() {
@@ -124,10 +146,18 @@ fn uniform(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<B
     }
     let subscribers: BTreeMap<TopicId, Vec<usize>> = topics
         .keys()
-        .map(|topic| (*topic, (0..members.len()).filter(|at| members[*at].topics.contains(topic)).collect::<Vec<_>>()))
+        .map(|topic| {
+            (
+                *topic,
+                (0..members.len())
+                    .filter(|at| members[*at].topics.contains(topic))
+                    .collect::<Vec<_>>(),
+            )
+        })
         .filter(|(_, subscribers)| !subscribers.is_empty())
         .collect_map();
-    // Start with the topics that have the fewest subscribers, because the others leave more freedom to balance.
+    // Start with the topics that have the fewest subscribers, because the others leave more freedom
+    // to balance.
     let mut order: Vec<(&TopicId, &Vec<usize>)> = subscribers.iter().collect();
     order.order_by_key(|(topic, subscribers)| (subscribers.len(), **topic));
     let least = |assignments: &[BTreeSet<TopicIdPartition>], subscribers: &[usize]| {
@@ -143,25 +173,35 @@ fn uniform(topics: &BTreeMap<TopicId, i32>, members: &[MemberSpec<'_>]) -> Vec<B
         }
     }
     // Every move reduces the imbalance, so this terminates.
-    while rebalance(&mut assignments, |assignments, topic| least(assignments, subscribers.get(topic)?)) {}
+    while rebalance(&mut assignments, |assignments, topic| {
+        least(assignments, subscribers.get(topic)?)
+    }) {}
     assignments
 }
 
-/// Moves partitions to the least loaded subscriber of their topic, which `least` returns, if that has at least two fewer. Returns whether
-/// any moved.
+/// Moves partitions to the least loaded subscriber of their topic, which `least` returns, if that
+/// has at least two fewer. Returns whether any moved.
 ///
-/// The most loaded member gives first. Otherwise others would give up partitions only to receive different ones.
+/// The most loaded member gives first. Otherwise others would give up partitions only to receive
+/// different ones.
 fn rebalance(
     assignments: &mut [BTreeSet<TopicIdPartition>],
     least: impl Fn(&[BTreeSet<TopicIdPartition>], &TopicId) -> Option<usize>,
 ) -> bool {
-    let mut givers: BTreeSet<(usize, usize)> = assignments.iter().map(BTreeSet::len).zip(0..).collect();
+    let mut givers: BTreeSet<(usize, usize)> =
+        assignments.iter().map(BTreeSet::len).zip(0..).collect();
     // Each member's scan resumes after its last moved partition, so no partition is examined twice.
     let mut resume_from = vec![Bound::Unbounded; assignments.len()];
     let mut has_moved = false;
     while let Some((count, from)) = givers.pop_last() {
-        let taker = |tp: &TopicIdPartition| Some((*tp, least(assignments, &tp.0).filter(|to| assignments[*to].len() + 1 < count)?));
-        let Some((tp, to)) = assignments[from].range((resume_from[from], Bound::Unbounded)).find_map(taker) else { continue };
+        let taker = |tp: &TopicIdPartition| {
+            Some((*tp, least(assignments, &tp.0).filter(|to| assignments[*to].len() + 1 < count)?))
+        };
+        let Some((tp, to)) =
+            assignments[from].range((resume_from[from], Bound::Unbounded)).find_map(taker)
+        else {
+            continue;
+        };
         if givers.remove(&(assignments[to].len(), to)) {
             givers.insert((assignments[to].len() + 1, to));
         }
@@ -187,10 +227,17 @@ mod tests {
     /// Partitions as (topic, index) pairs.
     type Partitions = [(u8, i32)];
 
-    /// `topics` has (topic, partition count) pairs. Each member is its subscription and its previous assignment.
-    fn check(assignor: Assignor, topics: &[(u8, i32)], members: &[(&[u8], &Partitions)], expected: &[&Partitions]) {
+    /// `topics` has (topic, partition count) pairs. Each member is its subscription and its
+    /// previous assignment.
+    fn check(
+        assignor: Assignor,
+        topics: &[(u8, i32)],
+        members: &[(&[u8], &Partitions)],
+        expected: &[&Partitions],
+    ) {
         let tp = |(t, p): &(u8, i32)| (topic(*t), PartitionIndex::new(*p).expect("positive"));
-        let previous: Vec<BTreeSet<TopicIdPartition>> = members.iter().map(|(_, previous)| previous.iter().map(tp).collect()).collect();
+        let previous: Vec<BTreeSet<TopicIdPartition>> =
+            members.iter().map(|(_, previous)| previous.iter().map(tp).collect()).collect();
         let names: Vec<String> = (0..members.len()).map(|n| format!("m{n}")).collect();
         let specs: Vec<MemberSpec<'_>> = members
             .iter()
@@ -202,7 +249,8 @@ mod tests {
             })
             .collect();
         let topics = topics.iter().map(|(t, count)| (topic(*t), *count)).collect();
-        let expected: Vec<BTreeSet<TopicIdPartition>> = expected.iter().map(|slots| slots.iter().map(tp).collect()).collect();
+        let expected: Vec<BTreeSet<TopicIdPartition>> =
+            expected.iter().map(|slots| slots.iter().map(tp).collect()).collect();
         assert_eq!(assignor.assign(&topics, &specs), expected);
     }
 
@@ -215,17 +263,38 @@ mod tests {
             &[(both, &[]), (both, &[(1, 0)])],
             &[&[(1, 0), (1, 1), (2, 0), (2, 1)], &[(1, 2), (2, 2)]],
         );
-        check(Assignor::Range, &[(1, 2), (2, 1)], &[(&[1], &[]), (both, &[]), (&[], &[])], &[&[(1, 0)], &[(1, 1), (2, 0)], &[]]);
+        check(
+            Assignor::Range,
+            &[(1, 2), (2, 1)],
+            &[(&[1], &[]), (both, &[]), (&[], &[])],
+            &[&[(1, 0)], &[(1, 1), (2, 0)], &[]],
+        );
     }
 
     #[test]
     fn uniform_preserves_previous_assignments() {
         let all: &[(u8, i32)] = &[(1, 0), (1, 1), (1, 2), (1, 3)];
         check(Assignor::Uniform, &[(1, 4)], &[(&[1], all)], &[all]);
-        check(Assignor::Uniform, &[(1, 4)], &[(&[1], all), (&[1], &[])], &[&[(1, 0), (1, 1)], &[(1, 2), (1, 3)]]);
-        check(Assignor::Uniform, &[(1, 3)], &[(&[1], &[(1, 2)]), (&[1], &[(1, 0), (1, 1)])], &[&[(1, 2)], &[(1, 0), (1, 1)]]);
-        // There are more members than partitions, and the topic was recreated with fewer partitions.
-        check(Assignor::Uniform, &[(1, 1)], &[(&[1], &[]), (&[1], &[(1, 0)]), (&[1], &[(1, 7)])], &[&[], &[(1, 0)], &[]]);
+        check(
+            Assignor::Uniform,
+            &[(1, 4)],
+            &[(&[1], all), (&[1], &[])],
+            &[&[(1, 0), (1, 1)], &[(1, 2), (1, 3)]],
+        );
+        check(
+            Assignor::Uniform,
+            &[(1, 3)],
+            &[(&[1], &[(1, 2)]), (&[1], &[(1, 0), (1, 1)])],
+            &[&[(1, 2)], &[(1, 0), (1, 1)]],
+        );
+        // There are more members than partitions, and the topic was recreated with fewer
+        // partitions.
+        check(
+            Assignor::Uniform,
+            &[(1, 1)],
+            &[(&[1], &[]), (&[1], &[(1, 0)]), (&[1], &[(1, 7)])],
+            &[&[], &[(1, 0)], &[]],
+        );
         // The only subscriber of topic 2 gets all of it, so the other member gets all of topic 1.
         check(
             Assignor::Uniform,
@@ -239,21 +308,36 @@ mod tests {
     fn uniform_moves_partitions_only_to_a_new_member() {
         let topics: BTreeMap<TopicId, i32> = (0..10).map(|n| (topic(n), 200)).collect();
         let assign = |previous: &[BTreeSet<TopicIdPartition>]| {
-            let subscription = |n: u8| Rc::new((0..10).filter(|t| *t != n % 10).map(topic).collect());
+            let subscription =
+                |n: u8| Rc::new((0..10).filter(|t| *t != n % 10).map(topic).collect());
             Assignor::Uniform.assign(
                 &topics,
-                &(0..).zip(previous).map(|(n, previous)| MemberSpec { name: "", topics: subscription(n), previous }).collect::<Vec<_>>(),
+                &(0..)
+                    .zip(previous)
+                    .map(|(n, previous)| MemberSpec { name: "", topics: subscription(n), previous })
+                    .collect::<Vec<_>>(),
             )
         };
         let mut before = assign(&vec![BTreeSet::new(); 30]);
         before.push(BTreeSet::new());
         let after = assign(&before);
-        assert_eq!((after[30].len(), before.iter().zip(&after).map(|(had, previous)| had.difference(previous).count()).sum()), (64, 64));
+        assert_eq!(
+            (
+                after[30].len(),
+                before
+                    .iter()
+                    .zip(&after)
+                    .map(|(had, previous)| had.difference(previous).count())
+                    .sum()
+            ),
+            (64, 64)
+        );
     }
 
     proptest! {
-        /// Each subscribed partition has exactly one owner, which subscribes to it. Uniform assignments of identical subscriptions are
-        /// balanced, and assigning again changes nothing.
+        /// Each subscribed partition has exactly one owner, which subscribes to it. Uniform
+        /// assignments of identical subscriptions are balanced, and assigning again changes
+        /// nothing.
         #[test]
         fn everything_has_one_owner(
             topics in proptest::collection::btree_map(0u8..5, 1i32..9, 1..5),

@@ -1,7 +1,8 @@
-//! Online migration between the classic and the consumer protocol, and groups with members of both (KIP-848).
+//! Online migration between the classic and the consumer protocol, and groups with members of both
+//! (KIP-848).
 //!
-//! A classic member of a consumer group gets an immediate JoinGroup response that names no leader. Its SyncGroup response carries the
-//! assignment that the coordinator computed.
+//! A classic member of a consumer group gets an immediate JoinGroup response that names no leader.
+//! Its SyncGroup response carries the assignment that the coordinator computed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,8 @@ use super::super::appends::Completion;
 use super::super::cluster::{ClusterView, TopicIdPartition};
 use super::super::context::StepContext;
 use super::super::event::{
-    Generation, GroupError, Join, JoinReply, LeavingMember, MemberId, MemberRef, Protocol, Reply, Sync, SyncReply, Ticket,
+    Generation, GroupError, Join, JoinReply, LeavingMember, MemberId, MemberRef, Protocol, Reply,
+    Sync, SyncReply, Ticket,
 };
 use super::super::join::reject_join;
 use super::super::members::{Member, Members};
@@ -24,9 +26,12 @@ use super::member::{Consumer, OwnedPartitions, State};
 use super::record::{ClassicRecord, ConsumerRecord};
 use super::{ConsumerGroup, RecordKey, member_tombstones, session_timeout_ms};
 use crate::types::{CollectMap as _, PartitionIndex, TopicPartition};
-use crate::wire::consumer_protocol::{Subscription, decode_assignment, encode_assignment, has_user_data};
+use crate::wire::consumer_protocol::{
+    Subscription, decode_assignment, encode_assignment, has_user_data,
+};
 
-/// The client-side assignors whose user data can be dropped, because their members need only their partitions.
+/// The client-side assignors whose user data can be dropped, because their members need only their
+/// partitions.
 const PLAIN_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
 
 /// The migrations that are allowed for groups with members (`group.consumer.migration.policy`).
@@ -39,13 +44,22 @@ pub struct MigrationPolicy {
 }
 
 impl Group {
-    /// Converts a classic group to a consumer group. Existing members keep their partitions. Fails if they are not plain consumers.
-    pub(super) fn upgrade(&mut self, cx: &mut StepContext<'_>, records: &mut Vec<Record>) -> Result<(), GroupError> {
+    /// Converts a classic group to a consumer group. Existing members keep their partitions. Fails
+    /// if they are not plain consumers.
+    pub(super) fn upgrade(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        records: &mut Vec<Record>,
+    ) -> Result<(), GroupError> {
         let mut consumers = Box::new(ConsumerGroup::default());
         if self.members.count() != 0 {
-            let is_allowed =
-                cx.config.migration.upgrades && self.has_consumer_protocol_type() && self.members.count() < cx.config.consumers_max;
-            let members = is_allowed.then(|| self.as_consumers(cx.cluster)).flatten().ok_or(GroupError::CannotUpgrade)?;
+            let is_allowed = cx.config.migration.upgrades
+                && self.has_consumer_protocol_type()
+                && self.members.count() < cx.config.consumers_max;
+            let members = is_allowed
+                .then(|| self.as_consumers(cx.cluster))
+                .flatten()
+                .ok_or(GroupError::CannotUpgrade)?;
             for id in self.members.ids(|_| true) {
                 if let Some(ticket) = self.members.take_join(&id) {
                     reject_join(cx, ticket, Some(id), GroupError::RebalanceInProgress);
@@ -58,20 +72,27 @@ impl Group {
             }
             consumers.epoch = self.generation;
             consumers.assigned_epoch = self.generation;
-            let (members, owned): (Vec<Consumer>, Vec<BTreeSet<TopicIdPartition>>) = members.into_iter().unzip();
+            let (members, owned): (Vec<Consumer>, Vec<BTreeSet<TopicIdPartition>>) =
+                members.into_iter().unzip();
             let ids: Vec<MemberId> = members.iter().map(|member| member.id.clone()).collect();
             for mut member in members {
                 consumers.subscriptions.add(&member.metadata, cx.cluster);
-                consumers.by_instance.extend(member.metadata.instance.clone().map(|instance| (instance, member.id.clone())));
+                consumers.by_instance.extend(
+                    member.metadata.instance.clone().map(|instance| (instance, member.id.clone())),
+                );
                 // A classic leader may have assigned a partition twice. The first member keeps it.
                 member.current.assigned.retain(|tp, _| consumers.owners.is_free(tp));
-                member.current.assigned.keys().for_each(|tp| consumers.owners.insert(*tp, &member.id));
+                member
+                    .current
+                    .assigned
+                    .keys()
+                    .for_each(|tp| consumers.owners.insert(*tp, &member.id));
                 member.target = member.current.assigned.keys().copied().collect();
                 consumers.members.insert(member.id.clone(), member);
             }
             consumers.topics_hash = consumers.subscriptions.hash(cx.cluster);
-            // Bump the epoch to finish an incomplete rebalance. A rejoining static member would not bump it, because its subscription is
-            // unchanged.
+            // Bump the epoch to finish an incomplete rebalance. A rejoining static member would not
+            // bump it, because its subscription is unchanged.
             if self.phase != Phase::Stable || !consumers.is_fully_assigned(cx.cluster) {
                 consumers.epoch = consumers.epoch.next();
             }
@@ -99,7 +120,8 @@ impl Group {
         Ok(())
     }
 
-    /// Cancels all timers of the group. The caller must drop the members, which still refer to theirs.
+    /// Cancels all timers of the group. The caller must drop the members, which still refer to
+    /// theirs.
     fn cancel_timers(&mut self, cx: &mut StepContext<'_>) {
         cx.timers.cancel_all(&self.id);
         self.join_timer = None;
@@ -121,12 +143,21 @@ impl Group {
         self.consumers = consumers;
     }
 
-    /// Converts the classic members, and returns each with the partitions that it last reported as owned. Returns `None` if a member's
-    /// metadata cannot be decoded or its assignor depends on user data.
-    fn as_consumers(&self, cluster: &ClusterView) -> Option<Vec<(Consumer, BTreeSet<TopicIdPartition>)>> {
-        // An interrupted rebalance has cleared all assignments, but cooperative members still consume the partitions that they reported.
-        let use_reported_partitions = self.phase != Phase::Stable && self.members.iter().all(|member| member.assignment.is_empty());
-        self.members.iter().map(|member| self.as_consumer(member, use_reported_partitions, cluster)).collect()
+    /// Converts the classic members, and returns each with the partitions that it last reported as
+    /// owned. Returns `None` if a member's metadata cannot be decoded or its assignor depends on
+    /// user data.
+    fn as_consumers(
+        &self,
+        cluster: &ClusterView,
+    ) -> Option<Vec<(Consumer, BTreeSet<TopicIdPartition>)>> {
+        // An interrupted rebalance has cleared all assignments, but cooperative members still
+        // consume the partitions that they reported.
+        let use_reported_partitions = self.phase != Phase::Stable
+            && self.members.iter().all(|member| member.assignment.is_empty());
+        self.members
+            .iter()
+            .map(|member| self.as_consumer(member, use_reported_partitions, cluster))
+            .collect()
     }
 
     fn as_consumer(
@@ -135,18 +166,27 @@ impl Group {
         use_reported_partitions: bool,
         cluster: &ClusterView,
     ) -> Option<(Consumer, BTreeSet<TopicIdPartition>)> {
-        let protocol = self.protocol.as_ref().or_else(|| member.protocols().first().map(|protocol| &protocol.name))?;
+        let protocol = self
+            .protocol
+            .as_ref()
+            .or_else(|| member.protocols().first().map(|protocol| &protocol.name))?;
         let subscription = Subscription::decode(member.metadata(protocol)).ok()?;
-        // Kafka Streams fails if an assignment lacks its task data. Kafka rejects all user data, which also excludes librdkafka's sticky
-        // assignor.
-        let uses_user_data =
-            subscription.user_data.as_ref().is_some_and(|data| !data.is_empty()) || has_user_data(member.assignment.clone());
+        // Kafka Streams fails if an assignment lacks its task data. Kafka rejects all user data,
+        // which also excludes librdkafka's sticky assignor.
+        let uses_user_data = subscription.user_data.as_ref().is_some_and(|data| !data.is_empty())
+            || has_user_data(member.assignment.clone());
         if uses_user_data && !PLAIN_ASSIGNORS.contains(&&**protocol) {
             return None;
         }
-        let assigned =
-            if use_reported_partitions { subscription.owned.clone() } else { decode_assignment(member.assignment.clone()).ok()? };
-        let classic = ClassicRecord { session_timeout_ms: member.session_timeout_ms, protocols: member.protocols().to_vec() };
+        let assigned = if use_reported_partitions {
+            subscription.owned.clone()
+        } else {
+            decode_assignment(member.assignment.clone()).ok()?
+        };
+        let classic = ClassicRecord {
+            session_timeout_ms: member.session_timeout_ms,
+            protocols: member.protocols().to_vec(),
+        };
         let metadata = ConsumerRecord {
             instance: member.instance.clone(),
             client_id: member.client_id.clone(),
@@ -157,7 +197,8 @@ impl Group {
         let mut consumer = Consumer::new(member.id.clone(), metadata);
         consumer.current.epoch = self.generation;
         consumer.current.previous_epoch = self.generation;
-        consumer.current.assigned = to_ids(assigned, cluster).into_iter().map(|tp| (tp, self.generation)).collect_map();
+        consumer.current.assigned =
+            to_ids(assigned, cluster).into_iter().map(|tp| (tp, self.generation)).collect_map();
         Some((consumer, to_ids(subscription.owned, cluster)))
     }
 
@@ -176,13 +217,16 @@ impl Group {
         let mut assignments = BTreeMap::new();
         for (id, member) in consumers.members {
             records.extend(member_tombstones(&self.id, &id));
-            // Use the owned partitions rather than the target, because the group may be upgraded again before it has rebalanced.
-            let held: BTreeSet<&TopicIdPartition> = member.current.assigned.keys().chain(member.current.revoking.keys()).collect();
+            // Use the owned partitions rather than the target, because the group may be upgraded
+            // again before it has rebalanced.
+            let held: BTreeSet<&TopicIdPartition> =
+                member.current.assigned.keys().chain(member.current.revoking.keys()).collect();
             let assignment = encode_assignment(&to_names(held.into_iter(), cx.cluster));
             assignments.insert(id.clone(), assignment.clone());
             self.members.insert(Member::from_consumer(id, member.metadata, assignment));
         }
-        // The record has no leader, which tells a new coordinator that the rebalance is still pending.
+        // The record has no leader, which tells a new coordinator that the rebalance is still
+        // pending.
         self.protocol = self.members.select_protocol();
         self.subscribed = self.subscriptions();
         self.phase = Phase::Stable;
@@ -195,7 +239,8 @@ impl Group {
         self.prepare_rebalance(cx);
     }
 
-    /// Converts an empty consumer group to a classic group. Without a group record, its offsets would expire by their commit times.
+    /// Converts an empty consumer group to a classic group. Without a group record, its offsets
+    /// would expire by their commit times.
     fn downgrade_empty(&mut self, cx: &mut StepContext<'_>) {
         if let Some(consumers) = &mut self.consumers {
             cx.timers.disarm(&self.id, super::Timer::Assign, &mut consumers.assign_timer);
@@ -207,7 +252,12 @@ impl Group {
     }
 
     /// Handles JoinGroup for a consumer group.
-    pub(in super::super) fn join_consumers(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, join: Join) {
+    pub(in super::super) fn join_consumers(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        ticket: Ticket,
+        join: Join,
+    ) {
         if self.consumers.as_ref().is_some_and(|consumers| consumers.is_empty()) {
             self.downgrade_empty(cx);
             return self.join(cx, ticket, join);
@@ -254,7 +304,10 @@ impl Group {
             return Err((None, GroupError::GroupFull));
         }
         let migration = cx.config.migration;
-        if !(migration.upgrades || migration.downgrades) || *join.protocol_type != *CONSUMER || !consumers.supports_any(&join.protocols) {
+        if !(migration.upgrades || migration.downgrades)
+            || *join.protocol_type != *CONSUMER
+            || !consumers.supports_any(&join.protocols)
+        {
             return Err(rejection(GroupError::InconsistentProtocol));
         }
         let id = match &join.member {
@@ -268,16 +321,23 @@ impl Group {
                 id
             }
         };
-        let metadata = join.protocols.first().map(|protocol| protocol.metadata.clone()).unwrap_or_default();
-        let subscription = Subscription::decode(metadata).map_err(|_| rejection(GroupError::InconsistentProtocol))?;
+        let metadata =
+            join.protocols.first().map(|protocol| protocol.metadata.clone()).unwrap_or_default();
+        let subscription = Subscription::decode(metadata)
+            .map_err(|_| rejection(GroupError::InconsistentProtocol))?;
         let lookup = match (&join.member, &join.instance) {
             // Another member has taken over the instance id.
-            (Some(_), Some(instance)) if consumers.by_instance.get(instance).is_some_and(|holder| *holder != id) => {
+            (Some(_), Some(instance))
+                if consumers.by_instance.get(instance).is_some_and(|holder| *holder != id) =>
+            {
                 return Err(rejection(GroupError::FencedInstance));
             }
-            _ => consumers.find_joining_member(&id, join.instance.as_ref(), true).map_err(rejection)?,
+            _ => consumers
+                .find_joining_member(&id, join.instance.as_ref(), true)
+                .map_err(rejection)?,
         };
-        let session_timeout_ms = u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
+        let session_timeout_ms =
+            u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
         let classic = ClassicRecord { session_timeout_ms, protocols: join.protocols.clone() };
         let rebalance_timeout_ms = join.rebalance_timeout_ms.unwrap_or(session_timeout_ms);
         let says = ConsumerRecord {
@@ -288,12 +348,21 @@ impl Group {
             ..metadata_from_subscription(&subscription, classic)
         };
         let (id, subscription_changed) =
-            consumers.upsert_member(&group, cx, lookup, records, |known| (*known != says).then(|| says.clone()));
+            consumers.upsert_member(&group, cx, lookup, records, |known| {
+                (*known != says).then(|| says.clone())
+            });
         let reported = to_ids(subscription.owned, cx.cluster);
-        // Do not bump the epoch if a downgrade follows. The group rebalances anyway, and the epoch becomes the generation in which the
-        // other members commit until then.
+        // Do not bump the epoch if a downgrade follows. The group rebalances anyway, and the epoch
+        // becomes the generation in which the other members commit until then.
         let subscription_changed = subscription_changed && !consumers.can_downgrade(cx);
-        consumers.advance_member(&group, cx, &id, subscription_changed, OwnedPartitions(Some(&reported)), records);
+        consumers.advance_member(
+            &group,
+            cx,
+            &id,
+            subscription_changed,
+            OwnedPartitions(Some(&reported)),
+            records,
+        );
         let member = consumers.members.get_mut(&id).expect("it was just entered");
         member.expect_heartbeat(&group, cx, session_timeout_ms);
         // The member must send SyncGroup within its rebalance timeout.
@@ -302,11 +371,17 @@ impl Group {
     }
 
     /// Handles SyncGroup for a consumer group.
-    pub(in super::super) fn sync_consumers(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, sync: &Sync) {
+    pub(in super::super) fn sync_consumers(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        ticket: Ticket,
+        sync: &Sync,
+    ) {
         let group = self.id.clone();
         let Some(consumers) = &mut self.consumers else { return };
-        let result =
-            consumers.classic_member(&sync.whom).and_then(|id| consumers.sync_reply(&id, sync, cx.cluster).map(|synced| (id, synced)));
+        let result = consumers
+            .classic_member(&sync.whom)
+            .and_then(|id| consumers.sync_reply(&id, sync, cx.cluster).map(|synced| (id, synced)));
         let reply = match result {
             Ok((id, synced)) => {
                 let member = consumers.members.get_mut(&id).expect("it was just found");
@@ -322,9 +397,14 @@ impl Group {
 
     /// Handles a classic Heartbeat for a consumer group.
     ///
-    /// The response tells the member to rejoin if it has partitions to revoke or to gain. It does so only once the new target assignment
-    /// exists, because an earlier rejoin would change nothing (KAFKA-20272).
-    pub(in super::super) fn heartbeat_consumers(&mut self, cx: &mut StepContext<'_>, member_ref: &MemberRef) -> Result<(), GroupError> {
+    /// The response tells the member to rejoin if it has partitions to revoke or to gain. It does
+    /// so only once the new target assignment exists, because an earlier rejoin would change
+    /// nothing (KAFKA-20272).
+    pub(in super::super) fn heartbeat_consumers(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        member_ref: &MemberRef,
+    ) -> Result<(), GroupError> {
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().ok_or(GroupError::UnknownMember)?;
         let id = consumers.classic_member(member_ref)?;
@@ -332,11 +412,14 @@ impl Group {
         let member = consumers.members.get_mut(&id).expect("it was just found");
         let within_ms = session_timeout_ms(&group, member, cx);
         member.expect_heartbeat(&group, cx, within_ms);
-        let mut missing = member.target.iter().filter(|tp| !member.current.assigned.contains_key(*tp));
+        let mut missing =
+            member.target.iter().filter(|tp| !member.current.assigned.contains_key(*tp));
         let must_join = match member.current.state {
             State::Stable => member.current.epoch < epoch,
             State::Unrevoked => true,
-            State::Unreleased => member.current.epoch < epoch || missing.any(|tp| consumers.owners.is_free(tp)),
+            State::Unreleased => {
+                member.current.epoch < epoch || missing.any(|tp| consumers.owners.is_free(tp))
+            }
         };
         if !must_join {
             return Ok(());
@@ -354,7 +437,8 @@ impl Group {
         leaving: Vec<LeavingMember>,
     ) -> Vec<Result<(), GroupError>> {
         let Some(consumers) = &self.consumers else { return Vec::new() };
-        let found: Vec<Result<MemberId, GroupError>> = leaving.iter().map(|one| consumers.resolve_leaving(one)).collect();
+        let found: Vec<Result<MemberId, GroupError>> =
+            leaving.iter().map(|one| consumers.resolve_leaving(one)).collect();
         let ids: BTreeSet<MemberId> = found.iter().flatten().cloned().collect();
         self.remove_consumers(cx, &ids.into_iter().collect::<Vec<_>>());
         found.into_iter().map(|found| found.map(|_| ())).collect()
@@ -374,12 +458,16 @@ impl ConsumerGroup {
             let owner = self.owners.get(&tp).and_then(|id| self.members.get(id));
             owner.is_some_and(|owner| self.subscriptions.includes(&owner.metadata, name))
         };
-        let mut topics = self.subscriptions.all().filter_map(|name| Some((name, cluster.topic(name)?)));
-        topics.all(|(name, (id, count))| (0..count).filter_map(PartitionIndex::new).all(|index| has_owner(name, (id, index))))
+        let mut topics =
+            self.subscriptions.all().filter_map(|name| Some((name, cluster.topic(name)?)));
+        topics.all(|(name, (id, count))| {
+            (0..count).filter_map(PartitionIndex::new).all(|index| has_owner(name, (id, index)))
+        })
     }
 
-    /// Gives a member the unassigned partitions that it reported as owned. A cooperative leader leaves a revoked partition unassigned for
-    /// one round, and the member consumes it until it rejoins.
+    /// Gives a member the unassigned partitions that it reported as owned. A cooperative leader
+    /// leaves a revoked partition unassigned for one round, and the member consumes it until it
+    /// rejoins.
     fn keep_owned(&mut self, id: &MemberId, owned: BTreeSet<TopicIdPartition>) {
         let Some(member) = self.members.get_mut(id) else { return };
         for tp in owned {
@@ -390,18 +478,27 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether one of `protocols` is supported by all classic members, which a later downgrade requires.
+    /// Whether one of `protocols` is supported by all classic members, which a later downgrade
+    /// requires.
     fn supports_any(&self, protocols: &[Protocol]) -> bool {
         let mut common: BTreeSet<_> = protocols.iter().map(|protocol| &protocol.name).collect();
         for other in self.members.values().filter_map(|member| member.metadata.classic.as_ref()) {
-            common = other.protocols.iter().map(|protocol| &protocol.name).filter(|name| common.contains(name)).collect();
+            common = other
+                .protocols
+                .iter()
+                .map(|protocol| &protocol.name)
+                .filter(|name| common.contains(name))
+                .collect();
         }
         !common.is_empty()
     }
 
     fn resolve_leaving(&self, leaving: &LeavingMember) -> Result<MemberId, GroupError> {
-        let holder =
-            leaving.instance.as_ref().map(|instance| self.by_instance.get(instance).ok_or(GroupError::UnknownMember)).transpose()?;
+        let holder = leaving
+            .instance
+            .as_ref()
+            .map(|instance| self.by_instance.get(instance).ok_or(GroupError::UnknownMember))
+            .transpose()?;
         match (&leaving.member, holder) {
             (None, Some(holder)) => Ok(holder.clone()),
             (Some(id), Some(holder)) if id != holder => Err(GroupError::FencedInstance),
@@ -412,12 +509,28 @@ impl ConsumerGroup {
 
     /// Validates that a request comes from a classic member in its current epoch.
     fn classic_member(&self, member_ref: &MemberRef) -> Result<MemberId, GroupError> {
-        let id = self.resolve_leaving(&LeavingMember { member: member_ref.member.clone(), instance: member_ref.instance.clone() })?;
-        let member = self.members.get(&id).filter(|member| member.metadata.classic.is_some()).ok_or(GroupError::UnknownMember)?;
-        if member_ref.generation == Some(member.current.epoch) { Ok(id) } else { Err(GroupError::IllegalGeneration) }
+        let id = self.resolve_leaving(&LeavingMember {
+            member: member_ref.member.clone(),
+            instance: member_ref.instance.clone(),
+        })?;
+        let member = self
+            .members
+            .get(&id)
+            .filter(|member| member.metadata.classic.is_some())
+            .ok_or(GroupError::UnknownMember)?;
+        if member_ref.generation == Some(member.current.epoch) {
+            Ok(id)
+        } else {
+            Err(GroupError::IllegalGeneration)
+        }
     }
 
-    fn sync_reply(&self, id: &MemberId, sync: &Sync, cluster: &ClusterView) -> Result<SyncReply, GroupError> {
+    fn sync_reply(
+        &self,
+        id: &MemberId,
+        sync: &Sync,
+        cluster: &ClusterView,
+    ) -> Result<SyncReply, GroupError> {
         let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
         let protocol = member.protocol().map(|protocol| protocol.name.clone());
         let is_other_type = sync.protocol_type.as_deref().is_some_and(|sent| sent != CONSUMER);
@@ -440,7 +553,10 @@ impl Consumer {
 }
 
 /// Builds a classic member's metadata from its subscription.
-fn metadata_from_subscription(subscription: &Subscription, classic: ClassicRecord) -> ConsumerRecord {
+fn metadata_from_subscription(
+    subscription: &Subscription,
+    classic: ClassicRecord,
+) -> ConsumerRecord {
     let topics: BTreeSet<String> = subscription.topics.iter().cloned().collect();
     ConsumerRecord {
         rack: subscription.rack.as_deref().map(Into::into),
@@ -451,19 +567,35 @@ fn metadata_from_subscription(subscription: &Subscription, classic: ClassicRecor
     }
 }
 
-fn to_ids(partitions: BTreeSet<TopicPartition>, cluster: &ClusterView) -> BTreeSet<TopicIdPartition> {
-    partitions.into_iter().filter_map(|at| cluster.resolve(at.topic.as_str(), at.partition)).collect()
+fn to_ids(
+    partitions: BTreeSet<TopicPartition>,
+    cluster: &ClusterView,
+) -> BTreeSet<TopicIdPartition> {
+    partitions
+        .into_iter()
+        .filter_map(|at| cluster.resolve(at.topic.as_str(), at.partition))
+        .collect()
 }
 
-fn to_names<'a>(to_ids: impl Iterator<Item = &'a TopicIdPartition>, cluster: &ClusterView) -> BTreeSet<TopicPartition> {
-    to_ids.filter_map(|(topic, partition)| Some(TopicPartition { topic: cluster.name(*topic)?.clone(), partition: *partition })).collect()
+fn to_names<'a>(
+    to_ids: impl Iterator<Item = &'a TopicIdPartition>,
+    cluster: &ClusterView,
+) -> BTreeSet<TopicPartition> {
+    to_ids
+        .filter_map(|(topic, partition)| {
+            Some(TopicPartition { topic: cluster.name(*topic)?.clone(), partition: *partition })
+        })
+        .collect()
 }
 
 impl Member {
     /// Converts a member when its group is downgraded.
     fn from_consumer(id: MemberId, metadata: ConsumerRecord, assignment: Bytes) -> Member {
         let rebalance_timeout_ms = u64::try_from(metadata.rebalance_timeout_ms).unwrap_or(0);
-        let classic = metadata.classic.unwrap_or(ClassicRecord { session_timeout_ms: rebalance_timeout_ms, protocols: Vec::new() });
+        let classic = metadata.classic.unwrap_or(ClassicRecord {
+            session_timeout_ms: rebalance_timeout_ms,
+            protocols: Vec::new(),
+        });
         let join = Join {
             group: "".into(),
             member: None,

@@ -1,4 +1,5 @@
-//! Handles ConsumerGroupHeartbeat, with which a member joins, stays in or leaves a group (Kafka's `consumerGroupHeartbeat`).
+//! Handles ConsumerGroupHeartbeat, with which a member joins, stays in or leaves a group (Kafka's
+//! `consumerGroupHeartbeat`).
 //!
 //! A heartbeat that changes nothing writes no record and touches only its own member.
 
@@ -17,7 +18,8 @@ use super::record::{ConsumerRecord, by_topic};
 use super::{ConsumerGroup, Subscriptions};
 use crate::types::{GroupId, TopicId};
 
-/// The heartbeat interval during a reconciliation. At the normal interval, handing over a partition would take two whole intervals.
+/// The heartbeat interval during a reconciliation. At the normal interval, handing over a partition
+/// would take two whole intervals.
 const BUSY_INTERVAL_MS: u64 = 500;
 
 /// The meaning of a heartbeat's member epoch.
@@ -117,7 +119,9 @@ pub enum InvalidHeartbeat {
     #[error("TopicPartitions must be empty when (re-)joining.")]
     Holds,
     /// A joining member sent no subscription.
-    #[error("Either SubscribedTopicNames or SubscribedTopicRegex must be set in the first request.")]
+    #[error(
+        "Either SubscribedTopicNames or SubscribedTopicRegex must be set in the first request."
+    )]
     Subscription,
 }
 
@@ -136,16 +140,28 @@ impl ConsumerHeartbeat {
         let kind = self.purpose.ok_or(InvalidHeartbeat::Epoch)?;
         match kind {
             HeartbeatKind::Pause if self.instance.is_none() => Err(InvalidHeartbeat::Pause),
-            HeartbeatKind::Join if self.rebalance_timeout_ms.is_none() => Err(InvalidHeartbeat::RebalanceTimeout),
-            HeartbeatKind::Join if self.holds.as_ref().is_none_or(|owned| !owned.is_empty()) => Err(InvalidHeartbeat::Holds),
-            HeartbeatKind::Join if self.topics.is_none() && self.pattern.is_none() => Err(InvalidHeartbeat::Subscription),
-            HeartbeatKind::Join | HeartbeatKind::Report(_) | HeartbeatKind::Leave | HeartbeatKind::Pause => Ok((member, kind)),
+            HeartbeatKind::Join if self.rebalance_timeout_ms.is_none() => {
+                Err(InvalidHeartbeat::RebalanceTimeout)
+            }
+            HeartbeatKind::Join if self.holds.as_ref().is_none_or(|owned| !owned.is_empty()) => {
+                Err(InvalidHeartbeat::Holds)
+            }
+            HeartbeatKind::Join if self.topics.is_none() && self.pattern.is_none() => {
+                Err(InvalidHeartbeat::Subscription)
+            }
+            HeartbeatKind::Join
+            | HeartbeatKind::Report(_)
+            | HeartbeatKind::Leave
+            | HeartbeatKind::Pause => Ok((member, kind)),
         }
     }
 
-    /// Whether the request has all fields. A member sends that after an error, and needs a full response.
+    /// Whether the request has all fields. A member sends that after an error, and needs a full
+    /// response.
     fn is_full(&self) -> bool {
-        self.rebalance_timeout_ms.is_some() && (self.topics.is_some() || self.pattern.is_some()) && self.holds.is_some()
+        self.rebalance_timeout_ms.is_some()
+            && (self.topics.is_some() || self.pattern.is_some())
+            && self.holds.is_some()
     }
 
     fn pattern(&self) -> Option<Option<&str>> {
@@ -198,7 +214,12 @@ pub(super) enum MemberLookup {
 
 impl Group {
     /// Handles a heartbeat. The response waits until the state that it reflects is committed.
-    pub(in super::super) fn consumer_heartbeat(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, heartbeat_request: ConsumerHeartbeat) {
+    pub(in super::super) fn consumer_heartbeat(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        ticket: Ticket,
+        heartbeat_request: ConsumerHeartbeat,
+    ) {
         let mut records = Vec::new();
         match self.apply_heartbeat(cx, heartbeat_request, &mut records) {
             Ok(reply) => self.write(cx, records, Some((ticket, Reply::Beat(Ok(reply))))),
@@ -219,36 +240,53 @@ impl Group {
         }
         match kind {
             HeartbeatKind::Leave | HeartbeatKind::Pause => {
-                return self.handle_leave(cx, &id, heartbeat_request.instance.as_ref(), kind == HeartbeatKind::Pause);
+                return self.handle_leave(
+                    cx,
+                    &id,
+                    heartbeat_request.instance.as_ref(),
+                    kind == HeartbeatKind::Pause,
+                );
             }
             HeartbeatKind::Join | HeartbeatKind::Report(_) => (),
         }
-        if heartbeat_request
-            .assignor
-            .as_deref()
-            .is_some_and(|name| Assignor::of(name).is_none_or(|known| !cx.config.assignors.contains(&known)))
-        {
+        if heartbeat_request.assignor.as_deref().is_some_and(|name| {
+            Assignor::of(name).is_none_or(|known| !cx.config.assignors.contains(&known))
+        }) {
             return Err(GroupError::UnsupportedAssignor);
         }
         if let Some(Some(pattern)) = heartbeat_request.pattern() {
             let none = Subscriptions::default();
-            self.consumers.as_ref().map_or(&none, |consumers| &consumers.subscriptions).check(pattern)?;
+            self.consumers
+                .as_ref()
+                .map_or(&none, |consumers| &consumers.subscriptions)
+                .check(pattern)?;
         }
         if self.consumers.is_none() {
             match kind {
                 HeartbeatKind::Join => self.upgrade(cx, records)?,
-                HeartbeatKind::Report(_) | HeartbeatKind::Leave | HeartbeatKind::Pause => return Err(GroupError::GroupNotFound),
+                HeartbeatKind::Report(_) | HeartbeatKind::Leave | HeartbeatKind::Pause => {
+                    return Err(GroupError::GroupNotFound);
+                }
             }
         }
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().expect("the group was upgraded above");
         let lookup = match kind {
-            HeartbeatKind::Report(epoch) => {
-                consumers.find_member(&id, epoch, heartbeat_request.instance.as_ref(), OwnedPartitions(heartbeat_request.holds.as_ref()))?
-            }
+            HeartbeatKind::Report(epoch) => consumers.find_member(
+                &id,
+                epoch,
+                heartbeat_request.instance.as_ref(),
+                OwnedPartitions(heartbeat_request.holds.as_ref()),
+            )?,
             HeartbeatKind::Join | HeartbeatKind::Leave | HeartbeatKind::Pause => {
-                let lookup = consumers.find_joining_member(&id, heartbeat_request.instance.as_ref(), false)?;
-                if matches!(lookup, MemberLookup::New(_)) && consumers.count() >= cx.config.consumers_max {
+                let lookup = consumers.find_joining_member(
+                    &id,
+                    heartbeat_request.instance.as_ref(),
+                    false,
+                )?;
+                if matches!(lookup, MemberLookup::New(_))
+                    && consumers.count() >= cx.config.consumers_max
+                {
                     return Err(GroupError::GroupFull);
                 }
                 lookup
@@ -257,30 +295,55 @@ impl Group {
         let sends_full_state = kind == HeartbeatKind::Join || heartbeat_request.is_full();
         let owned = heartbeat_request.holds.clone();
         let user = heartbeat_request.user.clone();
-        let previous_topics = consumers.topics_if_identity_changed(&lookup, &heartbeat_request, cx.cluster);
-        let assignor = heartbeat_request.assignor.as_ref().map(|_| consumers.assignor(&cx.config.assignors));
-        let (id, subscription_changed) = consumers.upsert_member(&group, cx, lookup, records, |known| {
-            if heartbeat_request.changes_metadata(known) { Some(heartbeat_request.merge_into(known.clone())) } else { None }
-        });
+        let previous_topics =
+            consumers.topics_if_identity_changed(&lookup, &heartbeat_request, cx.cluster);
+        let assignor =
+            heartbeat_request.assignor.as_ref().map(|_| consumers.assignor(&cx.config.assignors));
+        let (id, subscription_changed) =
+            consumers.upsert_member(&group, cx, lookup, records, |known| {
+                if heartbeat_request.changes_metadata(known) {
+                    Some(heartbeat_request.merge_into(known.clone()))
+                } else {
+                    None
+                }
+            });
         consumers.members.get_mut(&id).expect("it was just entered").user = Some(user);
         let needs_new_target = subscription_changed
             || previous_topics.is_some_and(|previous_topics| {
-                Some(previous_topics) != consumers.members.get(&id).map(|member| consumers.visible_topics(member, cx.cluster))
+                Some(previous_topics)
+                    != consumers
+                        .members
+                        .get(&id)
+                        .map(|member| consumers.visible_topics(member, cx.cluster))
             })
             || assignor.is_some_and(|before| before != consumers.assignor(&cx.config.assignors));
-        let assignment_changed = consumers.advance_member(&group, cx, &id, needs_new_target, OwnedPartitions(owned.as_ref()), records);
+        let assignment_changed = consumers.advance_member(
+            &group,
+            cx,
+            &id,
+            needs_new_target,
+            OwnedPartitions(owned.as_ref()),
+            records,
+        );
         let config = cx.cluster.config_of(&group);
         let epoch = consumers.assigned_epoch;
         let is_target_pending = consumers.epoch != consumers.assigned_epoch;
         let member = consumers.members.get_mut(&id).expect("it was just entered");
         member.expect_heartbeat(&group, cx, config.session_timeout_ms);
-        // Resend the assignment if the member owns something else, because an earlier response may have been lost.
-        let owns_other = owned.is_some_and(|owned| !owned.iter().eq(member.current.assigned.keys()));
+        // Resend the assignment if the member owns something else, because an earlier response may
+        // have been lost.
+        let owns_other =
+            owned.is_some_and(|owned| !owned.iter().eq(member.current.assigned.keys()));
         let is_busy = is_target_pending || !member.is_reconciled(epoch);
         let reply = ConsumerHeartbeatReply {
             epoch: Some(member.current.epoch),
-            interval_ms: if is_busy { config.heartbeat_interval_ms.min(BUSY_INTERVAL_MS) } else { config.heartbeat_interval_ms },
-            assignment: (sends_full_state || assignment_changed || owns_other).then(|| by_topic(member.current.assigned.keys().copied())),
+            interval_ms: if is_busy {
+                config.heartbeat_interval_ms.min(BUSY_INTERVAL_MS)
+            } else {
+                config.heartbeat_interval_ms
+            },
+            assignment: (sends_full_state || assignment_changed || owns_other)
+                .then(|| by_topic(member.current.assigned.keys().copied())),
             member: id,
         };
         if !records.is_empty() {
@@ -307,7 +370,9 @@ impl Group {
         let member = consumers.members.get_mut(id).ok_or(GroupError::UnknownMember)?;
         if is_temporary {
             let current = &mut member.current;
-            std::mem::take(&mut current.revoking).keys().for_each(|tp| consumers.owners.release(tp, id));
+            std::mem::take(&mut current.revoking)
+                .keys()
+                .for_each(|tp| consumers.owners.release(tp, id));
             if current.state == State::Unrevoked {
                 current.state = State::Unreleased;
             }
@@ -318,15 +383,20 @@ impl Group {
         } else {
             self.remove_consumers(cx, std::slice::from_ref(id));
         }
-        Ok(ConsumerHeartbeatReply { member: id.clone(), epoch: None, interval_ms: 0, assignment: None })
+        Ok(ConsumerHeartbeatReply {
+            member: id.clone(),
+            epoch: None,
+            interval_ms: 0,
+            assignment: None,
+        })
     }
 }
 
 impl ConsumerGroup {
     /// Finds the member for a regular heartbeat and validates its epoch.
     ///
-    /// The previous epoch is accepted, because the response with the new one may have been lost, but only if the member owns nothing beyond
-    /// its assignment.
+    /// The previous epoch is accepted, because the response with the new one may have been lost,
+    /// but only if the member owns nothing beyond its assignment.
     fn find_member(
         &self,
         id: &MemberId,
@@ -341,12 +411,17 @@ impl ConsumerGroup {
         }
         let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
         let current = &member.current;
-        let is_known = epoch == current.epoch || epoch == current.previous_epoch && member.owns_only_assigned(owned);
-        if is_known && !current.is_away { Ok(MemberLookup::Known(id.clone())) } else { Err(GroupError::FencedEpoch) }
+        let is_known = epoch == current.epoch
+            || epoch == current.previous_epoch && member.owns_only_assigned(owned);
+        if is_known && !current.is_away {
+            Ok(MemberLookup::Known(id.clone()))
+        } else {
+            Err(GroupError::FencedEpoch)
+        }
     }
 
-    /// Finds the member for a join. An instance id can be taken over if its holder has left temporarily, or if either side uses the classic
-    /// protocol.
+    /// Finds the member for a join. An instance id can be taken over if its holder has left
+    /// temporarily, or if either side uses the classic protocol.
     pub(super) fn find_joining_member(
         &self,
         id: &MemberId,
@@ -370,8 +445,8 @@ impl ConsumerGroup {
 
     /// Adds or updates a member. `update` returns its new metadata, or `None` if that is unchanged.
     ///
-    /// Returns the member id and whether a new target assignment is needed: the subscription changed, or the member gave up its own entry
-    /// to replace a static member.
+    /// Returns the member id and whether a new target assignment is needed: the subscription
+    /// changed, or the member gave up its own entry to replace a static member.
     pub(super) fn upsert_member(
         &mut self,
         group: &GroupId,
@@ -384,13 +459,17 @@ impl ConsumerGroup {
         let id = match lookup {
             MemberLookup::Known(id) => id,
             MemberLookup::New(id) => {
-                self.members.insert(id.clone(), Consumer::new(id.clone(), ConsumerRecord::default()));
+                self.members
+                    .insert(id.clone(), Consumer::new(id.clone(), ConsumerRecord::default()));
                 id
             }
             MemberLookup::ReplacesStatic { before, id } => {
-                // If `id` is already a member, drop that entry. It continues with the state of the static member that it replaces.
+                // If `id` is already a member, drop that entry. It continues with the state of the
+                // static member that it replaces.
                 replaced_own_entry = self.remove_member(group, cx, &id, records).is_some();
-                let old = self.remove_member(group, cx, &before, records).expect("the static name led to it");
+                let old = self
+                    .remove_member(group, cx, &before, records)
+                    .expect("the static name led to it");
                 let mut member = Consumer::new(id.clone(), old.metadata);
                 member.current = old.current;
                 member.target = old.target;
@@ -401,7 +480,9 @@ impl ConsumerGroup {
                 }
                 member.current.assigned.keys().for_each(|tp| self.owners.insert(*tp, &id));
                 self.subscriptions.add(&member.metadata, cx.cluster);
-                self.by_instance.extend(member.metadata.instance.clone().map(|instance| (instance, id.clone())));
+                self.by_instance.extend(
+                    member.metadata.instance.clone().map(|instance| (instance, id.clone())),
+                );
                 records.extend(member.records(group));
                 self.members.insert(id.clone(), member);
                 id
@@ -412,7 +493,8 @@ impl ConsumerGroup {
             records.push(Record::Current(group.clone(), id.clone(), Some(member.current.clone())));
         }
         let Some(metadata) = update(&member.metadata) else { return (id, replaced_own_entry) };
-        let subscription_changed = metadata.topics != member.metadata.topics || metadata.pattern != member.metadata.pattern;
+        let subscription_changed = metadata.topics != member.metadata.topics
+            || metadata.pattern != member.metadata.pattern;
         if subscription_changed {
             self.subscriptions.add(&metadata, cx.cluster);
             self.subscriptions.remove(&member.metadata);
@@ -421,28 +503,40 @@ impl ConsumerGroup {
             if let Some(before) = &member.metadata.instance {
                 self.by_instance.remove(before);
             }
-            self.by_instance.extend(metadata.instance.clone().map(|instance| (instance, id.clone())));
+            self.by_instance
+                .extend(metadata.instance.clone().map(|instance| (instance, id.clone())));
         }
         member.metadata = metadata;
-        records.push(Record::Consumer(group.clone(), id.clone(), Some(Box::new(member.metadata.clone()))));
+        records.push(Record::Consumer(
+            group.clone(),
+            id.clone(),
+            Some(Box::new(member.metadata.clone())),
+        ));
         (id, subscription_changed || replaced_own_entry)
     }
 
-    /// Returns the member's current topics if its user or host has changed, because ACLs may then give its regex different ones.
+    /// Returns the member's current topics if its user or host has changed, because ACLs may then
+    /// give its regex different ones.
     fn topics_if_identity_changed(
         &self,
         lookup: &MemberLookup,
         heartbeat_request: &ConsumerHeartbeat,
         cluster: &ClusterView,
     ) -> Option<Vec<String>> {
-        let (MemberLookup::Known(id) | MemberLookup::New(id) | MemberLookup::ReplacesStatic { before: id, .. }) = lookup;
-        let member = self.members.get(id).filter(|member| cluster.rights.is_some() && member.metadata.pattern.is_some())?;
-        (member.user.as_ref() != Some(&heartbeat_request.user) || member.metadata.client_host != heartbeat_request.client_host)
+        let (MemberLookup::Known(id)
+        | MemberLookup::New(id)
+        | MemberLookup::ReplacesStatic { before: id, .. }) = lookup;
+        let member = self
+            .members
+            .get(id)
+            .filter(|member| cluster.rights.is_some() && member.metadata.pattern.is_some())?;
+        (member.user.as_ref() != Some(&heartbeat_request.user)
+            || member.metadata.client_host != heartbeat_request.client_host)
             .then(|| self.visible_topics(member, cluster))
     }
 
-    /// Bumps the group epoch if the subscription changed, computes new targets if they are due, and reconciles the member. Returns whether
-    /// its assignment changed.
+    /// Bumps the group epoch if the subscription changed, computes new targets if they are due, and
+    /// reconciles the member. Returns whether its assignment changed.
     pub(super) fn advance_member(
         &mut self,
         group: &GroupId,
@@ -472,7 +566,9 @@ impl ConsumerGroup {
         records.push(Record::Current(group.clone(), id.clone(), Some(member.current.clone())));
         match member.current.state {
             State::Unrevoked => member.start_rebalance_timer(group, cx),
-            State::Stable | State::Unreleased => cx.timers.disarm(group, Timer::Rebalance(id.clone()), &mut member.rebalance_timer),
+            State::Stable | State::Unreleased => {
+                cx.timers.disarm(group, Timer::Rebalance(id.clone()), &mut member.rebalance_timer)
+            }
         }
         !member.current.assigned.keys().eq(&previous)
     }

@@ -1,5 +1,5 @@
-//! Reconciles one member's assignment with its target, so that a partition is never assigned while another member owns it (invariant I8 in
-//! `ARCHITECTURE.md`).
+//! Reconciles one member's assignment with its target, so that a partition is never assigned while
+//! another member owns it (invariant I8 in `ARCHITECTURE.md`).
 //!
 //! | State | The member waits for | Next state |
 //! |---|---|---|
@@ -38,7 +38,8 @@ impl State {
         }
     }
 
-    /// Decodes a state. An unknown code becomes `Unreleased`, which makes the member reconcile again.
+    /// Decodes a state. An unknown code becomes `Unreleased`, which makes the member reconcile
+    /// again.
     pub(super) fn of(number: i8) -> State {
         match number {
             1 => State::Stable,
@@ -96,7 +97,8 @@ pub(super) struct Consumer {
     pub(super) user: Option<Arc<str>>,
     pub(super) current: CurrentRecord,
     pub(super) target: BTreeSet<TopicIdPartition>,
-    /// When the session expires. The timer may fire earlier, because a heartbeat updates only this field.
+    /// When the session expires. The timer may fire earlier, because a heartbeat updates only this
+    /// field.
     pub(super) deadline: Tick,
     pub(super) timer: Option<Tick>,
     /// The deadline for revoking partitions, or for a classic member to rejoin or sync.
@@ -117,11 +119,20 @@ impl Consumer {
         }
     }
 
-    /// Whether the member may describe a topic that its regex matches. While its user is unknown, it keeps the topics in its target.
+    /// Whether the member may describe a topic that its regex matches. While its user is unknown,
+    /// it keeps the topics in its target.
     pub(super) fn may_describe(&self, topic: &str, cluster: &ClusterView) -> bool {
         match &self.user {
-            Some(user) => cluster.may_describe(topic, Requester { user, host: self.metadata.client_host.trim_start_matches('/') }),
-            None => cluster.rights.is_none() || cluster.topic(topic).is_some_and(|(id, _)| self.target.iter().any(|tp| tp.0 == id)),
+            Some(user) => cluster.may_describe(
+                topic,
+                Requester { user, host: self.metadata.client_host.trim_start_matches('/') },
+            ),
+            None => {
+                cluster.rights.is_none()
+                    || cluster
+                        .topic(topic)
+                        .is_some_and(|(id, _)| self.target.iter().any(|tp| tp.0 == id))
+            }
         }
     }
 
@@ -135,7 +146,8 @@ impl Consumer {
         reported.0.is_some_and(|held| held.iter().all(|tp| self.current.assigned.contains_key(tp)))
     }
 
-    /// Moves the member as far as currently possible towards its target of epoch `to`. Returns whether anything changed.
+    /// Moves the member as far as currently possible towards its target of epoch `to`. Returns
+    /// whether anything changed.
     pub(super) fn reconcile(
         &mut self,
         to: Generation,
@@ -146,11 +158,16 @@ impl Consumer {
         let Consumer { id, metadata, current, target, .. } = self;
         let is_subscribed = |tp: &TopicIdPartition| is_subscribed(metadata, tp);
         let mut has_changed = false;
-        let excess: Vec<TopicIdPartition> =
-            current.assigned.keys().filter(|tp| !(target.contains(tp) && is_subscribed(tp))).copied().collect();
+        let excess: Vec<TopicIdPartition> = current
+            .assigned
+            .keys()
+            .filter(|tp| !(target.contains(tp) && is_subscribed(tp)))
+            .copied()
+            .collect();
         if current.state == State::Unrevoked {
             if reported.any(current.revoking.keys()) {
-                // Also revoke partitions that are no longer subscribed. A newer target waits until the pending revocation is confirmed.
+                // Also revoke partitions that are no longer subscribed. A newer target waits until
+                // the pending revocation is confirmed.
                 for tp in excess.into_iter().filter(|tp| !is_subscribed(tp)) {
                     has_changed = true;
                     let since = current.assigned.remove(&tp).unwrap_or_default();
@@ -166,7 +183,8 @@ impl Consumer {
                 let since = current.assigned.remove(&tp).unwrap_or_default();
                 current.revoking.insert(tp, since);
             }
-            // Keep the epoch. If the response is lost, the member reports these partitions again, and would be fenced in a previous epoch.
+            // Keep the epoch. If the response is lost, the member reports these partitions again,
+            // and would be fenced in a previous epoch.
             current.state = State::Unrevoked;
             return true;
         }

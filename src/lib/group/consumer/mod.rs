@@ -1,11 +1,13 @@
-//! Consumer groups (KIP-848), in which the coordinator computes the assignments and members learn them from heartbeat responses.
+//! Consumer groups (KIP-848), in which the coordinator computes the assignments and members learn
+//! them from heartbeat responses.
 //!
 //! 1. A change of members, subscriptions or topics bumps the group epoch.
 //! 2. An assignor computes a target assignment for every member (`assign.rs`).
 //! 3. Each member converges on its target independently (`member.rs`).
 //!
-//! Each step updates the in-memory state immediately and appends records. Its response, and every later one for the group, waits until they
-//! are committed. Records that fail are rewritten from the then current state by the next step.
+//! Each step updates the in-memory state immediately and appends records. Its response, and every
+//! later one for the group, waits until they are committed. Records that fail are rewritten from
+//! the then current state by the next step.
 
 mod assign;
 mod classic;
@@ -21,7 +23,10 @@ use std::sync::Arc;
 use super::appends::Completion;
 use super::cluster::{ClusterView, TopicIdPartition};
 use super::context::StepContext;
-use super::event::{AppendId, CommitOffsets, Expulsion, Generation, GroupError, GroupState, InstanceId, MemberId, Reply, Ticket};
+use super::event::{
+    AppendId, CommitOffsets, Expulsion, Generation, GroupError, GroupState, InstanceId, MemberId,
+    Reply, Ticket,
+};
 use super::record::Record;
 use super::state::{Group, Phase};
 use super::timers::Timer;
@@ -31,7 +36,9 @@ pub use assign::Assignor;
 pub use classic::MigrationPolicy;
 pub use heartbeat::{ConsumerHeartbeat, ConsumerHeartbeatReply, HeartbeatKind, InvalidHeartbeat};
 pub use member::State as MemberState;
-pub use record::{ClassicRecord, ConsumerGroupRecord, ConsumerRecord, CurrentRecord, TargetsRecord};
+pub use record::{
+    ClassicRecord, ConsumerGroupRecord, ConsumerRecord, CurrentRecord, TargetsRecord,
+};
 pub(super) use record::{decode, encode};
 
 use assign::MemberSpec;
@@ -122,7 +129,11 @@ impl ConsumerGroup {
             GroupState::Empty
         } else if self.epoch != self.assigned_epoch {
             GroupState::Assigning
-        } else if self.members.values().all(|member| member.is_reconciled(self.epoch) && !member.current.is_away) {
+        } else if self
+            .members
+            .values()
+            .all(|member| member.is_reconciled(self.epoch) && !member.current.is_away)
+        {
             GroupState::Stable
         } else {
             GroupState::Reconciling
@@ -130,10 +141,16 @@ impl ConsumerGroup {
     }
 
     /// Describes the group for ConsumerGroupDescribe.
-    pub(super) fn describe(&self, assignors: &[Assignor], cluster: &ClusterView) -> ConsumerGroupDescription {
+    pub(super) fn describe(
+        &self,
+        assignors: &[Assignor],
+        cluster: &ClusterView,
+    ) -> ConsumerGroupDescription {
         let named = |slots: &mut dyn Iterator<Item = TopicIdPartition>| {
             let topics = record::by_topic(slots).into_iter();
-            topics.filter_map(|(id, partitions)| Some((id, cluster.name(id)?.clone(), partitions))).collect()
+            topics
+                .filter_map(|(id, partitions)| Some((id, cluster.name(id)?.clone(), partitions)))
+                .collect()
         };
         let members = self.members.values().map(|member| ConsumerDescription {
             id: member.id.clone(),
@@ -141,7 +158,14 @@ impl ConsumerGroup {
             is_away: member.current.is_away,
             says: member.metadata.clone(),
             assigned: named(
-                &mut member.current.assigned.keys().chain(member.current.revoking.keys()).copied().collect::<BTreeSet<_>>().into_iter(),
+                &mut member
+                    .current
+                    .assigned
+                    .keys()
+                    .chain(member.current.revoking.keys())
+                    .copied()
+                    .collect::<BTreeSet<_>>()
+                    .into_iter(),
             ),
             target: named(&mut member.target.iter().copied()),
         });
@@ -156,8 +180,9 @@ impl ConsumerGroup {
 
     /// Validates an offset commit.
     ///
-    /// While the group has members, only they may commit, in their current epoch and unless they have left temporarily. An older epoch is
-    /// accepted for partitions that the member has owned since then (KIP-1251).
+    /// While the group has members, only they may commit, in their current epoch and unless they
+    /// have left temporarily. An older epoch is accepted for partitions that the member has owned
+    /// since then (KIP-1251).
     pub(super) fn check_commit(&self, commit: &CommitOffsets) -> Result<(), GroupError> {
         if commit.whom.generation.is_none() && self.members.is_empty() {
             return Ok(());
@@ -166,27 +191,41 @@ impl ConsumerGroup {
         if in_transaction && commit.whom.is_anonymous() {
             return Ok(());
         }
-        let member = commit.whom.member.as_ref().and_then(|id| self.members.get(id)).ok_or(GroupError::UnknownMember)?;
+        let member = commit
+            .whom
+            .member
+            .as_ref()
+            .and_then(|id| self.members.get(id))
+            .ok_or(GroupError::UnknownMember)?;
         if member.metadata.classic.is_none() && !commit.knows_missing_groups && !in_transaction {
             return Err(GroupError::EpochsNotSpoken);
         }
         let owned_all_since = |since: Generation| {
             commit.offsets.iter().all(|offset| {
                 let tp = offset.committed.topic_id.map(|id| (id, offset.partition.partition));
-                tp.and_then(|tp| member.current.assigned.get(&tp).or(member.current.revoking.get(&tp))).is_some_and(|epoch| *epoch <= since)
+                tp.and_then(|tp| {
+                    member.current.assigned.get(&tp).or(member.current.revoking.get(&tp))
+                })
+                .is_some_and(|epoch| *epoch <= since)
             })
         };
         match commit.whom.generation.filter(|_| !member.current.is_away) {
             Some(epoch) if epoch == member.current.epoch => Ok(()),
             Some(epoch) if epoch < member.current.epoch && owned_all_since(epoch) => Ok(()),
             // TxnOffsetCommit has no error code for a stale member epoch.
-            Some(_) | None if member.metadata.classic.is_some() || in_transaction => Err(GroupError::IllegalGeneration),
+            Some(_) | None if member.metadata.classic.is_some() || in_transaction => {
+                Err(GroupError::IllegalGeneration)
+            }
             Some(_) | None => Err(GroupError::StaleEpoch),
         }
     }
 
     /// Validates an offset fetch. A request that names a member must have its current epoch.
-    pub(super) fn check_fetch(&self, member: Option<&MemberId>, epoch: Option<Generation>) -> Result<(), GroupError> {
+    pub(super) fn check_fetch(
+        &self,
+        member: Option<&MemberId>,
+        epoch: Option<Generation>,
+    ) -> Result<(), GroupError> {
         if member.is_none() && epoch.is_none() {
             return Ok(());
         }
@@ -200,22 +239,29 @@ impl ConsumerGroup {
         for assignor in self.members.values().filter_map(|member| member.metadata.assignor) {
             *votes.entry(assignor).or_default() += 1;
         }
-        let preferred = votes.into_iter().max_by_key(|(_, count)| *count).map(|(assignor, _)| assignor);
+        let preferred =
+            votes.into_iter().max_by_key(|(_, count)| *count).map(|(assignor, _)| assignor);
         preferred.or(assignors.first().copied()).unwrap_or(Assignor::Uniform)
     }
 
     /// Returns the topics that a member's subscription resolves to under the ACLs of `cluster`.
     fn visible_topics(&self, member: &Consumer, cluster: &ClusterView) -> Vec<String> {
-        self.subscriptions.topics_of(&member.metadata, |topic| member.may_describe(topic, cluster)).map(str::to_owned).collect()
+        self.subscriptions
+            .topics_of(&member.metadata, |topic| member.may_describe(topic, cluster))
+            .map(str::to_owned)
+            .collect()
     }
 
-    /// Whether ACLs filter the group's regex subscriptions, and no member's effective subscription includes any of `topics`.
+    /// Whether ACLs filter the group's regex subscriptions, and no member's effective subscription
+    /// includes any of `topics`.
     fn are_hidden(&self, topics: &[TopicName], cluster: &ClusterView) -> bool {
         let reads = |member: &Consumer, topic: &str| {
             self.subscriptions.includes(&member.metadata, topic)
-                && (member.metadata.subscribes_by_name(topic) || member.may_describe(topic, cluster))
+                && (member.metadata.subscribes_by_name(topic)
+                    || member.may_describe(topic, cluster))
         };
-        let mut subscribed = topics.iter().map(TopicName::as_str).filter(|topic| self.subscriptions.contains(topic));
+        let mut subscribed =
+            topics.iter().map(TopicName::as_str).filter(|topic| self.subscriptions.contains(topic));
         cluster.rights.is_some()
             && self.subscriptions.has_patterns()
             && !subscribed.any(|topic| self.members.values().any(|member| reads(member, topic)))
@@ -228,11 +274,20 @@ impl ConsumerGroup {
     }
 
     fn record(&self, group: &GroupId) -> Record {
-        Record::Consumers(group.clone(), Some(ConsumerGroupRecord { epoch: self.epoch, topics_hash: self.topics_hash }))
+        Record::Consumers(
+            group.clone(),
+            Some(ConsumerGroupRecord { epoch: self.epoch, topics_hash: self.topics_hash }),
+        )
     }
 
-    /// Computes the targets for the current epoch. If the assignment interval has not passed yet, arms a timer instead.
-    fn assign_if_due(&mut self, group: &GroupId, cx: &mut StepContext<'_>, records: &mut Vec<Record>) {
+    /// Computes the targets for the current epoch. If the assignment interval has not passed yet,
+    /// arms a timer instead.
+    fn assign_if_due(
+        &mut self,
+        group: &GroupId,
+        cx: &mut StepContext<'_>,
+        records: &mut Vec<Record>,
+    ) {
         if self.members.is_empty() || self.epoch == self.assigned_epoch {
             return;
         }
@@ -246,17 +301,24 @@ impl ConsumerGroup {
     fn assign(&mut self, group: &GroupId, cx: &mut StepContext<'_>, records: &mut Vec<Record>) {
         cx.timers.disarm(group, Timer::Assign, &mut self.assign_timer);
         let assignor = self.assignor(&cx.config.assignors);
-        let topics: BTreeMap<TopicId, i32> = self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect_map();
-        // Resolve each distinct subscription once, because hundreds of members may subscribe to the same thousands of topics.
+        let topics: BTreeMap<TopicId, i32> =
+            self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect_map();
+        // Resolve each distinct subscription once, because hundreds of members may subscribe to the
+        // same thousands of topics.
         let mut resolved = BTreeMap::new();
         let specs = self.members.values().map(|member| {
             let metadata = &member.metadata;
             // With ACLs, a regex can resolve to different topics for each member.
-            let seen_by = (metadata.pattern.is_some() && cx.cluster.rights.is_some()).then_some(&member.id);
-            let reads = resolved.entry((seen_by, &metadata.pattern, &metadata.topics)).or_insert_with(|| {
-                let names = self.subscriptions.topics_of(metadata, |topic| member.may_describe(topic, cx.cluster));
-                Rc::new(names.filter_map(|name| Some(cx.cluster.topic(name)?.0)).collect())
-            });
+            let seen_by =
+                (metadata.pattern.is_some() && cx.cluster.rights.is_some()).then_some(&member.id);
+            let reads = resolved
+                .entry((seen_by, &metadata.pattern, &metadata.topics))
+                .or_insert_with(|| {
+                    let names = self
+                        .subscriptions
+                        .topics_of(metadata, |topic| member.may_describe(topic, cx.cluster));
+                    Rc::new(names.filter_map(|name| Some(cx.cluster.topic(name)?.0)).collect())
+                });
             MemberSpec {
                 name: metadata.instance.as_ref().map_or(member.id.as_str(), InstanceId::as_str),
                 topics: Rc::clone(reads),
@@ -267,7 +329,11 @@ impl ConsumerGroup {
         for (member, target) in self.members.values_mut().zip(targets) {
             if member.target != target {
                 member.target = target;
-                records.push(Record::Target(group.clone(), member.id.clone(), Some(member.target.clone())));
+                records.push(Record::Target(
+                    group.clone(),
+                    member.id.clone(),
+                    Some(member.target.clone()),
+                ));
             }
         }
         self.assigned_epoch = self.epoch;
@@ -277,7 +343,13 @@ impl ConsumerGroup {
     }
 
     /// Removes a member, releases its partitions and adds its tombstones to `records`.
-    fn remove_member(&mut self, group: &GroupId, cx: &mut StepContext<'_>, id: &MemberId, records: &mut Vec<Record>) -> Option<Consumer> {
+    fn remove_member(
+        &mut self,
+        group: &GroupId,
+        cx: &mut StepContext<'_>,
+        id: &MemberId,
+        records: &mut Vec<Record>,
+    ) -> Option<Consumer> {
         let mut member = self.members.remove(id)?;
         cx.timers.disarm(group, Timer::Member(id.clone()), &mut member.timer);
         cx.timers.disarm(group, Timer::Rebalance(id.clone()), &mut member.rebalance_timer);
@@ -287,7 +359,12 @@ impl ConsumerGroup {
             self.by_instance.remove(instance);
         }
         self.subscriptions.remove(&member.metadata);
-        member.current.assigned.keys().chain(member.current.revoking.keys()).for_each(|tp| self.owners.release(tp, id));
+        member
+            .current
+            .assigned
+            .keys()
+            .chain(member.current.revoking.keys())
+            .for_each(|tp| self.owners.release(tp, id));
         records.extend(member_tombstones(group, id));
         Some(member)
     }
@@ -299,9 +376,10 @@ impl ConsumerGroup {
             match key {
                 RecordKey::ClassicTombstone => records.push(Record::Group(group.clone(), None)),
                 RecordKey::Group => records.push(self.record(group)),
-                RecordKey::Targets => {
-                    records.push(Record::Targets(group.clone(), Some(TargetsRecord { epoch: self.assigned_epoch, at: now })))
-                }
+                RecordKey::Targets => records.push(Record::Targets(
+                    group.clone(),
+                    Some(TargetsRecord { epoch: self.assigned_epoch, at: now }),
+                )),
                 RecordKey::Member(id) => match self.members.get(id) {
                     Some(member) => records.extend(member.records(group)),
                     None => records.extend(member_tombstones(group, id)),
@@ -313,7 +391,10 @@ impl ConsumerGroup {
 
     fn all_keys(&self) -> BTreeSet<RecordKey> {
         let members = self.members.keys().cloned().map(RecordKey::Member);
-        [RecordKey::ClassicTombstone, RecordKey::Group, RecordKey::Targets].into_iter().chain(members).collect()
+        [RecordKey::ClassicTombstone, RecordKey::Group, RecordKey::Targets]
+            .into_iter()
+            .chain(members)
+            .collect()
     }
 }
 
@@ -336,8 +417,14 @@ fn member_tombstones(group: &GroupId, id: &MemberId) -> [Record; 3] {
 }
 
 impl Group {
-    /// Appends `records` along with any that failed earlier. Sends the reply once they and the group's earlier records are committed.
-    fn write(&mut self, cx: &mut StepContext<'_>, records: Vec<Record>, response: Option<(Ticket, Reply)>) {
+    /// Appends `records` along with any that failed earlier. Sends the reply once they and the
+    /// group's earlier records are committed.
+    fn write(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        records: Vec<Record>,
+        response: Option<(Ticket, Reply)>,
+    ) {
         let Some(consumers) = &mut self.consumers else {
             assert!(records.is_empty(), "a downgrade in this step has already written all records");
             if let Some((ticket, reply)) = response {
@@ -355,7 +442,8 @@ impl Group {
             return;
         }
         self.is_written = true;
-        let completion = response.map_or(Completion::Nothing, |(ticket, reply)| Completion::Reply(ticket, reply));
+        let completion = response
+            .map_or(Completion::Nothing, |(ticket, reply)| Completion::Reply(ticket, reply));
         consumers.last_append = Some(cx.append_with_id(all, completion));
     }
 
@@ -366,14 +454,22 @@ impl Group {
             Record::Group(..) => RecordKey::ClassicTombstone,
             Record::Consumers(..) => RecordKey::Group,
             Record::Targets(..) => RecordKey::Targets,
-            Record::Consumer(_, id, _) | Record::Target(_, id, _) | Record::Current(_, id, _) => RecordKey::Member(id.clone()),
+            Record::Consumer(_, id, _) | Record::Target(_, id, _) | Record::Current(_, id, _) => {
+                RecordKey::Member(id.clone())
+            }
         });
     }
 
-    /// Schedules a rewrite, in case no further step happens. Otherwise a last member that left would reappear after a failover.
+    /// Schedules a rewrite, in case no further step happens. Otherwise a last member that left
+    /// would reappear after a failover.
     pub(super) fn schedule_rewrite(&mut self, cx: &mut StepContext<'_>) {
         if self.is_written && self.rewrite_timer.is_none() && !self.unwritten.is_empty() {
-            cx.timers.arm(&self.id, Timer::Rewrite, &mut self.rewrite_timer, cx.now.tick.plus_ms(REWRITE_DELAY_MS));
+            cx.timers.arm(
+                &self.id,
+                Timer::Rewrite,
+                &mut self.rewrite_timer,
+                cx.now.tick.plus_ms(REWRITE_DELAY_MS),
+            );
         }
     }
 
@@ -393,8 +489,8 @@ impl Group {
         }
     }
 
-    /// Takes the pending tombstones of a group that was downgraded or deleted. Without them, the next coordinator would restore its former
-    /// members from the log.
+    /// Takes the pending tombstones of a group that was downgraded or deleted. Without them, the
+    /// next coordinator would restore its former members from the log.
     pub(super) fn take_tombstones(&mut self) -> Vec<Record> {
         let tombstones = |key| match key {
             RecordKey::Member(id) => member_tombstones(&self.id, &id).to_vec(),
@@ -433,12 +529,17 @@ impl Group {
             }
             Record::Targets(_, value) => consumers.assigned_epoch = value.unwrap_or_default().epoch,
             Record::Consumer(_, id, Some(metadata)) => {
-                consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).metadata = *metadata
+                consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).metadata =
+                    *metadata
             }
             // This is the last of a member's tombstones.
             Record::Consumer(_, id, None) => _ = consumers.members.remove(&id),
-            Record::Target(_, id, Some(target)) => consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).target = target,
-            Record::Current(_, id, Some(current)) => consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).current = current,
+            Record::Target(_, id, Some(target)) => {
+                consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).target = target
+            }
+            Record::Current(_, id, Some(current)) => {
+                consumers.members.entry(id.clone()).or_insert_with(|| blank(&id)).current = current
+            }
             Record::Target(_, id, None) => {
                 if let Some(member) = consumers.members.get_mut(&id) {
                     member.target.clear();
@@ -458,7 +559,8 @@ impl Group {
         let ConsumerGroup { members, by_instance, owners, subscriptions, .. } = &mut **consumers;
         for (id, member) in members {
             subscriptions.add(&member.metadata, cx.cluster);
-            by_instance.extend(member.metadata.instance.clone().map(|instance| (instance, id.clone())));
+            by_instance
+                .extend(member.metadata.instance.clone().map(|instance| (instance, id.clone())));
             // Even if two records conflict, a partition must have a single owner.
             for held in [&mut member.current.assigned, &mut member.current.revoking] {
                 held.retain(|tp, _| owners.is_free(tp));
@@ -471,7 +573,8 @@ impl Group {
             }
         }
         if !consumers.is_empty() && consumers.epoch != consumers.assigned_epoch {
-            // The previous coordinator had not computed the targets yet. Classic members would wait for them forever.
+            // The previous coordinator had not computed the targets yet. Classic members would wait
+            // for them forever.
             cx.timers.arm(&self.id, Timer::Assign, &mut consumers.assign_timer, cx.now.tick);
         }
         self.update_shared_state(cx);
@@ -480,13 +583,28 @@ impl Group {
     }
 
     /// Reacts to new cluster metadata. `changed` lists the topics that differ from `before`.
-    pub(super) fn cluster_changed(&mut self, cx: &mut StepContext<'_>, before: &ClusterView, changed: &[TopicName], acls_changed: bool) {
-        let Some(consumers) = self.consumers.as_mut().filter(|consumers| !consumers.is_empty()) else { return };
-        // The hash check covers topic changes from before this coordinator was loaded, which `changed` does not list.
-        let was_hidden = consumers.are_hidden(changed, cx.cluster) && consumers.subscriptions.hash(before) == consumers.topics_hash;
-        let mut matching = consumers.members.values().filter(|member| member.metadata.pattern.is_some());
-        let visibility_changed =
-            acls_changed && matching.any(|member| consumers.visible_topics(member, before) != consumers.visible_topics(member, cx.cluster));
+    pub(super) fn cluster_changed(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        before: &ClusterView,
+        changed: &[TopicName],
+        acls_changed: bool,
+    ) {
+        let Some(consumers) = self.consumers.as_mut().filter(|consumers| !consumers.is_empty())
+        else {
+            return;
+        };
+        // The hash check covers topic changes from before this coordinator was loaded, which
+        // `changed` does not list.
+        let was_hidden = consumers.are_hidden(changed, cx.cluster)
+            && consumers.subscriptions.hash(before) == consumers.topics_hash;
+        let mut matching =
+            consumers.members.values().filter(|member| member.metadata.pattern.is_some());
+        let visibility_changed = acls_changed
+            && matching.any(|member| {
+                consumers.visible_topics(member, before)
+                    != consumers.visible_topics(member, cx.cluster)
+            });
         consumers.subscriptions.refresh(cx.cluster, changed);
         let hash = consumers.subscriptions.hash(cx.cluster);
         if !visibility_changed && hash == consumers.topics_hash {
@@ -494,7 +612,8 @@ impl Group {
         }
         let mut records = Vec::new();
         if !visibility_changed && was_hidden && consumers.are_hidden(changed, cx.cluster) {
-            // Keep the epoch. A bump would reveal that the regex matches a hidden topic, and several regexes could reveal its name.
+            // Keep the epoch. A bump would reveal that the regex matches a hidden topic, and
+            // several regexes could reveal its name.
             consumers.topics_hash = hash;
             records.push(consumers.record(&self.id));
         } else {
@@ -518,12 +637,22 @@ impl Group {
         self.write(cx, records, None);
     }
 
-    /// Removes a member whose session has expired, or re-arms its timer if it has sent a heartbeat since.
+    /// Removes a member whose session has expired, or re-arms its timer if it has sent a heartbeat
+    /// since.
     pub(super) fn on_consumer_session_timeout(&mut self, cx: &mut StepContext<'_>, id: &MemberId) {
-        let Some(member) = self.consumers.as_mut().and_then(|consumers| consumers.members.get_mut(id)) else { return };
+        let Some(member) =
+            self.consumers.as_mut().and_then(|consumers| consumers.members.get_mut(id))
+        else {
+            return;
+        };
         member.timer = None;
         if cx.now.tick < member.deadline {
-            return cx.timers.arm(&self.id, Timer::Member(id.clone()), &mut member.timer, member.deadline);
+            return cx.timers.arm(
+                &self.id,
+                Timer::Member(id.clone()),
+                &mut member.timer,
+                member.deadline,
+            );
         }
         if !member.current.is_away {
             cx.report_expulsion(&self.id, id, Expulsion::Silent);
@@ -531,15 +660,21 @@ impl Group {
         self.remove_consumers(cx, std::slice::from_ref(id));
     }
 
-    /// Removes a member that did not revoke its partitions, rejoin or sync within its rebalance timeout.
+    /// Removes a member that did not revoke its partitions, rejoin or sync within its rebalance
+    /// timeout.
     pub(super) fn on_rebalance_timeout(&mut self, cx: &mut StepContext<'_>, id: &MemberId) {
-        let Some(member) = self.consumers.as_mut().and_then(|consumers| consumers.members.get_mut(id)) else { return };
+        let Some(member) =
+            self.consumers.as_mut().and_then(|consumers| consumers.members.get_mut(id))
+        else {
+            return;
+        };
         member.rebalance_timer = None;
         cx.report_expulsion(&self.id, id, Expulsion::Late);
         self.remove_consumers(cx, std::slice::from_ref(id));
     }
 
-    /// Removes members and reassigns their partitions. Downgrades the group if only classic members remain.
+    /// Removes members and reassigns their partitions. Downgrades the group if only classic members
+    /// remain.
     fn remove_consumers(&mut self, cx: &mut StepContext<'_>, ids: &[MemberId]) {
         let Some(consumers) = &mut self.consumers else { return };
         let mut records = Vec::new();
@@ -561,7 +696,8 @@ impl Group {
 }
 
 impl Consumer {
-    /// Restarts the session timeout. A timer that is armed for an earlier time stays, and checks the deadline when it fires.
+    /// Restarts the session timeout. A timer that is armed for an earlier time stays, and checks
+    /// the deadline when it fires.
     fn expect_heartbeat(&mut self, group: &GroupId, cx: &mut StepContext<'_>, within_ms: u64) {
         self.deadline = cx.now.tick.plus_ms(within_ms);
         if self.timer.is_none_or(|timer| self.deadline < timer) {
@@ -572,12 +708,23 @@ impl Consumer {
     /// Starts the rebalance timeout, within which the member must revoke, rejoin or sync.
     fn start_rebalance_timer(&mut self, group: &GroupId, cx: &mut StepContext<'_>) {
         let within_ms = u64::try_from(self.metadata.rebalance_timeout_ms).unwrap_or(0);
-        cx.timers.arm(group, Timer::Rebalance(self.id.clone()), &mut self.rebalance_timer, cx.now.tick.plus_ms(within_ms));
+        cx.timers.arm(
+            group,
+            Timer::Rebalance(self.id.clone()),
+            &mut self.rebalance_timer,
+            cx.now.tick.plus_ms(within_ms),
+        );
     }
 }
 
 fn session_timeout_ms(group: &str, member: &Consumer, cx: &StepContext<'_>) -> u64 {
-    member.metadata.classic.as_ref().map_or(cx.cluster.config_of(group).session_timeout_ms, |classic| classic.session_timeout_ms)
+    member
+        .metadata
+        .classic
+        .as_ref()
+        .map_or(cx.cluster.config_of(group).session_timeout_ms, |classic| {
+            classic.session_timeout_ms
+        })
 }
 
 impl Default for ConsumerRecord {

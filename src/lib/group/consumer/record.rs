@@ -1,4 +1,5 @@
-//! The records of a consumer group, and their conversion to Kafka's formats in `wire/consumer_group_records.rs`.
+//! The records of a consumer group, and their conversion to Kafka's formats in
+//! `wire/consumer_group_records.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,9 +14,10 @@ use super::member::State;
 use crate::types::{GroupId, PartitionIndex, TopicId, WallMs};
 use crate::wire::codec::DecodeError;
 use crate::wire::consumer_group_records::{
-    ClassicMemberMetadata, ClassicProtocol, ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMemberMetadataValue,
-    ConsumerGroupMetadataValue, ConsumerGroupRecordKey, ConsumerGroupTargetAssignmentMemberValue,
-    ConsumerGroupTargetAssignmentMetadataValue, CurrentPartitions, GroupKey, MemberKey, TargetPartitions, decode_value, encode_value,
+    ClassicMemberMetadata, ClassicProtocol, ConsumerGroupCurrentMemberAssignmentValue,
+    ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataValue, ConsumerGroupRecordKey,
+    ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue,
+    CurrentPartitions, GroupKey, MemberKey, TargetPartitions, decode_value, encode_value,
 };
 
 /// The stored member epoch of a static member that has left temporarily.
@@ -98,62 +100,94 @@ pub struct CurrentRecord {
 /// Encodes the key and value of a consumer group record. Returns `None` for other records.
 pub(in super::super) fn encode(record: &Record) -> Option<(Bytes, Option<Bytes>)> {
     let of_group = |group: &GroupId| GroupKey { group: group.to_string() };
-    let of_member = |group: &GroupId, member: &MemberId| MemberKey { group: group.to_string(), member: member.to_string() };
+    let of_member = |group: &GroupId, member: &MemberId| MemberKey {
+        group: group.to_string(),
+        member: member.to_string(),
+    };
     let (key, value) = match record {
         Record::Group(..) | Record::Offset(..) => return None,
         Record::Consumers(group, stored) => (
             ConsumerGroupRecordKey::Group(of_group(group)),
-            stored.map(|stored| encode_value(&ConsumerGroupMetadataValue { epoch: stored.epoch.get(), metadata_hash: stored.topics_hash })),
+            stored.map(|stored| {
+                encode_value(&ConsumerGroupMetadataValue {
+                    epoch: stored.epoch.get(),
+                    metadata_hash: stored.topics_hash,
+                })
+            }),
         ),
-        Record::Consumer(group, member, stored) => {
-            (ConsumerGroupRecordKey::Member(of_member(group, member)), stored.as_ref().map(|stored| encode_value(&member_value(stored))))
-        }
+        Record::Consumer(group, member, stored) => (
+            ConsumerGroupRecordKey::Member(of_member(group, member)),
+            stored.as_ref().map(|stored| encode_value(&member_value(stored))),
+        ),
         Record::Targets(group, stored) => (
             ConsumerGroupRecordKey::Targets(of_group(group)),
             stored.map(|stored| {
-                let value =
-                    ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch: stored.epoch.get(), assignment_timestamp: stored.at.0 };
+                let value = ConsumerGroupTargetAssignmentMetadataValue {
+                    assignment_epoch: stored.epoch.get(),
+                    assignment_timestamp: stored.at.0,
+                };
                 encode_value(&value)
             }),
         ),
         Record::Target(group, member, stored) => {
             let value = |slots: &BTreeSet<TopicIdPartition>| {
                 let topics = by_topic(slots.iter().copied());
-                let topics = topics.into_iter().map(|(topic_id, partitions)| TargetPartitions { topic_id, partitions });
-                encode_value(&ConsumerGroupTargetAssignmentMemberValue { topic_partitions: topics.collect() })
+                let topics = topics
+                    .into_iter()
+                    .map(|(topic_id, partitions)| TargetPartitions { topic_id, partitions });
+                encode_value(&ConsumerGroupTargetAssignmentMemberValue {
+                    topic_partitions: topics.collect(),
+                })
             };
             (ConsumerGroupRecordKey::Target(of_member(group, member)), stored.as_ref().map(value))
         }
-        Record::Current(group, member, stored) => {
-            (ConsumerGroupRecordKey::Current(of_member(group, member)), stored.as_ref().map(|stored| encode_value(&current_value(stored))))
-        }
+        Record::Current(group, member, stored) => (
+            ConsumerGroupRecordKey::Current(of_member(group, member)),
+            stored.as_ref().map(|stored| encode_value(&current_value(stored))),
+        ),
     };
     Some((key.encode(), value))
 }
 
 /// Decodes a consumer group record. Returns `None` for other records.
-pub(in super::super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, DecodeError> {
+pub(in super::super) fn decode(
+    key: &Bytes,
+    value: Option<&Bytes>,
+) -> Result<Option<Record>, DecodeError> {
     let Some(key) = ConsumerGroupRecordKey::decode(key)? else { return Ok(None) };
     Ok(Some(match key {
         ConsumerGroupRecordKey::Group(key) => {
             let stored = value.map(decode_value::<ConsumerGroupMetadataValue>).transpose()?;
-            let stored = stored.map(|value| ConsumerGroupRecord { epoch: generation(value.epoch), topics_hash: value.metadata_hash });
+            let stored = stored.map(|value| ConsumerGroupRecord {
+                epoch: generation(value.epoch),
+                topics_hash: value.metadata_hash,
+            });
             Record::Consumers(key.group.into(), stored)
         }
         ConsumerGroupRecordKey::Member(key) => {
-            let stored = value.map(decode_value).transpose()?.map(|value| Box::new(member_record(value)));
+            let stored =
+                value.map(decode_value).transpose()?.map(|value| Box::new(member_record(value)));
             Record::Consumer(key.group.into(), MemberId::new(&key.member), stored)
         }
         ConsumerGroupRecordKey::Targets(key) => {
-            let stored = value.map(decode_value::<ConsumerGroupTargetAssignmentMetadataValue>).transpose()?;
-            let stored =
-                stored.map(|value| TargetsRecord { epoch: generation(value.assignment_epoch), at: WallMs(value.assignment_timestamp) });
+            let stored = value
+                .map(decode_value::<ConsumerGroupTargetAssignmentMetadataValue>)
+                .transpose()?;
+            let stored = stored.map(|value| TargetsRecord {
+                epoch: generation(value.assignment_epoch),
+                at: WallMs(value.assignment_timestamp),
+            });
             Record::Targets(key.group.into(), stored)
         }
         ConsumerGroupRecordKey::Target(key) => {
-            let stored = value.map(decode_value::<ConsumerGroupTargetAssignmentMemberValue>).transpose()?;
+            let stored =
+                value.map(decode_value::<ConsumerGroupTargetAssignmentMemberValue>).transpose()?;
             let slots = |value: ConsumerGroupTargetAssignmentMemberValue| {
-                value.topic_partitions.into_iter().flat_map(|topic| slots(topic.topic_id, topic.partitions)).collect()
+                value
+                    .topic_partitions
+                    .into_iter()
+                    .flat_map(|topic| slots(topic.topic_id, topic.partitions))
+                    .collect()
             };
             Record::Target(key.group.into(), MemberId::new(&key.member), stored.map(slots))
         }
@@ -165,7 +199,9 @@ pub(in super::super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Opt
 }
 
 /// Groups partitions by topic. The input must be sorted.
-pub(in super::super) fn by_topic(slots: impl Iterator<Item = TopicIdPartition>) -> Vec<(TopicId, Vec<i32>)> {
+pub(in super::super) fn by_topic(
+    slots: impl Iterator<Item = TopicIdPartition>,
+) -> Vec<(TopicId, Vec<i32>)> {
     let mut topics: Vec<(TopicId, Vec<i32>)> = Vec::new();
     for (topic, partition) in slots {
         match topics.last_mut().filter(|(last, _)| *last == topic) {
@@ -185,7 +221,10 @@ fn generation(number: i32) -> Generation {
 }
 
 fn member_value(stored: &ConsumerRecord) -> ConsumerGroupMemberMetadataValue {
-    let protocol = |p: &super::super::event::Protocol| ClassicProtocol { name: p.name.to_string(), metadata: p.metadata.clone() };
+    let protocol = |p: &super::super::event::Protocol| ClassicProtocol {
+        name: p.name.to_string(),
+        metadata: p.metadata.clone(),
+    };
     ConsumerGroupMemberMetadataValue {
         instance_id: stored.instance.as_ref().map(InstanceId::to_string),
         rack_id: stored.rack.as_deref().map(str::to_owned),
@@ -204,8 +243,10 @@ fn member_value(stored: &ConsumerRecord) -> ConsumerGroupMemberMetadataValue {
 }
 
 fn member_record(value: ConsumerGroupMemberMetadataValue) -> ConsumerRecord {
-    let protocol =
-        |p: ClassicProtocol| super::super::event::Protocol { name: p.name.into(), metadata: Bytes::copy_from_slice(&p.metadata) };
+    let protocol = |p: ClassicProtocol| super::super::event::Protocol {
+        name: p.name.into(),
+        metadata: Bytes::copy_from_slice(&p.metadata),
+    };
     let mut topics = value.subscribed_topic_names;
     topics.sort();
     ConsumerRecord {
@@ -228,14 +269,19 @@ fn current_value(stored: &CurrentRecord) -> ConsumerGroupCurrentMemberAssignment
     let partitions = |slots: &BTreeMap<TopicIdPartition, Generation>| {
         let mut epochs = slots.values();
         let topics = by_topic(slots.keys().copied()).into_iter().map(|(topic_id, partitions)| {
-            let assignment_epochs = epochs.by_ref().take(partitions.len()).map(|epoch| epoch.get()).collect();
+            let assignment_epochs =
+                epochs.by_ref().take(partitions.len()).map(|epoch| epoch.get()).collect();
             CurrentPartitions { topic_id, partitions, assignment_epochs }
         });
         topics.collect()
     };
     ConsumerGroupCurrentMemberAssignmentValue {
         member_epoch: if stored.is_away { AWAY } else { stored.epoch.get() },
-        previous_member_epoch: if stored.is_away { stored.epoch.get() } else { stored.previous_epoch.get() },
+        previous_member_epoch: if stored.is_away {
+            stored.epoch.get()
+        } else {
+            stored.previous_epoch.get()
+        },
         state: stored.state.number(),
         assigned_partitions: partitions(&stored.assigned),
         partitions_pending_revocation: partitions(&stored.revoking),
@@ -250,7 +296,8 @@ fn current_record(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentRe
         let mut assigned = BTreeMap::new();
         for topic in topics {
             // Kafka wrote no epochs before 4.3.
-            let epochs = topic.assignment_epochs.into_iter().map(generation).chain(std::iter::repeat(epoch));
+            let epochs =
+                topic.assignment_epochs.into_iter().map(generation).chain(std::iter::repeat(epoch));
             assigned.extend(slots(topic.topic_id, topic.partitions).zip(epochs));
         }
         assigned

@@ -11,14 +11,15 @@ use crate::types::TopicName;
 use crate::types::limits::PATTERN_BYTES_MAX;
 use crate::types::pattern::compile;
 
-/// The size limit for caching a compiled regex. Larger ones are compiled on each use, because short patterns from many members could
-/// otherwise pin a lot of memory.
+/// The size limit for caching a compiled regex. Larger ones are compiled on each use, because short
+/// patterns from many members could otherwise pin a lot of memory.
 const CACHED_REGEX_BYTES_MAX: usize = 1 << 17;
 
 /// The union of all members' subscriptions.
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
-    /// For each topic, the number of members that name it plus the number of patterns that match it.
+    /// For each topic, the number of members that name it plus the number of patterns that match
+    /// it.
     names: BTreeMap<String, usize>,
     patterns: BTreeMap<String, Pattern>,
 }
@@ -33,11 +34,18 @@ struct Pattern {
 
 impl Pattern {
     /// Adds the matching topics among `names`, and counts the new ones in `counts`.
-    fn match_topics<'a>(&mut self, text: &str, names: impl Iterator<Item = &'a TopicName>, counts: &mut BTreeMap<String, usize>) {
+    fn match_topics<'a>(
+        &mut self,
+        text: &str,
+        names: impl Iterator<Item = &'a TopicName>,
+        counts: &mut BTreeMap<String, usize>,
+    ) {
         // A pattern from the log that exceeds this version's limit matches nothing.
         let compiled = if self.regex.is_none() { compile(text, PATTERN_BYTES_MAX) } else { None };
         let Some(regex) = self.regex.as_ref().or(compiled.as_ref()) else { return };
-        let matched = names.map(TopicName::as_str).filter(|name| regex.is_match(name) && self.topics.insert((*name).to_owned()));
+        let matched = names
+            .map(TopicName::as_str)
+            .filter(|name| regex.is_match(name) && self.topics.insert((*name).to_owned()));
         matched.for_each(|name| increment(counts, name));
     }
 }
@@ -59,7 +67,9 @@ impl Subscriptions {
     pub(super) fn check(&self, pattern: &str) -> Result<(), GroupError> {
         match self.patterns.contains_key(pattern) {
             true => Ok(()),
-            false => compile(pattern, PATTERN_BYTES_MAX).map(drop).ok_or(GroupError::InvalidPattern),
+            false => {
+                compile(pattern, PATTERN_BYTES_MAX).map(drop).ok_or(GroupError::InvalidPattern)
+            }
         }
     }
 
@@ -68,7 +78,11 @@ impl Subscriptions {
         metadata.topics.iter().for_each(|topic| increment(&mut self.names, topic));
         let Some(text) = &metadata.pattern else { return };
         let pattern = self.patterns.entry(text.clone()).or_insert_with(|| {
-            let mut pattern = Pattern { members_count: 0, regex: compile(text, CACHED_REGEX_BYTES_MAX), topics: BTreeSet::new() };
+            let mut pattern = Pattern {
+                members_count: 0,
+                regex: compile(text, CACHED_REGEX_BYTES_MAX),
+                topics: BTreeSet::new(),
+            };
             pattern.match_topics(text, cluster.names(), &mut self.names);
             pattern
         });
@@ -97,26 +111,39 @@ impl Subscriptions {
         for (text, pattern) in &mut self.patterns {
             let removed = pattern.topics.extract_if(.., |topic| cluster.topic(topic).is_none());
             removed.for_each(|topic| decrement(&mut self.names, &topic));
-            let mut existing = changed.iter().filter(|name| cluster.topic(name.as_str()).is_some()).peekable();
+            let mut existing =
+                changed.iter().filter(|name| cluster.topic(name.as_str()).is_some()).peekable();
             if existing.peek().is_some() {
                 pattern.match_topics(text, existing, &mut self.names);
             }
         }
     }
 
-    /// Returns a member's topics: those that it names, even if they do not exist, and the regex matches for which `is_visible` holds.
+    /// Returns a member's topics: those that it names, even if they do not exist, and the regex
+    /// matches for which `is_visible` holds.
     pub(super) fn topics_of<'a>(
         &'a self,
         metadata: &'a ConsumerRecord,
         is_visible: impl Fn(&str) -> bool,
     ) -> impl Iterator<Item = &'a str> {
-        let matched = metadata.pattern.as_ref().and_then(|text| self.patterns.get(text)).into_iter().flat_map(|pattern| &pattern.topics);
-        metadata.topics.iter().chain(matched.filter(move |topic| is_visible(topic))).map(String::as_str)
+        let matched = metadata
+            .pattern
+            .as_ref()
+            .and_then(|text| self.patterns.get(text))
+            .into_iter()
+            .flat_map(|pattern| &pattern.topics);
+        metadata
+            .topics
+            .iter()
+            .chain(matched.filter(move |topic| is_visible(topic)))
+            .map(String::as_str)
     }
 
     /// Whether a member's subscription includes the topic, ignoring ACLs.
     pub(super) fn includes(&self, metadata: &ConsumerRecord, topic: &str) -> bool {
-        let matches = |text: &String| self.patterns.get(text).is_some_and(|pattern| pattern.topics.contains(topic));
+        let matches = |text: &String| {
+            self.patterns.get(text).is_some_and(|pattern| pattern.topics.contains(topic))
+        };
         metadata.subscribes_by_name(topic) || metadata.pattern.as_ref().is_some_and(matches)
     }
 
@@ -130,7 +157,8 @@ impl Subscriptions {
         self.names.keys().map(String::as_str)
     }
 
-    /// Hashes the ids and partition counts of the subscribed topics. The hash is persisted, so it must be the same on every node.
+    /// Hashes the ids and partition counts of the subscribed topics. The hash is persisted, so it
+    /// must be the same on every node.
     pub(super) fn hash(&self, cluster: &ClusterView) -> i64 {
         // FNV-1a.
         let mut hash = 0xcbf2_9ce4_8422_2325u64;
@@ -179,7 +207,11 @@ mod tests {
             assert!(subscriptions.patterns[pattern].topics.contains("t-1"), "{pattern}");
         }
         subscriptions.remove(&metadata(small));
-        assert_eq!(subscriptions.all().collect::<Vec<_>>(), ["t-1"], "the other one matches it still");
+        assert_eq!(
+            subscriptions.all().collect::<Vec<_>>(),
+            ["t-1"],
+            "the other one matches it still"
+        );
         subscriptions.refresh(&ClusterView::default(), &[]);
         assert!(!subscriptions.contains("t-1"));
         for invalid in ["a)|(b", "(", r"(?:\pL{100}){100}"] {

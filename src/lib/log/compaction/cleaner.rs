@@ -1,4 +1,5 @@
-//! Decides which records survive compaction and rewrites batches without the others, like Kafka's `Cleaner`. It does no I/O.
+//! Decides which records survive compaction and rewrites batches without the others, like Kafka's
+//! `Cleaner`. It does no I/O.
 //!
 //! Offsets never change. A batch keeps its first and last offset even if it loses those records.
 
@@ -10,13 +11,14 @@ use siphasher::sip128::SipHasher13;
 use crate::log::AbortedTxn;
 use crate::types::{CollectMap as _, WallMs};
 use crate::wire::records::{
-    Attributes, BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression, DecompressedBatch, Header, ProducerStamp,
-    RecordError, TimestampType,
+    Attributes, BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression,
+    DecompressedBatch, Header, ProducerStamp, RecordError, TimestampType,
 };
 
 /// The latest offset of each key in the dirty part of a log.
 ///
-/// Keys are stored as randomly seeded 128-bit hashes, so memory does not depend on key size and a client cannot cause collisions.
+/// Keys are stored as randomly seeded 128-bit hashes, so memory does not depend on key size and a
+/// client cannot cause collisions.
 #[derive(Debug)]
 pub struct KeyOffsets {
     hasher: SipHasher13,
@@ -45,7 +47,8 @@ impl Hasher for Prehashed {
 impl KeyOffsets {
     /// Returns how many keys fit into `bytes_max` bytes.
     pub fn keys_within(bytes_max: usize) -> usize {
-        // The hash table has a power of two of buckets and fills 7/8 of them. While it doubles, the old table is allocated too.
+        // The hash table has a power of two of buckets and fills 7/8 of them. While it doubles, the
+        // old table is allocated too.
         let bucket_bytes = size_of::<((u64, u64), i64)>() + 1;
         (bytes_max / bucket_bytes / 3 * 2).checked_ilog2().map_or(0, |power| (1 << power) / 8 * 7)
     }
@@ -53,13 +56,23 @@ impl KeyOffsets {
     /// Creates an empty map for at most `keys_max` keys.
     pub fn new(keys_max: usize) -> KeyOffsets {
         let random = RandomState::new();
-        KeyOffsets { hasher: SipHasher13::new_with_keys(random.hash_one(0), random.hash_one(1)), last: HashMap::default(), keys_max }
+        KeyOffsets {
+            hasher: SipHasher13::new_with_keys(random.hash_one(0), random.hash_one(1)),
+            last: HashMap::default(),
+            keys_max,
+        }
     }
 
-    /// Adds the keys of a batch. Call it in offset order. Control batches and aborted batches are ignored.
+    /// Adds the keys of a batch. Call it in offset order. Control batches and aborted batches are
+    /// ignored.
     ///
-    /// Returns `false` if the map is too full for the batch. The caller then compacts only up to this batch.
-    pub fn add(&mut self, batch: &BatchView<'_>, aborted: &AbortedRanges) -> Result<bool, RecordError> {
+    /// Returns `false` if the map is too full for the batch. The caller then compacts only up to
+    /// this batch.
+    pub fn add(
+        &mut self,
+        batch: &BatchView<'_>,
+        aborted: &AbortedRanges,
+    ) -> Result<bool, RecordError> {
         if batch.header().attributes.is_control() || aborted.contains_batch(batch.header()) {
             return Ok(true);
         }
@@ -87,8 +100,8 @@ struct HashedRecord {
     is_tombstone: bool,
 }
 
-/// Calls `each` for every record, in order. Records are parsed and hashed in groups first, so that the CPU can overlap the cache
-/// misses of consecutive table lookups.
+/// Calls `each` for every record, in order. Records are parsed and hashed in groups first, so that
+/// the CPU can overlap the cache misses of consecutive table lookups.
 fn for_each_hashed(
     hasher: &SipHasher13,
     decompressed: &DecompressedBatch<'_>,
@@ -99,7 +112,11 @@ fn for_each_hashed(
     for record in decompressed.records() {
         let record = record?;
         let key = record.key.map(|key| hasher.hash(key).as_u64());
-        group.push(HashedRecord { key, offset: decompressed.offset_of(&record), is_tombstone: record.value.is_none() });
+        group.push(HashedRecord {
+            key,
+            offset: decompressed.offset_of(&record),
+            is_tombstone: record.value.is_none(),
+        });
         if group.len() == GROUP_RECORDS {
             group.drain(..).for_each(&mut each);
         }
@@ -111,20 +128,27 @@ fn for_each_hashed(
 /// The offset ranges of aborted transactions, by producer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AbortedRanges {
-    /// Maps (producer id, first offset) to the marker's offset. The ranges of one producer do not overlap.
+    /// Maps (producer id, first offset) to the marker's offset. The ranges of one producer do not
+    /// overlap.
     ranges: BTreeMap<(i64, i64), i64>,
 }
 
 impl AbortedRanges {
     /// Indexes the given transactions.
     pub fn new(aborted: &[AbortedTxn]) -> AbortedRanges {
-        AbortedRanges { ranges: aborted.iter().map(|txn| ((txn.producer_id, txn.first), txn.last)).collect_map() }
+        AbortedRanges {
+            ranges: aborted
+                .iter()
+                .map(|txn| ((txn.producer_id, txn.first), txn.last))
+                .collect_map(),
+        }
     }
 
     fn contains_batch(&self, batch: &BatchHeader) -> bool {
         let producer = batch.producer_id;
         let mut before = self.ranges.range((producer, i64::MIN)..=(producer, batch.base_offset));
-        batch.attributes.is_transactional() && before.next_back().is_some_and(|(_, last)| batch.last_offset() <= *last)
+        batch.attributes.is_transactional()
+            && before.next_back().is_some_and(|(_, last)| batch.last_offset() <= *last)
     }
 
     fn contains_marker(&self, marker: &BatchHeader) -> bool {
@@ -139,15 +163,18 @@ impl AbortedRanges {
 pub struct CleanRules {
     /// The time of the run.
     pub now: WallMs,
-    /// `delete.retention.ms`: how long a tombstone or marker is kept after the first run that saw it.
+    /// `delete.retention.ms`: how long a tombstone or marker is kept after the first run that saw
+    /// it.
     pub delete_retention_ms: i64,
     /// Whether to keep tombstones and markers even if they have expired.
     pub keeps_ends: bool,
     /// The aborted transactions that overlap the compacted range.
     pub aborted: AbortedRanges,
-    /// The last batch of each known producer. It is kept, even if empty, to preserve the producer's sequence and epoch.
+    /// The last batch of each known producer. It is kept, even if empty, to preserve the producer's
+    /// sequence and epoch.
     pub last_of_producers: BTreeMap<i64, LastOfProducer>,
-    /// The last offset of the compacted range. Its batch is kept, even if empty, so that a follower can reach the log end (KAFKA-17076).
+    /// The last offset of the compacted range. Its batch is kept, even if empty, so that a follower
+    /// can reach the log end (KAFKA-17076).
     pub last: Option<i64>,
 }
 
@@ -166,8 +193,9 @@ pub enum LastOfProducer {
     },
 }
 
-/// With a `delete.retention.ms` of 100 years or more, tombstones get no delete horizon. Record timestamps are stored relative to the
-/// horizon, and some clients overflow at 292 years. A horizon would also outlast a later reduction of the config.
+/// With a `delete.retention.ms` of 100 years or more, tombstones get no delete horizon. Record
+/// timestamps are stored relative to the horizon, and some clients overflow at 292 years. A horizon
+/// would also outlast a later reduction of the config.
 pub(in crate::log) const FOREVER_MS: i64 = 100 * 365 * 24 * 3_600_000;
 
 /// One compaction pass. It must see the log's batches in offset order, from the start.
@@ -188,15 +216,25 @@ pub struct Cleaner<'a> {
 }
 
 impl<'a> Cleaner<'a> {
-    /// Creates a pass that keeps the latest record of each key in `keys`, and all records with other keys.
+    /// Creates a pass that keeps the latest record of each key in `keys`, and all records with
+    /// other keys.
     pub fn new(keys: &'a KeyOffsets, rules: CleanRules) -> Cleaner<'a> {
-        Cleaner { keys, rules, open: BTreeSet::new(), orphaned_markers: BTreeSet::new(), epoch: 0, removal_limit: i64::MAX, blocked_to: 0 }
+        Cleaner {
+            keys,
+            rules,
+            open: BTreeSet::new(),
+            orphaned_markers: BTreeSet::new(),
+            epoch: 0,
+            removal_limit: i64::MAX,
+            blocked_to: 0,
+        }
     }
 
     /// Returns and clears the offsets of abort markers whose transactions have no records left.
     ///
-    /// These transactions must leave the transaction index. Once the marker is removed too, a consumer that received one would never see
-    /// it end, and would drop all later records of its producer.
+    /// These transactions must leave the transaction index. Once the marker is removed too, a
+    /// consumer that received one would never see it end, and would drop all later records of its
+    /// producer.
     pub fn take_bare_markers(&mut self) -> BTreeSet<i64> {
         std::mem::take(&mut self.orphaned_markers)
     }
@@ -207,7 +245,8 @@ impl<'a> Cleaner<'a> {
         if header.attributes.is_control() {
             self.clean_marker(batch, out)?;
         } else {
-            // An emptied batch counts too. Without its marker, a replica that replays the log would consider the transaction open forever.
+            // An emptied batch counts too. Without its marker, a replica that replays the log would
+            // consider the transaction open forever.
             if header.attributes.is_transactional() {
                 self.open.insert(header.producer_id);
             }
@@ -218,7 +257,11 @@ impl<'a> Cleaner<'a> {
     }
 
     /// Keeps a marker while its transaction has data, and after that until its delete horizon.
-    fn clean_marker(&mut self, batch: &BatchView<'_>, out: &mut Vec<u8>) -> Result<(), RecordError> {
+    fn clean_marker(
+        &mut self,
+        batch: &BatchView<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), RecordError> {
         let header = *batch.header();
         let has_data = self.open.remove(&header.producer_id);
         if has_data {
@@ -230,11 +273,17 @@ impl<'a> Cleaner<'a> {
         }
         match self.horizon(&header) {
             Horizon::Passed if !self.must_keep(&header) => (),
-            // Kafka keeps only the header here, which breaks aiokafka and kafka-python. The control record costs 17 bytes.
+            // Kafka keeps only the header here, which breaks aiokafka and kafka-python. The control
+            // record costs 17 bytes.
             Horizon::Passed | Horizon::Ahead => out.extend_from_slice(batch.bytes()),
             Horizon::New(horizon) => {
                 let decompressed = batch.unpack(usize::MAX)?;
-                out.extend(rebuild(&decompressed, header.attributes, Some(horizon), std::iter::repeat(true))?);
+                out.extend(rebuild(
+                    &decompressed,
+                    header.attributes,
+                    Some(horizon),
+                    std::iter::repeat(true),
+                )?);
             }
         }
         Ok(())
@@ -268,7 +317,11 @@ impl<'a> Cleaner<'a> {
             out.extend_from_slice(batch.bytes());
         } else {
             // Keep an existing horizon only while the batch has tombstones.
-            let old = header.attributes.has_delete_horizon().then_some(header.base_timestamp).filter(|_| tombstones);
+            let old = header
+                .attributes
+                .has_delete_horizon()
+                .then_some(header.base_timestamp)
+                .filter(|_| tombstones);
             out.extend(rebuild(&decompressed, header.attributes, new_horizon.or(old), keep_flags)?);
         }
         Ok(())
@@ -290,18 +343,24 @@ impl<'a> Cleaner<'a> {
         }
     }
 
-    /// Returns whether the batch must be kept even if empty: it holds a producer's sequence, ends the compacted range or starts a leader
-    /// epoch. A follower learns epochs only from batches. Without the first one it could later let an old leader keep uncommitted records.
+    /// Returns whether the batch must be kept even if empty: it holds a producer's sequence, ends
+    /// the compacted range or starts a leader epoch. A follower learns epochs only from batches.
+    /// Without the first one it could later let an old leader keep uncommitted records.
     fn must_keep(&self, header: &BatchHeader) -> bool {
         let of_producer = match self.rules.last_of_producers.get(&header.producer_id) {
             Some(LastOfProducer::Records { last }) => *last == header.last_offset(),
-            Some(LastOfProducer::Marker { epoch }) => header.attributes.is_control() && *epoch == header.producer_epoch,
+            Some(LastOfProducer::Marker { epoch }) => {
+                header.attributes.is_control() && *epoch == header.producer_epoch
+            }
             None => false,
         };
-        of_producer || self.rules.last == Some(header.last_offset()) || header.leader_epoch > self.epoch
+        of_producer
+            || self.rules.last == Some(header.last_offset())
+            || header.leader_epoch > self.epoch
     }
 
-    /// Appends an empty version of a batch that has lost all its records, if the batch must be kept.
+    /// Appends an empty version of a batch that has lost all its records, if the batch must be
+    /// kept.
     fn keep_empty_if_needed(&self, header: &BatchHeader, out: &mut Vec<u8>) {
         if !self.must_keep(header) {
             return;
@@ -315,7 +374,8 @@ impl<'a> Cleaner<'a> {
     }
 }
 
-/// The state of a batch's delete horizon, which is the time from which its tombstones or marker may be removed.
+/// The state of a batch's delete horizon, which is the time from which its tombstones or marker may
+/// be removed.
 enum Horizon {
     /// The batch has no horizon yet, and gets this one.
     New(i64),
@@ -349,7 +409,8 @@ fn rebuild(
         headers.clear();
         headers.extend(record.headers);
         let timestamp = header.base_timestamp.wrapping_add(record.timestamp_delta);
-        let added = builder.append_at(record.offset_delta, timestamp, record.key, record.value, &headers);
+        let added =
+            builder.append_at(record.offset_delta, timestamp, record.key, record.value, &headers);
         added.map_err(|_| RecordError::TooLarge { bytes_max: i32::MAX as usize })?;
     }
     let mut batch = builder.finish_like(header);
@@ -369,7 +430,11 @@ fn without_horizon(attributes: Attributes) -> Attributes {
 }
 
 fn producer_of(header: &BatchHeader) -> ProducerStamp {
-    ProducerStamp { id: header.producer_id, epoch: header.producer_epoch, base_sequence: header.base_sequence }
+    ProducerStamp {
+        id: header.producer_id,
+        epoch: header.producer_epoch,
+        base_sequence: header.base_sequence,
+    }
 }
 
 fn set_max_timestamp(batch: &mut [u8], max_timestamp: i64) {
@@ -392,14 +457,20 @@ mod tests {
 
     /// Builds a batch at `base` from `key=value` words. A bare `key` is a tombstone.
     fn batch(base: i64, records: &str, producer: ProducerStamp, transactional: bool) -> Vec<u8> {
-        let mut builder = BatchBuilder::new(BatchOptions { compression: Compression::Gzip, ..BatchOptions::default() });
+        let mut builder = BatchBuilder::new(BatchOptions {
+            compression: Compression::Gzip,
+            ..BatchOptions::default()
+        });
         builder.set_producer(producer);
         if transactional {
             builder.set_attributes(Attributes::default().transactional());
         }
         for word in records.split_whitespace() {
-            let (key, value) = word.split_once('=').map_or((word, None), |(key, value)| (key, Some(value)));
-            builder.append(base, Some(key.as_bytes()), value.map(str::as_bytes), &[]).expect("fits");
+            let (key, value) =
+                word.split_once('=').map_or((word, None), |(key, value)| (key, Some(value)));
+            builder
+                .append(base, Some(key.as_bytes()), value.map(str::as_bytes), &[])
+                .expect("fits");
         }
         at(base, builder.finish())
     }
@@ -438,12 +509,18 @@ mod tests {
                 .map(|record| {
                     let record = record.expect("a record");
                     let word = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-                    let value = record.value.map_or(String::new(), |value| format!("={}", word(value)));
-                    format!("{}:{}{value}", decompressed.offset_of(&record), record.key.map_or("-".into(), word))
+                    let value =
+                        record.value.map_or(String::new(), |value| format!("={}", word(value)));
+                    format!(
+                        "{}:{}{value}",
+                        decompressed.offset_of(&record),
+                        record.key.map_or("-".into(), word)
+                    )
                 })
                 .collect();
             let header = batch.header();
-            let kind = if header.attributes.is_control() { "marker".into() } else { records.join(" ") };
+            let kind =
+                if header.attributes.is_control() { "marker".into() } else { records.join(" ") };
             text.push(format!("{}-{}[{kind}]", header.base_offset, header.last_offset()));
         }
         text.join(" ")
@@ -455,7 +532,13 @@ mod tests {
             BatchMut::new(&mut batch).expect("a batch").set_leader_epoch(epoch);
             batch
         };
-        let log = [of(0, plain(0, "a=1")), of(2, plain(1, "a=2")), of(2, plain(2, "a=3")), of(2, plain(3, "a=4"))].concat();
+        let log = [
+            of(0, plain(0, "a=1")),
+            of(2, plain(1, "a=2")),
+            of(2, plain(2, "a=3")),
+            of(2, plain(3, "a=4")),
+        ]
+        .concat();
         let twice = clean(&clean(&log, rules(NOW)), rules(NOW));
         assert_eq!(show(&twice), "1-1[] 3-3[3:a=4]");
         assert_eq!(BatchView::first(&twice).expect("a batch").header().leader_epoch, 2);
@@ -471,7 +554,10 @@ mod tests {
     fn large_batch_keeps_the_last_record_of_each_key() {
         let records: String = (0..300).map(|offset| format!("{}=v ", offset / 3)).collect();
         let kept: Vec<String> = (0..100).map(|key| format!("{}:{key}=v", 3 * key + 2)).collect();
-        assert_eq!(show(&clean(&plain(0, &records), rules(NOW))), format!("0-299[{}]", kept.join(" ")));
+        assert_eq!(
+            show(&clean(&plain(0, &records), rules(NOW))),
+            format!("0-299[{}]", kept.join(" "))
+        );
     }
 
     #[test]
@@ -500,7 +586,9 @@ mod tests {
         assert_eq!(second, first);
         let third = clean(&second, rules(WallMs(NOW.0 + RETENTION)));
         assert_eq!(show(&third), "1-2[2:b=1]");
-        assert!(!BatchView::first(&third).expect("a batch").header().attributes.has_delete_horizon());
+        assert!(
+            !BatchView::first(&third).expect("a batch").header().attributes.has_delete_horizon()
+        );
     }
 
     #[test]
@@ -521,7 +609,15 @@ mod tests {
         let cleaned = clean(&log, rules);
         assert_eq!(show(&cleaned), "0-1[] 2-2[2:a=3]");
         let header = *BatchView::first(&cleaned).expect("a batch").header();
-        assert_eq!((header.producer_id, header.producer_epoch, header.base_sequence, header.last_sequence()), (9, 1, 5, 6));
+        assert_eq!(
+            (
+                header.producer_id,
+                header.producer_epoch,
+                header.base_sequence,
+                header.last_sequence()
+            ),
+            (9, 1, 5, 6)
+        );
     }
 
     fn aborted(first: i64, last: i64) -> AbortedRanges {
@@ -541,12 +637,22 @@ mod tests {
         assert_eq!(show(&first), "1-1[marker]");
         let second = clean(&first, aborted.clone());
         assert_eq!(show(&second), "1-1[marker]");
-        assert!(BatchView::first(&second).expect("a batch").header().attributes.has_delete_horizon());
+        assert!(
+            BatchView::first(&second).expect("a batch").header().attributes.has_delete_horizon()
+        );
         assert_eq!(clean(&second, aborted.clone()), second);
         let late = CleanRules { now: WallMs(NOW.0 + RETENTION), ..aborted };
-        assert_eq!(clean(&second, CleanRules { last: Some(1), ..late.clone() }), second, "the last batch is kept");
+        assert_eq!(
+            clean(&second, CleanRules { last: Some(1), ..late.clone() }),
+            second,
+            "the last batch is kept"
+        );
         let last_of_producers = [(3, LastOfProducer::Marker { epoch: 0 })].into();
-        assert_eq!(clean(&second, CleanRules { last_of_producers, ..late.clone() }), second, "so does a producer's last marker");
+        assert_eq!(
+            clean(&second, CleanRules { last_of_producers, ..late.clone() }),
+            second,
+            "so does a producer's last marker"
+        );
         assert_eq!(show(&clean(&second, late)), "");
     }
 
@@ -557,7 +663,10 @@ mod tests {
         let log = [batch(0, "a=1", producer, true), commit].concat();
         let late = rules(WallMs(NOW.0 + 10 * RETENTION));
         assert_eq!(clean(&log, late.clone()), log);
-        assert_eq!(show(&clean(&[&log[..], &plain(2, "a=2")].concat(), late)), "1-1[marker] 2-2[2:a=2]");
+        assert_eq!(
+            show(&clean(&[&log[..], &plain(2, "a=2")].concat(), late)),
+            "1-1[marker] 2-2[2:a=2]"
+        );
     }
 
     #[test]
@@ -576,6 +685,8 @@ mod tests {
         let mut huge = one.clone();
         huge[57..61].copy_from_slice(&i32::MAX.to_be_bytes());
         assert!(keys.add(&BatchView::first(&one).expect("a batch"), &none).expect("records"));
-        assert!(!keys.add(&BatchView::first(&huge).expect("a batch"), &none).expect("the disk is full"));
+        assert!(
+            !keys.add(&BatchView::first(&huge).expect("a batch"), &none).expect("the disk is full")
+        );
     }
 }

@@ -1,8 +1,9 @@
-//! Compacts a log's closed segments: selects them, writes their replacements without the partition lock, and swaps those in under it.
-//! `cleaner.rs` decides which records are kept.
+//! Compacts a log's closed segments: selects them, writes their replacements without the partition
+//! lock, and swaps those in under it. `cleaner.rs` decides which records are kept.
 //!
-//! A job merges up to 32 old segments into one new segment in the subdirectory `compacting`. It swaps that in before it writes the next, so
-//! it needs free space for only one segment. The swap is a series of [`FileOp`]s, and a crash can follow any of them. Recovery then deletes
+//! A job merges up to 32 old segments into one new segment in the subdirectory `compacting`. It
+//! swaps that in before it writes the next, so it needs free space for only one segment. The swap
+//! is a series of [`FileOp`]s, and a crash can follow any of them. Recovery then deletes
 //! `compacting` and finds:
 //!
 //! | Last completed step | State |
@@ -63,8 +64,8 @@ pub struct CompactJob {
     missed: Option<Offset>,
 }
 
-/// A segment to be compacted. There may be thousands, so its file is opened only when it is read. If the file was truncated or replaced by
-/// then, [`Log::compacted`] rejects the result.
+/// A segment to be compacted. There may be thousands, so its file is opened only when it is read.
+/// If the file was truncated or replaced by then, [`Log::compacted`] rejects the result.
 #[derive(Debug)]
 struct SourceSegment {
     base: Offset,
@@ -78,7 +79,8 @@ struct SourceSegment {
     created_at: WallMs,
 }
 
-/// One output segment of a [`CompactJob`] and the segments that it replaces. Pass it to [`Log::compacted`].
+/// One output segment of a [`CompactJob`] and the segments that it replaces. Pass it to
+/// [`Log::compacted`].
 #[derive(Debug)]
 pub struct Compacted {
     /// The new segment, or nothing if compaction changed nothing. After the swap, the old segments.
@@ -88,7 +90,8 @@ pub struct Compacted {
     _files: Vec<LogFile>,
     /// The last source segment so far whose file was missing.
     missed: Option<Offset>,
-    /// The offset up to which the log is compacted after this swap. `None` if the job has more output.
+    /// The offset up to which the log is compacted after this swap. `None` if the job has more
+    /// output.
     clean_to: Option<Offset>,
     /// See [`Log::removal_blocked_to`].
     blocked_to: Offset,
@@ -97,7 +100,8 @@ pub struct Compacted {
 }
 
 impl CompactJob {
-    /// Keeps all tombstones and markers. A replica that has not fetched them yet would otherwise keep the deleted records forever.
+    /// Keeps all tombstones and markers. A replica that has not fetched them yet would otherwise
+    /// keep the deleted records forever.
     #[must_use]
     pub fn keeping_tombstones(mut self) -> CompactJob {
         self.rules.keeps_ends = true;
@@ -120,37 +124,57 @@ impl CompactJob {
         self.end
     }
 
-    /// Limits the memory of the key map, which always takes at least one batch. Records whose keys do not fit are left for the next run.
+    /// Limits the memory of the key map, which always takes at least one batch. Records whose keys
+    /// do not fit are left for the next run.
     #[must_use]
     pub fn within(mut self, keys_bytes_max: usize) -> CompactJob {
         self.keys_max = KeyOffsets::keys_within(keys_bytes_max);
         self
     }
 
-    /// Runs the compaction, which blocks for a long time. It reads the segments once for the keys, and again to write the surviving
-    /// records.
+    /// Runs the compaction, which blocks for a long time. It reads the segments once for the keys,
+    /// and again to write the surviving records.
     ///
-    /// `swap` receives each new segment and must pass it to [`Log::compacted`]. The run stops if that returns `false`.
-    pub fn run(self, swap: impl FnMut(&mut Compacted) -> Result<bool, LogError>) -> Result<(), LogError> {
+    /// `swap` receives each new segment and must pass it to [`Log::compacted`]. The run stops if
+    /// that returns `false`.
+    pub fn run(
+        self,
+        swap: impl FnMut(&mut Compacted) -> Result<bool, LogError>,
+    ) -> Result<(), LogError> {
         let work = self.dir.join(COMPACTING);
         let done = self.run_in(&work, swap);
         done.and(remove_tree(&work).map_err(io_at(work)))
     }
 
-    fn run_in(mut self, work: &Path, mut swap: impl FnMut(&mut Compacted) -> Result<bool, LogError>) -> Result<(), LogError> {
-        // Sync the removal offset and the `.gapless` marker before creating gaps. Recovery would otherwise take them for a power loss.
+    fn run_in(
+        mut self,
+        work: &Path,
+        mut swap: impl FnMut(&mut Compacted) -> Result<bool, LogError>,
+    ) -> Result<(), LogError> {
+        // Sync the removal offset and the `.gapless` marker before creating gaps. Recovery would
+        // otherwise take them for a power loss.
         sync_file(&self.dir.join(COMPACTION)).map_err(io_at(&*self.dir))?;
-        let (keys, end) = sync_folder(&self.dir).and_then(|()| self.build_key_map()).map_err(io_at(&*self.dir))?;
+        let (keys, end) = sync_folder(&self.dir)
+            .and_then(|()| self.build_key_map())
+            .map_err(io_at(&*self.dir))?;
         self.end = end;
         let mut cleaner = Cleaner::new(&keys, std::mem::take(&mut self.rules));
         cleaner.removal_limit = self.removal_limit;
         self.sources.retain(|source| source.base < end);
         let mut sources = std::mem::take(&mut self.sources).into_iter().peekable();
         // Invalid data is blamed on the log's directory, and other errors on the work directory.
-        let failed = |error: io::Error| io_at(if error.kind() == io::ErrorKind::InvalidData { &*self.dir } else { work })(error);
+        let failed = |error: io::Error| {
+            io_at(if error.kind() == io::ErrorKind::InvalidData { &*self.dir } else { work })(error)
+        };
         while let Some(first) = sources.next() {
-            let Some(file) = open_source(&self.dir, &first, &mut self.missed).map_err(io_at(&*self.dir))? else { continue };
-            let mut output = self.write_next_segment((first, file), &mut sources, &mut cleaner, work).map_err(failed)?;
+            let Some(file) =
+                open_source(&self.dir, &first, &mut self.missed).map_err(io_at(&*self.dir))?
+            else {
+                continue;
+            };
+            let mut output = self
+                .write_next_segment((first, file), &mut sources, &mut cleaner, work)
+                .map_err(failed)?;
             if !swap(&mut output)? {
                 break;
             }
@@ -160,16 +184,21 @@ impl CompactJob {
         Ok(())
     }
 
-    /// Builds the key map, and returns it with the offset up to which it is complete. The rest is left for the next run.
+    /// Builds the key map, and returns it with the offset up to which it is complete. The rest is
+    /// left for the next run.
     fn build_key_map(&mut self) -> io::Result<(KeyOffsets, Offset)> {
         let mut keys = KeyOffsets::new(self.keys_max);
         let mut full_at = None;
-        let first_dirty = self.sources.iter().rposition(|source| source.base <= self.clean_to).unwrap_or(0);
+        let first_dirty =
+            self.sources.iter().rposition(|source| source.base <= self.clean_to).unwrap_or(0);
         for source in self.sources.iter().skip(first_dirty) {
             let Some(file) = open_source(&self.dir, source, &mut self.missed)? else { continue };
             for_each_batch(source, &file, |batch| {
                 let is_dirty = batch.header().last_offset() >= self.clean_to.get();
-                if is_dirty && full_at.is_none() && !keys.add(batch, &self.rules.aborted).map_err(io::Error::other)? {
+                if is_dirty
+                    && full_at.is_none()
+                    && !keys.add(batch, &self.rules.aborted).map_err(io::Error::other)?
+                {
                     full_at = Offset::new(batch.header().base_offset);
                 }
                 Ok(())
@@ -181,7 +210,8 @@ impl CompactJob {
         Ok((keys, full_at.unwrap_or(self.end)))
     }
 
-    /// Writes the next output segment from `first` and as many following sources as fit into it and may be open at once.
+    /// Writes the next output segment from `first` and as many following sources as fit into it and
+    /// may be open at once.
     fn write_next_segment(
         &self,
         first: (SourceSegment, LogFile),
@@ -207,23 +237,33 @@ impl CompactJob {
                     out.extend_from_slice(batch.bytes());
                 }
                 is_changed |= out.get(before..) != Some(batch.bytes());
-                if out.len() < WRITE_BUFFER_BYTES { Ok(()) } else { self.write_batches(&mut segment, &mut out, work) }
+                if out.len() < WRITE_BUFFER_BYTES {
+                    Ok(())
+                } else {
+                    self.write_batches(&mut segment, &mut out, work)
+                }
             })?;
             self.write_batches(&mut segment, &mut out, work)?;
             taken.push(source);
             files.push(file);
             let fits = |next: &&SourceSegment| {
                 let offsets_fit = (next.end - segment.base).get() <= i64::from(i32::MAX);
-                let bytes_fit = segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into();
+                let bytes_fit =
+                    segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into();
                 offsets_fit && bytes_fit && may_open_another(files.len())
             };
-            // A source that cannot be opened is retried as the first source of the next output segment.
-            let file = sources.peek().filter(fits).and_then(|next| LogFile::open_existing(&FileKind::Log.path(&self.dir, next.base)).ok());
+            // A source that cannot be opened is retried as the first source of the next output
+            // segment.
+            let file = sources.peek().filter(fits).and_then(|next| {
+                LogFile::open_existing(&FileKind::Log.path(&self.dir, next.base)).ok()
+            });
             next = file.and_then(|file| Some((sources.next()?, file)));
         }
         self.copy_aborted(&mut segment, &taken, &cleaner.take_bare_markers(), work);
-        is_changed |= taken.len() > 1 || taken.iter().any(|source| source.aborted_count != segment.aborted.count());
-        let segments = if is_changed { vec![self.finish_segment(segment, &taken, work)?] } else { Vec::new() };
+        is_changed |= taken.len() > 1
+            || taken.iter().any(|source| source.aborted_count != segment.aborted.count());
+        let segments =
+            if is_changed { vec![self.finish_segment(segment, &taken, work)?] } else { Vec::new() };
         let clean_to = sources.peek().is_none().then_some(self.end);
         Ok(Compacted {
             segments,
@@ -238,32 +278,57 @@ impl CompactJob {
     }
 
     /// Appends `batches` to the new segment and clears the buffer.
-    fn write_batches(&self, segment: &mut Segment, batches: &mut Vec<u8>, work: &Path) -> io::Result<()> {
+    fn write_batches(
+        &self,
+        segment: &mut Segment,
+        batches: &mut Vec<u8>,
+        work: &Path,
+    ) -> io::Result<()> {
         segment.file(work)?.write_at(segment.bytes_len, batches)?;
         for batch in split_batches(batches) {
-            segment.record_append(batch.map_err(io::Error::other)?.header(), work, self.config.topic.index_interval_bytes);
+            segment.record_append(
+                batch.map_err(io::Error::other)?.header(),
+                work,
+                self.config.topic.index_interval_bytes,
+            );
         }
         batches.clear();
         Ok(())
     }
 
-    /// Fills the new segment's transaction index with the aborts that end in it and still have records.
-    fn copy_aborted(&self, segment: &mut Segment, taken: &[SourceSegment], bare_markers: &BTreeSet<i64>, work: &Path) {
+    /// Fills the new segment's transaction index with the aborts that end in it and still have
+    /// records.
+    fn copy_aborted(
+        &self,
+        segment: &mut Segment,
+        taken: &[SourceSegment],
+        bare_markers: &BTreeSet<i64>,
+        work: &Path,
+    ) {
         let base = segment.base;
         let end = taken.last().map_or(segment.base, |last| last.end);
-        let is_here = |txn: &&AbortedTxn| txn.last >= base.get() && txn.last < end.get() && !bare_markers.contains(&txn.last);
+        let is_here = |txn: &&AbortedTxn| {
+            txn.last >= base.get() && txn.last < end.get() && !bare_markers.contains(&txn.last)
+        };
         for txn in self.aborted.iter().filter(is_here) {
             segment.aborted.push(txn.to_bytes(), || FileKind::TxnIndex.path(work, base));
         }
     }
 
     /// Closes and syncs the new segment, which is about to become the only copy of its records.
-    fn finish_segment(&self, mut segment: Segment, taken: &[SourceSegment], work: &Path) -> io::Result<Segment> {
+    fn finish_segment(
+        &self,
+        mut segment: Segment,
+        taken: &[SourceSegment],
+        work: &Path,
+    ) -> io::Result<Segment> {
         segment.seal(work)?;
         if let Some(last) = taken.last() {
             // Retention uses the modification time for records without timestamps, so preserve it.
-            let modified = std::fs::metadata(FileKind::Log.path(&self.dir, last.base))?.modified()?;
-            // This fails if the mount assigns all files to another user. The records are then retained longer.
+            let modified =
+                std::fs::metadata(FileKind::Log.path(&self.dir, last.base))?.modified()?;
+            // This fails if the mount assigns all files to another user. The records are then
+            // retained longer.
             let _ = File::open(FileKind::Log.path(work, segment.base))?.set_modified(modified);
         }
         sync_segment(work, segment.base)?;
@@ -273,7 +338,8 @@ impl CompactJob {
     }
 }
 
-/// Returns whether compaction has written a segment at `base` for the log in `dir`, but has not finished swapping it in.
+/// Returns whether compaction has written a segment at `base` for the log in `dir`, but has not
+/// finished swapping it in.
 pub fn is_exchanging(dir: &Path, base: Offset) -> bool {
     FileKind::TimeIndex.path(&dir.join(COMPACTING), base).exists()
 }
@@ -284,14 +350,28 @@ impl Compacted {
         let Some(new) = self.segments.first() else { return Vec::new() };
         let work = dir.join(COMPACTING);
         let base = new.base;
-        let rename = |kind: FileKind| FileOp::Rename { from: kind.path(&work, base), to: kind.path(dir, base) };
+        let rename = |kind: FileKind| FileOp::Rename {
+            from: kind.path(&work, base),
+            to: kind.path(dir, base),
+        };
         let remove = |kind: FileKind, base: Offset| FileOp::Remove(kind.path(dir, base));
-        let aborted = if new.aborted.count() == 0 { remove(FileKind::TxnIndex, base) } else { rename(FileKind::TxnIndex) };
-        let first: [FileOp; STEPS_UNTIL_LOG] =
-            [aborted, remove(FileKind::Index, base), remove(FileKind::TimeIndex, base), rename(FileKind::Log)];
+        let aborted = if new.aborted.count() == 0 {
+            remove(FileKind::TxnIndex, base)
+        } else {
+            rename(FileKind::TxnIndex)
+        };
+        let first: [FileOp; STEPS_UNTIL_LOG] = [
+            aborted,
+            remove(FileKind::Index, base),
+            remove(FileKind::TimeIndex, base),
+            rename(FileKind::Log),
+        ];
         let mut steps = Vec::from(first);
         for source in self.sources.iter().skip(1) {
-            steps.extend([FileKind::Index, FileKind::TimeIndex, FileKind::Log, FileKind::TxnIndex].map(|kind| remove(kind, source.base)));
+            steps.extend(
+                [FileKind::Index, FileKind::TimeIndex, FileKind::Log, FileKind::TxnIndex]
+                    .map(|kind| remove(kind, source.base)),
+            );
         }
         steps.extend([rename(FileKind::Index), rename(FileKind::TimeIndex)]);
         steps
@@ -306,8 +386,13 @@ fn sync_file(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Opens a source segment. If its file is missing, for example after retention, records that in `missed` and returns `None`.
-fn open_source(dir: &Path, source: &SourceSegment, missed: &mut Option<Offset>) -> io::Result<Option<LogFile>> {
+/// Opens a source segment. If its file is missing, for example after retention, records that in
+/// `missed` and returns `None`.
+fn open_source(
+    dir: &Path,
+    source: &SourceSegment,
+    missed: &mut Option<Offset>,
+) -> io::Result<Option<LogFile>> {
     match LogFile::open_existing(&FileKind::Log.path(dir, source.base)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             *missed = (*missed).max(Some(source.base));
@@ -317,9 +402,13 @@ fn open_source(dir: &Path, source: &SourceSegment, missed: &mut Option<Offset>) 
     }
 }
 
-/// Calls `each` for every batch of a segment, and fails at a damaged one. Rewriting that would give it a valid CRC, and its keys could
-/// displace valid records.
-fn for_each_batch(source: &SourceSegment, file: &LogFile, mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>) -> io::Result<()> {
+/// Calls `each` for every batch of a segment, and fails at a damaged one. Rewriting that would give
+/// it a valid CRC, and its keys could displace valid records.
+fn for_each_batch(
+    source: &SourceSegment,
+    file: &LogFile,
+    mut each: impl FnMut(&BatchView<'_>) -> io::Result<()>,
+) -> io::Result<()> {
     let mut reader = BatchReader::new(file, source.bytes_len);
     let mut position = 0;
     let mut end = source.base.get();
@@ -327,12 +416,17 @@ fn for_each_batch(source: &SourceSegment, file: &LogFile, mut each: impl FnMut(&
     while position < source.bytes_len {
         let batch = reader.batch_at(position)?.and_then(|batch| batch.check_crc().map(|()| batch));
         let damaged = |error| ReadError::Damaged { segment: source.base, position, source: error };
-        let batch = batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, damaged(error)))?;
-        // The CRC does not cover the base offset, which decides which record of a key is the latest.
+        let batch =
+            batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, damaged(error)))?;
+        // The CRC does not cover the base offset, which decides which record of a key is the
+        // latest.
         let first = batch.header().base_offset;
         let last = batch.header().last_offset();
         if first < end || last < first || last >= source.end.get() {
-            let why = format!("segment {} is damaged at byte {position}: unexpected offset {first}", source.base);
+            let why = format!(
+                "segment {} is damaged at byte {position}: unexpected offset {first}",
+                source.base
+            );
             return Err(io::Error::new(io::ErrorKind::InvalidData, why));
         }
         end = last + 1;
@@ -340,8 +434,13 @@ fn for_each_batch(source: &SourceSegment, file: &LogFile, mut each: impl FnMut(&
         digest = digest.wrapping_add(digest_of(batch.header()));
         position += batch.bytes().len() as u64;
     }
-    if source.digest.is_some_and(|known| known != digest) || (source.reaches_end && end < source.end.get()) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("segment {} does not match the manifest", source.base)));
+    if source.digest.is_some_and(|known| known != digest)
+        || (source.reaches_end && end < source.end.get())
+    {
+        return Err(io::Error::new(
+            io::ErrorKind::InvalidData,
+            format!("segment {} does not match the manifest", source.base),
+        ));
     }
     Ok(())
 }
@@ -352,24 +451,39 @@ impl Log {
         self.cleaned_to
     }
 
-    /// Returns the offset below which records may have caused compaction to remove earlier ones, given the high watermark `committed`.
-    /// Truncating below it could lose keys permanently.
+    /// Returns the offset below which records may have caused compaction to remove earlier ones,
+    /// given the high watermark `committed`. Truncating below it could lose keys permanently.
     pub fn compaction_reach(&self, committed: Offset) -> Offset {
-        // After a crash, `committed` and `cleaned_to` are a few seconds old, but the `.gapless` marker is current.
+        // After a crash, `committed` and `cleaned_to` are a few seconds old, but the `.gapless`
+        // marker is current.
         let open = committed.min(self.active_base()).max(self.gapless_from.unwrap_or(Offset::ZERO));
-        let reach = if self.config.topic.compact { open.max(self.cleaned_to) } else { self.cleaned_to };
-        // Transactional records replace older ones because of their commit marker, which may come much later.
-        if self.start < reach && self.producers.have_markers() { reach.max(committed) } else { reach }
+        let reach =
+            if self.config.topic.compact { open.max(self.cleaned_to) } else { self.cleaned_to };
+        // Transactional records replace older ones because of their commit marker, which may come
+        // much later.
+        if self.start < reach && self.producers.have_markers() {
+            reach.max(committed)
+        } else {
+            reach
+        }
     }
 
-    /// Renames the [`FileKind::Gapless`] marker to a new offset, or removes it for `None`. Does nothing if there is no marker.
-    pub(in crate::log) fn move_gapless_marker(&mut self, to: Option<Offset>) -> Result<(), LogError> {
+    /// Renames the [`FileKind::Gapless`] marker to a new offset, or removes it for `None`. Does
+    /// nothing if there is no marker.
+    pub(in crate::log) fn move_gapless_marker(
+        &mut self,
+        to: Option<Offset>,
+    ) -> Result<(), LogError> {
         let Some(from) = self.gapless_from else { return Ok(()) };
         let path = |at| FileKind::Gapless.path(&self.dir, at);
         match to {
-            Some(to) if path(from).exists() => FileOp::Rename { from: path(from), to: path(to) }.apply()?,
+            Some(to) if path(from).exists() => {
+                FileOp::Rename { from: path(from), to: path(to) }.apply()?
+            }
             // A marker that was deleted externally is not recreated.
-            Some(_) | None => return FileOp::Remove(path(from)).apply().map(|()| self.gapless_from = None),
+            Some(_) | None => {
+                return FileOp::Remove(path(from)).apply().map(|()| self.gapless_from = None);
+            }
         }
         self.gapless_from = to;
         Ok(())
@@ -383,8 +497,8 @@ impl Log {
         }
     }
 
-    /// Returns the offset below which records are committed, stable and flushed. Compaction must stay below it, because a record that
-    /// replaces an older value has to survive a power loss.
+    /// Returns the offset below which records are committed, stable and flushed. Compaction must
+    /// stay below it, because a record that replaces an older value has to survive a power loss.
     pub fn cleanable_end(&self, high_watermark: Offset) -> Offset {
         let safe = high_watermark.min(self.recovery_point);
         self.first_unstable(high_watermark).map_or(safe, |first| first.min(safe))
@@ -392,35 +506,62 @@ impl Log {
 
     /// Returns whether the whole log must be flushed before compaction.
     ///
-    /// Transactional records replace older ones because of their commit marker, which may come much later. If a power loss dropped the
-    /// marker, the transaction would abort and its keys would have no value at all.
+    /// Transactional records replace older ones because of their commit marker, which may come much
+    /// later. If a power loss dropped the marker, the transaction would abort and its keys would
+    /// have no value at all.
     pub fn must_flush_for_compaction(&self) -> bool {
         self.recovery_point < self.end && self.producers.have_markers()
     }
 
-    /// Returns the next compaction if the topic is compacted and dirty enough (Kafka's `LogCleanerManager.cleanableOffsets`). Run only one
-    /// job at a time.
+    /// Returns the next compaction if the topic is compacted and dirty enough (Kafka's
+    /// `LogCleanerManager.cleanableOffsets`). Run only one job at a time.
     ///
-    /// The job excludes the active segment, offsets from `cleanable_end` on, and records younger than `min.compaction.lag.ms`. Preparatory
-    /// changes to the directory happen here, because it may belong to a recreated topic by the time the job runs.
-    pub fn compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
-        self.compact_job_above(Some(self.config.topic.min_cleanable_dirty_ratio), now, cleanable_end)
+    /// The job excludes the active segment, offsets from `cleanable_end` on, and records younger
+    /// than `min.compaction.lag.ms`. Preparatory changes to the directory happen here, because it
+    /// may belong to a recreated topic by the time the job runs.
+    pub fn compact_job(
+        &mut self,
+        now: WallMs,
+        cleanable_end: Offset,
+    ) -> Result<Option<CompactJob>, LogError> {
+        self.compact_job_above(
+            Some(self.config.topic.min_cleanable_dirty_ratio),
+            now,
+            cleanable_end,
+        )
     }
 
-    /// [`Log::compact_job`] without the dirty ratio. If only the active segment is dirty, it is closed for the next call.
-    pub(crate) fn forced_compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
-        if self.cleaned_to.max(self.start) >= self.active_base() && self.active_base() < self.end && !self.is_poisoned() {
+    /// [`Log::compact_job`] without the dirty ratio. If only the active segment is dirty, it is
+    /// closed for the next call.
+    pub(crate) fn forced_compact_job(
+        &mut self,
+        now: WallMs,
+        cleanable_end: Offset,
+    ) -> Result<Option<CompactJob>, LogError> {
+        if self.cleaned_to.max(self.start) >= self.active_base()
+            && self.active_base() < self.end
+            && !self.is_poisoned()
+        {
             self.roll(now).map_err(io_at(&*self.dir))?;
         }
         self.compact_job_above(Some(0.0), now, cleanable_end)
     }
 
     /// [`Log::compact_job`] even if nothing is dirty, because tombstones may have expired.
-    pub(crate) fn full_compact_job(&mut self, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
+    pub(crate) fn full_compact_job(
+        &mut self,
+        now: WallMs,
+        cleanable_end: Offset,
+    ) -> Result<Option<CompactJob>, LogError> {
         self.compact_job_above(None, now, cleanable_end)
     }
 
-    fn compact_job_above(&mut self, dirty_ratio: Option<f64>, now: WallMs, cleanable_end: Offset) -> Result<Option<CompactJob>, LogError> {
+    fn compact_job_above(
+        &mut self,
+        dirty_ratio: Option<f64>,
+        now: WallMs,
+        cleanable_end: Offset,
+    ) -> Result<Option<CompactJob>, LogError> {
         let topic = &self.config.topic;
         if !topic.compact || self.is_poisoned() || self.needs_repair() {
             return Ok(None);
@@ -433,7 +574,9 @@ impl Log {
         let mut dirty = 0u64;
         let mut is_overdue = false;
         for (segment, next) in self.segments.iter().zip(self.segments.iter().skip(1)).skip(first) {
-            let age = now.0.saturating_sub(segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?);
+            let age = now
+                .0
+                .saturating_sub(segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?);
             // A producer's clock may be ahead of the broker's.
             let is_young = age.max(0) < topic.min_compaction_lag_ms;
             if next.base > cleanable_end || (next.base > clean_to && is_young) {
@@ -443,7 +586,9 @@ impl Log {
                 dirty += segment.bytes_len;
                 if let Some(lag_max) = topic.max_compaction_lag_ms.filter(|_| !is_overdue) {
                     let oldest = segment.oldest_time(&self.dir).map_err(failed)?;
-                    is_overdue = now.0.saturating_sub(segment.held_since.map_or(oldest, |since| since.0.min(oldest))) > lag_max;
+                    is_overdue = now.0.saturating_sub(
+                        segment.held_since.map_or(oldest, |since| since.0.min(oldest)),
+                    ) > lag_max;
                 }
             }
             end = next.base;
@@ -452,21 +597,36 @@ impl Log {
             let aborted_count = segment.aborted.count();
             let created_at = segment.created_at;
             let reaches_end = self.integrity.dense_from.is_some_and(|from| base >= from);
-            sources.push(SourceSegment { base, end, bytes_len, aborted_count, digest: segment.health.digest, reaches_end, created_at });
+            sources.push(SourceSegment {
+                base,
+                end,
+                bytes_len,
+                aborted_count,
+                digest: segment.health.digest,
+                reaches_end,
+                created_at,
+            });
         }
         let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
-        let is_due = dirty_ratio.is_none_or(|ratio| dirty > 0 && (dirty as f64 > ratio * (all as f64) || is_overdue));
+        let is_due = dirty_ratio
+            .is_none_or(|ratio| dirty > 0 && (dirty as f64 > ratio * (all as f64) || is_overdue));
         if sources.is_empty() || !is_due {
             return Ok(None);
         }
         // The whole first segment is compacted, including records below the log start offset.
-        let aborted =
-            self.aborted(sources.first().map_or(self.start, |source| source.base), end).map_err(|error| failed(io::Error::other(error)))?;
+        let aborted = self
+            .aborted(sources.first().map_or(self.start, |source| source.base), end)
+            .map_err(|error| failed(io::Error::other(error)))?;
         let last_of = |producer: &Producer| match producer.batches.back() {
             Some(batch) => LastOfProducer::Records { last: batch.last.get() },
             None => LastOfProducer::Marker { epoch: producer.epoch },
         };
-        let last_of_producers = self.producers.entries.iter().map(|(id, producer)| (*id, last_of(producer))).collect_map();
+        let last_of_producers = self
+            .producers
+            .entries
+            .iter()
+            .map(|(id, producer)| (*id, last_of(producer)))
+            .collect_map();
         let rules = CleanRules {
             now,
             delete_retention_ms: topic.delete_retention_ms,
@@ -476,9 +636,11 @@ impl Log {
             last: end.get().checked_sub(1),
         };
         self.write_removal_bounds()?;
-        // A transaction that is open in one of these snapshots may lose its marker. Recovery from that snapshot would leave it open
-        // forever.
-        sources.iter().try_for_each(|source| FileOp::Remove(FileKind::Snapshot.path(&self.dir, source.base)).apply())?;
+        // A transaction that is open in one of these snapshots may lose its marker. Recovery from
+        // that snapshot would leave it open forever.
+        sources.iter().try_for_each(|source| {
+            FileOp::Remove(FileKind::Snapshot.path(&self.dir, source.base)).apply()
+        })?;
         if self.gapless_from.is_some_and(|from| from < end) {
             self.move_gapless_marker(Some(end))?;
         }
@@ -497,18 +659,30 @@ impl Log {
         }))
     }
 
-    /// Swaps a compacted segment in. Returns `false`, which stops the job, if retention, truncation or a config change has invalidated it.
-    /// The job must not skip ahead, because a tombstone may not be removed before the records that it deletes.
+    /// Swaps a compacted segment in. Returns `false`, which stops the job, if retention, truncation
+    /// or a config change has invalidated it. The job must not skip ahead, because a tombstone may
+    /// not be removed before the records that it deletes.
     ///
-    /// This only renames files. `output` receives the old segments. Drop it without the partition lock, because freeing large files is
-    /// slow.
+    /// This only renames files. `output` receives the old segments. Drop it without the partition
+    /// lock, because freeing large files is slow.
     pub fn compacted(&mut self, output: &mut Compacted) -> Result<bool, LogError> {
         let is_same = |source: &SourceSegment| {
             let i = self.segment_of(source.base);
-            let held = self.segments.get(i).filter(|segment| segment.base == source.base && i + 1 < self.segments.len());
-            held.is_some_and(|segment| segment.bytes_len == source.bytes_len && segment.health.damage.is_none())
+            let held = self
+                .segments
+                .get(i)
+                .filter(|segment| segment.base == source.base && i + 1 < self.segments.len());
+            held.is_some_and(|segment| {
+                segment.bytes_len == source.bytes_len && segment.health.damage.is_none()
+            })
         };
-        let keeps = |config: &LogConfig| (config.topic.compact, config.topic.min_compaction_lag_ms, config.topic.delete_retention_ms);
+        let keeps = |config: &LogConfig| {
+            (
+                config.topic.compact,
+                config.topic.min_compaction_lag_ms,
+                config.topic.delete_retention_ms,
+            )
+        };
         if output.truncations_count != self.truncations_count
             || keeps(&output.config) != keeps(&self.config)
             || !output.sources.iter().all(is_same)
@@ -516,9 +690,12 @@ impl Log {
             return Ok(false);
         }
         if let Some(missed) = output.missed.filter(|missed| *missed >= self.first_base()) {
-            // Retention did not delete the missing segment, so an operator may restore it. Stop compacting, because its tombstones and the
-            // tombstones for its records must still apply then.
-            return Err(io_at(FileKind::Log.path(&self.dir, missed))(io::ErrorKind::NotFound.into()));
+            // Retention did not delete the missing segment, so an operator may restore it. Stop
+            // compacting, because its tombstones and the tombstones for its records must still
+            // apply then.
+            return Err(io_at(FileKind::Log.path(&self.dir, missed))(
+                io::ErrorKind::NotFound.into(),
+            ));
         }
         self.swap(output)?;
         self.removal.blocked_to = self.removal.blocked_to.max(output.blocked_to);
@@ -531,14 +708,18 @@ impl Log {
 
     /// Removes the segments that a swap replaces from the manifest.
     pub(in crate::log) fn prepare_swap(&mut self, output: &Compacted) -> Result<(), LogError> {
-        let Some(last) = output.sources.last().filter(|_| !output.segments.is_empty()) else { return Ok(()) };
+        let Some(last) = output.sources.last().filter(|_| !output.segments.is_empty()) else {
+            return Ok(());
+        };
         self.integrity.dense_from = self.integrity.dense_from.map(|from| from.max(last.end));
         self.integrity.swaps_count += 1;
-        self.withdraw(|manifest| output.sources.iter().for_each(|source| _ = manifest.segments.remove(&source.base)))
+        self.withdraw(|manifest| {
+            output.sources.iter().for_each(|source| _ = manifest.segments.remove(&source.base))
+        })
     }
 
-    /// Performs the swap. A failure leaves the files as a crash would, which only recovery repairs, so the log is poisoned and stays
-    /// readable.
+    /// Performs the swap. A failure leaves the files as a crash would, which only recovery repairs,
+    /// so the log is poisoned and stays readable.
     fn swap(&mut self, output: &mut Compacted) -> Result<(), LogError> {
         let steps = output.steps(&self.dir);
         self.prepare_swap(output)?;
@@ -547,7 +728,8 @@ impl Log {
         let mut taken = 0;
         let done = steps.into_iter().try_for_each(|step| step.apply().map(|()| taken += 1));
         // Without aborted transactions, the first step changes nothing.
-        let has_aborted = new.aborted.count() > 0 || output.sources.first().is_some_and(|old| old.aborted_count > 0);
+        let has_aborted = new.aborted.count() > 0
+            || output.sources.first().is_some_and(|old| old.aborted_count > 0);
         let is_changed = taken > usize::from(!has_aborted);
         if let Err(error) = &done
             && is_changed

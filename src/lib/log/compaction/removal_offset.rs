@@ -1,4 +1,5 @@
-//! `klog-compaction`: how far tombstones and transaction markers may be missing from a log, and the copy that a rebuild keeps.
+//! `klog-compaction`: how far tombstones and transaction markers may be missing from a log, and the
+//! copy that a rebuild keeps.
 //!
 //! ```text
 //! klog-compaction 1
@@ -6,9 +7,10 @@
 //! crc32c CHECKSUM
 //! ```
 //!
-//! A new removal offset is synced to this file before any tombstone or marker below it is removed. If the file is missing, as in the data
-//! of klog 0.1.1 and Apache Kafka, or damaged, everything that was ever compacted counts as below the removal offset.
-//! `partition/compaction.rs` has the rules that use it.
+//! A new removal offset is synced to this file before any tombstone or marker below it is removed.
+//! If the file is missing, as in the data of klog 0.1.1 and Apache Kafka, or damaged, everything
+//! that was ever compacted counts as below the removal offset. `partition/compaction.rs` has the
+//! rules that use it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -30,9 +32,11 @@ const VERSION: u32 = 1;
 /// The contents of the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RemovalBounds {
-    /// Tombstones and transaction markers below this offset may be gone. The log has all later ones.
+    /// Tombstones and transaction markers below this offset may be gone. The log has all later
+    /// ones.
     pub removal_offset: Offset,
-    /// Every leader that this log was filled from had compacted its own up to here. It may lie past the log end.
+    /// Every leader that this log was filled from had compacted its own up to here. It may lie past
+    /// the log end.
     pub copied_clean_to: Offset,
 }
 
@@ -52,11 +56,15 @@ impl RemovalState {
     pub(in crate::log) fn read(dir: &Path) -> Result<RemovalState, LogError> {
         let path = dir.join(COMPACTION);
         let bytes = read_optional(&path).map_err(io_at(&path))?.unwrap_or_default();
-        let stored = envelope::open(COMPACTION, VERSION, &bytes).map_err(io_at(path))?.and_then(|body| {
-            let offset = |word: &str| Offset::new(word.parse().ok()?);
-            let (removal_offset, copied_clean_to) = body.trim_end().split_once(' ')?;
-            Some(RemovalBounds { removal_offset: offset(removal_offset)?, copied_clean_to: offset(copied_clean_to)? })
-        });
+        let stored =
+            envelope::open(COMPACTION, VERSION, &bytes).map_err(io_at(path))?.and_then(|body| {
+                let offset = |word: &str| Offset::new(word.parse().ok()?);
+                let (removal_offset, copied_clean_to) = body.trim_end().split_once(' ')?;
+                Some(RemovalBounds {
+                    removal_offset: offset(removal_offset)?,
+                    copied_clean_to: offset(copied_clean_to)?,
+                })
+            });
         Ok(RemovalState { bounds: stored.unwrap_or_default(), stored, ..RemovalState::default() })
     }
 
@@ -88,12 +96,16 @@ impl Log {
         self.store_removal_bounds(write_file)
     }
 
-    fn store_removal_bounds(&mut self, write: fn(&Path, &[u8]) -> io::Result<()>) -> Result<(), LogError> {
+    fn store_removal_bounds(
+        &mut self,
+        write: fn(&Path, &[u8]) -> io::Result<()>,
+    ) -> Result<(), LogError> {
         let bounds = self.removal.bounds;
         let path = self.dir.join(COMPACTION);
         if self.removal.stored != Some(bounds) {
             let body = format!("{} {}\n", bounds.removal_offset, bounds.copied_clean_to);
-            write(&path, envelope::seal(COMPACTION, VERSION, &body).as_bytes()).map_err(io_at(path))?;
+            write(&path, envelope::seal(COMPACTION, VERSION, &body).as_bytes())
+                .map_err(io_at(path))?;
             self.removal.stored = Some(bounds);
         }
         Ok(())
@@ -104,13 +116,15 @@ impl Log {
         self.removal.blocked_to.min(self.end)
     }
 
-    /// Links the log's files into [`STALE_COPY`], and returns that directory. An earlier copy stays, because this log is
-    /// then only an unfinished rebuild.
+    /// Links the log's files into [`STALE_COPY`], and returns that directory. An earlier copy
+    /// stays, because this log is then only an unfinished rebuild.
     pub(crate) fn keep_stale_copy(&mut self) -> Result<PathBuf, LogError> {
         let copy = self.dir.join(STALE_COPY);
         if !copy.exists() {
             let work = copy.with_extension("tmp");
-            link_files(&self.dir, &work).and_then(|()| std::fs::rename(&work, &copy)).map_err(io_at(work))?;
+            link_files(&self.dir, &work)
+                .and_then(|()| std::fs::rename(&work, &copy))
+                .map_err(io_at(work))?;
         }
         self.removal.has_stale_copy = true;
         Ok(copy)
@@ -127,7 +141,8 @@ impl Log {
     }
 }
 
-/// Fills a new directory with the files of a log. The manifest is left out, because it may be overwritten in place.
+/// Fills a new directory with the files of a log. The manifest is left out, because it may be
+/// overwritten in place.
 fn link_files(dir: &Path, to: &Path) -> io::Result<()> {
     remove_tree(to)?;
     std::fs::create_dir(to)?;
@@ -135,7 +150,11 @@ fn link_files(dir: &Path, to: &Path) -> io::Result<()> {
         let entry = entry?;
         let name = entry.file_name();
         let from = entry.path();
-        if from.is_file() && name != MANIFEST && name != SPARE && std::fs::hard_link(&from, to.join(&name)).is_err() {
+        if from.is_file()
+            && name != MANIFEST
+            && name != SPARE
+            && std::fs::hard_link(&from, to.join(&name)).is_err()
+        {
             std::fs::copy(&from, to.join(&name))?;
         }
     }

@@ -1,7 +1,8 @@
 //! The format of the four offset checkpoints in a data directory.
 //!
-//! It is Kafka's: a line `0` (the version), the number of entries, then `TOPIC PARTITION OFFSET` for each. The last entry
-//! is `klog:crc32c 0 CHECKSUM`, over all bytes before it. No topic can have that name, so other readers ignore the entry.
+//! It is Kafka's: a line `0` (the version), the number of entries, then `TOPIC PARTITION OFFSET`
+//! for each. The last entry is `klog:crc32c 0 CHECKSUM`, over all bytes before it. No topic can
+//! have that name, so other readers ignore the entry.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -22,21 +23,30 @@ pub(in crate::log) fn read(data: &Path, which: Checkpoint) -> Result<Offsets, Fo
     let text = match fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Offsets::new()),
-        Err(error) if error.kind() == io::ErrorKind::InvalidData => return Err(FolderError::Malformed { path, what: "checkpoint" }),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            return Err(FolderError::Malformed { path, what: "checkpoint" });
+        }
         Err(error) => return Err(io_at(&path)(error)),
     };
     check_version(text.lines().next(), 0).map_err(io_at(&path))?;
-    if text.is_empty() { Ok(Offsets::new()) } else { parse(&text).ok_or(FolderError::Malformed { path, what: "checkpoint" }) }
+    if text.is_empty() {
+        Ok(Offsets::new())
+    } else {
+        parse(&text).ok_or(FolderError::Malformed { path, what: "checkpoint" })
+    }
 }
 
 fn parse(text: &str) -> Option<Offsets> {
-    if text.split_once(CHECKSUM_ENTRY).is_some_and(|(covered, checksum)| checksum.trim_end().parse() != Ok(crc32c(covered.as_bytes()))) {
+    if text.split_once(CHECKSUM_ENTRY).is_some_and(|(covered, checksum)| {
+        checksum.trim_end().parse() != Ok(crc32c(covered.as_bytes()))
+    }) {
         return None;
     }
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let version = lines.next()?;
     let count = lines.next()?.parse::<usize>().ok()?;
-    (version == "0" && lines.clone().count() == count).then(|| lines.filter_map(parse_entry).collect_map())
+    (version == "0" && lines.clone().count() == count)
+        .then(|| lines.filter_map(parse_entry).collect_map())
 }
 
 fn parse_entry(line: &str) -> Option<(TopicPartition, Offset)> {
@@ -48,7 +58,9 @@ fn parse_entry(line: &str) -> Option<(TopicPartition, Offset)> {
 
 pub(in crate::log) fn to_text(which: Checkpoint, offsets: &Offsets) -> String {
     // A log without an entry starts at 0. A shorter file is more likely to fit on a full disk.
-    let entries = offsets.iter().filter(|(_, offset)| which != Checkpoint::LogStart || **offset > Offset::ZERO);
+    let entries = offsets
+        .iter()
+        .filter(|(_, offset)| which != Checkpoint::LogStart || **offset > Offset::ZERO);
     let mut text = format!("0\n{}\n", entries.clone().count() + 1);
     for (tp, offset) in entries {
         let _ = writeln!(text, "{} {} {offset}", tp.topic, tp.partition);
@@ -57,11 +69,12 @@ pub(in crate::log) fn to_text(which: Checkpoint, offsets: &Offsets) -> String {
     text + &format!("{CHECKSUM_ENTRY}{checksum}\n")
 }
 
-/// Whether the checkpoints were last written by a broker that knows neither checksums nor manifests. Two files must
-/// agree, so that damage to one cannot void the manifests.
+/// Whether the checkpoints were last written by a broker that knows neither checksums nor
+/// manifests. Two files must agree, so that damage to one cannot void the manifests.
 pub(in crate::log) fn lack_checksums(data: &Path) -> bool {
     let lacks = |which: Checkpoint| {
-        fs::read_to_string(data.join(which.name())).is_ok_and(|text| !text.contains(CHECKSUM_ENTRY) && parse(&text).is_some())
+        fs::read_to_string(data.join(which.name()))
+            .is_ok_and(|text| !text.contains(CHECKSUM_ENTRY) && parse(&text).is_some())
     };
     lacks(Checkpoint::LogStart) && lacks(Checkpoint::HighWatermark)
 }

@@ -1,7 +1,8 @@
 //! A broker's data directory: its lock, its owner, its checkpoints, and how the last run ended.
 //!
-//! The files are Kafka's, with two additions. `klog-boot` identifies the machine boot and the directory of the last run, which tells a
-//! process crash from a power loss. `klog-opening` holds the process id while the logs are being opened.
+//! The files are Kafka's, with two additions. `klog-boot` identifies the machine boot and the
+//! directory of the last run, which tells a process crash from a power loss. `klog-opening` holds
+//! the process id while the logs are being opened.
 
 pub(super) mod checkpoint;
 
@@ -17,10 +18,13 @@ use crate::log::Removal;
 use crate::log::error::check_version;
 use crate::log::integrity::manifest::{MANIFEST, StoredManifest};
 use crate::os::{
-    LockFile, ReadMap, boot_id, even_if_full, make_private, mount_id, read_optional, replace_file, sync_all, sync_folder, write_file,
+    LockFile, ReadMap, boot_id, even_if_full, make_private, mount_id, read_optional, replace_file,
+    sync_all, sync_folder, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
-use crate::types::{BrokerId, CollectMap as _, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
+use crate::types::{
+    BrokerId, CollectMap as _, Offset, OrderBy as _, TopicId, TopicPartition, Uuid,
+};
 
 /// One offset per partition, as stored in a checkpoint file.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -58,7 +62,8 @@ pub enum FolderError {
     },
     /// The file system does not support `mmap`, which segments and indexes need.
     #[error(
-        "the file system of {} does not support mmap: use another file system (--data), or mount it with caching enabled",
+        "the file system of {} does not support mmap: use another file system (--data), or mount \
+         it with caching enabled",
         path.display()
     )]
     NoMaps {
@@ -92,20 +97,32 @@ fn identity_of(path: &Path) -> io::Result<(u64, u64)> {
     fs::metadata(path).map(|metadata| (metadata.dev(), metadata.ino()))
 }
 
-/// Returns the two parts of `klog-boot`. The first changes with a reboot or a different directory. The second changes if a copy is restored
-/// into the directory, which replaces the lock file, or if one of its file systems is remounted.
+/// Returns the two parts of `klog-boot`. The first changes with a reboot or a different directory.
+/// The second changes if a copy is restored into the directory, which replaces the lock file, or if
+/// one of its file systems is remounted.
 fn boot_fingerprint(path: &Path) -> Result<[String; 2], FolderError> {
     // Inode numbers are reused, so include the creation time if the file system has one.
     let which = |file: &fs::Metadata| {
-        let created_at = file.created().ok().and_then(|created_at| created_at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+        let created_at = file
+            .created()
+            .ok()
+            .and_then(|created_at| created_at.duration_since(UNIX_EPOCH).ok())
+            .unwrap_or_default();
         format!(" {} {}", file.ino(), created_at.as_nanos())
     };
     let boot = boot_id().map_err(io_at(Path::new(crate::os::sys::BOOT_ID_SOURCE)))?;
     let dir = fs::metadata(path).map_err(io_at(path))?;
     let lock = fs::metadata(path.join(LOCK)).map(|lock| which(&lock)).unwrap_or_default();
     // A partition directory may be a symlink to another disk.
-    let links = fs::read_dir(path).into_iter().flatten().flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
-    let devices: BTreeSet<u64> = links.filter_map(|link| Some(identity_of(&link.path()).ok()?.0)).chain([dir.dev()]).collect();
+    let links = fs::read_dir(path)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
+    let devices: BTreeSet<u64> = links
+        .filter_map(|link| Some(identity_of(&link.path()).ok()?.0))
+        .chain([dir.dev()])
+        .collect();
     let mounts = devices.into_iter().map(|device| format!(" {}", mount_id(device).unwrap_or(0)));
     Ok([boot + &which(&dir), [lock].into_iter().chain(mounts).collect()])
 }
@@ -113,8 +130,11 @@ fn boot_fingerprint(path: &Path) -> Result<[String; 2], FolderError> {
 /// How the last run on the data directory ended.
 pub(in crate::log) fn last_shutdown(path: &Path) -> Shutdown {
     // Earlier versions wrote only the first part.
-    let is_current = |stored: &str| boot_fingerprint(path).is_ok_and(|now| stored == now.concat() || stored == now[0]);
-    let same_boot = || fs::read_to_string(path.join(BOOT)).is_ok_and(|stored| is_current(stored.trim()));
+    let is_current = |stored: &str| {
+        boot_fingerprint(path).is_ok_and(|now| stored == now.concat() || stored == now[0])
+    };
+    let same_boot =
+        || fs::read_to_string(path.join(BOOT)).is_ok_and(|stored| is_current(stored.trim()));
     match path.join(CLEAN).exists() {
         true => Shutdown::Clean,
         false if same_boot() => Shutdown::ProcessDied,
@@ -172,24 +192,36 @@ pub struct DataFolder {
 }
 
 impl DataFolder {
-    /// Locks the directory, and creates it with owner-only permissions if needed. Its data is not changed before [`DataFolder::begin`].
+    /// Locks the directory, and creates it with owner-only permissions if needed. Its data is not
+    /// changed before [`DataFolder::begin`].
     pub fn open(path: &Path) -> Result<DataFolder, FolderError> {
         make_private(path).map_err(io_at(path))?;
         let locked = || FolderError::Locked { path: path.to_owned() };
         let own = LockFile::take_folder(path).map_err(io_at(path))?.ok_or_else(locked)?;
-        let lock = LockFile::take(&path.join(LOCK)).map_err(io_at(&path.join(LOCK)))?.ok_or_else(locked)?;
+        let lock = LockFile::take(&path.join(LOCK))
+            .map_err(io_at(&path.join(LOCK)))?
+            .ok_or_else(locked)?;
         let shutdown = last_shutdown(path);
         let identity = identity_of(path).map_err(io_at(path))?;
         let folds_case = path.join(LOCK.to_uppercase()).exists();
-        Ok(DataFolder { path: path.to_owned(), identity, shutdown, folds_case, is_failing: AtomicBool::new(false), _locks: [own, lock] })
+        Ok(DataFolder {
+            path: path.to_owned(),
+            identity,
+            shutdown,
+            folds_case,
+            is_failing: AtomicBool::new(false),
+            _locks: [own, lock],
+        })
     }
 
-    /// Fails if the path no longer leads to this directory because it was moved, deleted or unmounted. The next start would not find data
-    /// written after that.
+    /// Fails if the path no longer leads to this directory because it was moved, deleted or
+    /// unmounted. The next start would not find data written after that.
     pub fn check_in_place(&self) -> Result<(), FolderError> {
         match identity_of(&self.path).map_err(io_at(&self.path))? == self.identity {
             true => Ok(()),
-            false => Err(io_at(&self.path)(io::Error::other("the directory was replaced after the broker started"))),
+            false => Err(io_at(&self.path)(io::Error::other(
+                "the directory was replaced after the broker started",
+            ))),
         }
     }
 
@@ -204,12 +236,14 @@ impl DataFolder {
         lock.exists() && matches!(LockFile::take(&lock), Ok(None))
     }
 
-    /// Returns whether the files of a directory have everything that its broker wrote, which is not certain after a power loss.
+    /// Returns whether the files of a directory have everything that its broker wrote, which is not
+    /// certain after a power loss.
     pub(crate) fn is_complete(path: &Path) -> bool {
         last_shutdown(path) != Shutdown::PowerLost
     }
 
-    /// Makes the next start treat a copy of a complete directory like the original after a process crash. Renaming it does not undo this.
+    /// Makes the next start treat a copy of a complete directory like the original after a process
+    /// crash. Renaming it does not undo this.
     pub(crate) fn trust_copy(path: &Path) -> io::Result<()> {
         fs::write(path.join(LOCK), "")?;
         fs::write(path.join(BOOT), boot_fingerprint(path).map_err(io::Error::other)?.concat())
@@ -225,16 +259,19 @@ impl DataFolder {
         self.shutdown
     }
 
-    /// Returns whether the file system is case-insensitive, as on macOS and Windows and in directories that they share with Linux.
+    /// Returns whether the file system is case-insensitive, as on macOS and Windows and in
+    /// directories that they share with Linux.
     pub fn folds_case(&self) -> bool {
         self.folds_case
     }
 
-    /// Fails if the file system does not support `mmap`, which would otherwise show only once it holds records. `meta.properties` must
-    /// exist.
+    /// Fails if the file system does not support `mmap`, which would otherwise show only once it
+    /// holds records. `meta.properties` must exist.
     pub fn check_maps(&self) -> Result<(), FolderError> {
         match ReadMap::open(&self.path.join(META), 1) {
-            Err(error) if error.raw_os_error() == Some(nix::libc::ENODEV) => Err(FolderError::NoMaps { path: self.path.clone() }),
+            Err(error) if error.raw_os_error() == Some(nix::libc::ENODEV) => {
+                Err(FolderError::NoMaps { path: self.path.clone() })
+            }
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -246,19 +283,25 @@ impl DataFolder {
 
     /// Returns the topic id stored in a partition's directory, if any.
     ///
-    /// Running out of file descriptors is an error. With `None`, a new topic would adopt the directory of a deleted one with the same name.
+    /// Running out of file descriptors is an error. With `None`, a new topic would adopt the
+    /// directory of a deleted one with the same name.
     pub fn topic_id(&self, tp: &TopicPartition) -> Result<Option<TopicId>, FolderError> {
         // The manifest comes first because it has a checksum.
         let dir = self.partition(tp);
-        if let Some(manifest) = StoredManifest::read(&dir).map_err(io_at(&dir.join(MANIFEST)))?.valid() {
+        if let Some(manifest) =
+            StoredManifest::read(&dir).map_err(io_at(&dir.join(MANIFEST)))?.valid()
+        {
             return Ok(Some(manifest.topic_id));
         }
         let path = dir.join(files::PARTITION_METADATA);
         let metadata = read_optional(&path).map_err(io_at(&path))?.unwrap_or_default();
-        Ok(String::from_utf8_lossy(&metadata).lines().find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim())))
+        Ok(String::from_utf8_lossy(&metadata)
+            .lines()
+            .find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim())))
     }
 
-    /// Lists the partition directories. A directory such as `photos-3` that has neither a topic id nor a segment is ignored.
+    /// Lists the partition directories. A directory such as `photos-3` that has neither a topic id
+    /// nor a segment is ignored.
     pub fn partitions(&self) -> Result<Vec<FoundPartition>, FolderError> {
         let mut found = Vec::new();
         for entry in fs::read_dir(&self.path).map_err(io_at(&self.path))? {
@@ -274,24 +317,33 @@ impl DataFolder {
         Ok(found)
     }
 
-    /// Lists the directories that the last run did not finish deleting, each with its original name. A very long name is shortened.
+    /// Lists the directories that the last run did not finish deleting, each with its original
+    /// name. A very long name is shortened.
     pub fn leftovers(&self) -> Result<Vec<(String, Removal)>, FolderError> {
-        let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(io_at(&self.path))?;
+        let entries = fs::read_dir(&self.path)
+            .and_then(Iterator::collect::<io::Result<Vec<_>>>)
+            .map_err(io_at(&self.path))?;
         let leftover = |entry: &fs::DirEntry| {
-            Some((files::before_deletion(entry.file_name().to_str()?)?.to_owned(), Removal::of_renamed(entry.path())))
+            Some((
+                files::before_deletion(entry.file_name().to_str()?)?.to_owned(),
+                Removal::of_renamed(entry.path()),
+            ))
         };
         Ok(entries.iter().filter_map(leftover).collect())
     }
 
-    /// Writes `klog-opening`, which tells the launcher that recovery is in progress. [`DataFolder::begin`] removes it.
+    /// Writes `klog-opening`, which tells the launcher that recovery is in progress.
+    /// [`DataFolder::begin`] removes it.
     pub fn note_opening(&self) {
         // Without the file the launcher waits less long, which matters only after a power loss.
         let _ = write_file(&self.path.join(OPENING), std::process::id().to_string().as_bytes());
     }
 
-    /// Records this run in `klog-boot` and removes the clean shutdown marker. Call it after all logs are open and before the first append.
+    /// Records this run in `klog-boot` and removes the clean shutdown marker. Call it after all
+    /// logs are open and before the first append.
     ///
-    /// A crash before this call leaves the markers unchanged, so the next start repeats the same recovery.
+    /// A crash before this call leaves the markers unchanged, so the next start repeats the same
+    /// recovery.
     pub fn begin(&self) -> Result<(), FolderError> {
         let boot = boot_fingerprint(&self.path)?.concat();
         let path = self.path.join(BOOT);
@@ -299,12 +351,16 @@ impl DataFolder {
         let _ = fs::remove_file(self.path.join(OPENING));
         match fs::remove_file(self.path.join(CLEAN)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            // Sync the removal. If the marker reappeared after a power loss, recovery would trust logs that were never closed.
-            gone => gone.and_then(|()| sync_folder(&self.path)).map_err(io_at(&self.path.join(CLEAN))),
+            // Sync the removal. If the marker reappeared after a power loss, recovery would trust
+            // logs that were never closed.
+            gone => {
+                gone.and_then(|()| sync_folder(&self.path)).map_err(io_at(&self.path.join(CLEAN)))
+            }
         }
     }
 
-    /// Records that the disk has lost a write, so cached data may be gone. The next start recovers as after a power loss.
+    /// Records that the disk has lost a write, so cached data may be gone. The next start recovers
+    /// as after a power loss.
     pub fn distrust(&self) {
         if !self.is_failing.swap(true, Ordering::Relaxed) {
             // If even this fails, only the operator can help.
@@ -317,44 +373,64 @@ impl DataFolder {
         self.is_failing.load(Ordering::Relaxed)
     }
 
-    /// Syncs all logs, with one call per file system. Recovery points may then be checkpointed at the log end offsets. A failure calls
-    /// [`DataFolder::distrust`].
+    /// Syncs all logs, with one call per file system. Recovery points may then be checkpointed at
+    /// the log end offsets. A failure calls [`DataFolder::distrust`].
     pub fn sync(&self) -> Result<(), FolderError> {
         // A partition directory may be a symlink to another disk, or a mount point.
-        let inner =
-            fs::read_dir(&self.path).into_iter().flatten().flatten().map(|entry| entry.path()).filter(|path| partition_of(path).is_some());
-        let mut devices: BTreeMap<u64, PathBuf> = inner.filter_map(|path| Some((identity_of(&path).ok()?.0, path))).collect_map();
+        let inner = fs::read_dir(&self.path)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+            .filter(|path| partition_of(path).is_some());
+        let mut devices: BTreeMap<u64, PathBuf> =
+            inner.filter_map(|path| Some((identity_of(&path).ok()?.0, path))).collect_map();
         devices.insert(self.identity.0, self.path.clone());
-        devices.values().try_for_each(|path| sync_all(path).inspect_err(|_| self.distrust()).map_err(io_at(path)))
+        devices.values().try_for_each(|path| {
+            sync_all(path).inspect_err(|_| self.distrust()).map_err(io_at(path))
+        })
     }
 
-    /// Syncs all logs and writes the clean shutdown marker. Call it last, after all logs are closed.
+    /// Syncs all logs and writes the clean shutdown marker. Call it last, after all logs are
+    /// closed.
     pub fn mark_clean(&self) -> Result<(), FolderError> {
         self.sync()?;
         let path = self.path.join(CLEAN);
         replace_file(&path, br#"{"version":0,"brokerEpoch":-1}"#).map_err(io_at(&path))
     }
 
-    /// Reads a checkpoint. A missing file is empty, and entries that name no valid partition are skipped.
+    /// Reads a checkpoint. A missing file is empty, and entries that name no valid partition are
+    /// skipped.
     pub fn read_checkpoint(&self, which: Checkpoint) -> Result<Offsets, FolderError> {
         checkpoint::read(&self.path, which)
     }
 
-    /// Removes the manifests if the last broker on this directory did not maintain them. Call it before writing a checkpoint.
+    /// Removes the manifests if the last broker on this directory did not maintain them. Call it
+    /// before writing a checkpoint.
     pub(crate) fn drop_outdated_manifests(&self) -> Result<(), FolderError> {
         if !checkpoint::lack_checksums(&self.path) {
             return Ok(());
         }
         let mut has_removed = false;
-        for path in self.partitions()?.into_iter().map(|found| found.folder.join(MANIFEST)).filter(|path| path.exists()) {
+        for path in self
+            .partitions()?
+            .into_iter()
+            .map(|found| found.folder.join(MANIFEST))
+            .filter(|path| path.exists())
+        {
             fs::remove_file(&path).map_err(io_at(&path))?;
             has_removed = true;
         }
         if has_removed { self.sync() } else { Ok(()) }
     }
 
-    /// Replaces a checkpoint atomically and syncs it. On a full disk, a small one is overwritten in place.
-    pub fn write_checkpoint(&self, which: Checkpoint, offsets: &Offsets) -> Result<(), FolderError> {
+    /// Replaces a checkpoint atomically and syncs it. On a full disk, a small one is overwritten in
+    /// place.
+    pub fn write_checkpoint(
+        &self,
+        which: Checkpoint,
+        offsets: &Offsets,
+    ) -> Result<(), FolderError> {
         self.check_in_place()?;
         let text = checkpoint::to_text(which, offsets);
         let path = self.path.join(which.name());
@@ -369,7 +445,10 @@ impl DataFolder {
     /// Writes `meta.properties`.
     pub fn write_meta(&self, meta: &FolderMeta) -> Result<(), FolderError> {
         let path = self.path.join(META);
-        let text = format!("node.id={}\ndirectory.id={}\nversion=1\ncluster.id={}\n", meta.node, meta.directory_id, meta.cluster_id);
+        let text = format!(
+            "node.id={}\ndirectory.id={}\nversion=1\ncluster.id={}\n",
+            meta.node, meta.directory_id, meta.cluster_id
+        );
         replace_file(&path, text.as_bytes()).map_err(io_at(&path))
     }
 }
@@ -379,7 +458,8 @@ pub fn partition_of(dir: &Path) -> Option<TopicPartition> {
     TopicPartition::parse(dir.file_name()?.to_str()?)
 }
 
-/// Returns whether the directory has a segment. This identifies a partition whose `partition.metadata` was lost in a power loss.
+/// Returns whether the directory has a segment. This identifies a partition whose
+/// `partition.metadata` was lost in a power loss.
 fn holds_segment(dir: &Path) -> bool {
     let is_segment = |name: &str| matches!(files::of_segment(name), Some((_, "log")));
     let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -394,8 +474,11 @@ pub(in crate::log) fn read_meta(data: &Path) -> Result<Option<FolderMeta>, Folde
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(io_at(&path)(error)),
     };
-    let value =
-        |key: &str| text.lines().find_map(|line| line.split_once('=').filter(|(name, _)| name.trim() == key)).map(|(_, v)| v.trim());
+    let value = |key: &str| {
+        text.lines()
+            .find_map(|line| line.split_once('=').filter(|(name, _)| name.trim() == key))
+            .map(|(_, v)| v.trim())
+    };
     check_version(value("version"), 1).map_err(io_at(&path))?;
     let meta = (|| {
         Some(FolderMeta {
@@ -406,7 +489,8 @@ pub(in crate::log) fn read_meta(data: &Path) -> Result<Option<FolderMeta>, Folde
     })();
     meta.map(Some).ok_or(FolderError::Malformed {
         path,
-        what: "meta.properties file (expected the lines cluster.id=ID and node.id=N); restore it from a backup",
+        what: "meta.properties file (expected the lines cluster.id=ID and node.id=N); restore it \
+             from a backup",
     })
 }
 
@@ -433,9 +517,17 @@ mod tests {
         let path = tempfile::tempdir().expect("a directory");
         drop(DataFolder::open(path.path()).expect("opens"));
         let [dir, disks] = boot_fingerprint(path.path()).expect("exists");
-        for (stored, shutdown) in [(&*disks, Shutdown::ProcessDied), (" 1", Shutdown::PowerLost), ("", Shutdown::ProcessDied)] {
+        for (stored, shutdown) in [
+            (&*disks, Shutdown::ProcessDied),
+            (" 1", Shutdown::PowerLost),
+            ("", Shutdown::ProcessDied),
+        ] {
             fs::write(path.path().join(BOOT), format!("{dir}{stored}")).expect("writes");
-            assert_eq!(DataFolder::open(path.path()).expect("opens").shutdown(), shutdown, "{stored}");
+            assert_eq!(
+                DataFolder::open(path.path()).expect("opens").shutdown(),
+                shutdown,
+                "{stored}"
+            );
         }
     }
 
@@ -455,9 +547,12 @@ mod tests {
         let parent = tempfile::tempdir().expect("a directory");
         let [data, copy, moved] = ["data", "copy", "moved"].map(|name| parent.path().join(name));
         DataFolder::open(&data).and_then(|dir| dir.begin()).expect("begins");
-        fs::create_dir(&copy).and_then(|()| fs::copy(data.join(BOOT), copy.join(BOOT))).expect("copies");
+        fs::create_dir(&copy)
+            .and_then(|()| fs::copy(data.join(BOOT), copy.join(BOOT)))
+            .expect("copies");
         fs::rename(&data, &moved).and_then(|()| fs::rename(&copy, &data)).expect("renames");
-        let shutdowns = [data, moved].map(|path| DataFolder::open(&path).expect("opens").shutdown());
+        let shutdowns =
+            [data, moved].map(|path| DataFolder::open(&path).expect("opens").shutdown());
         assert_eq!(shutdowns, [Shutdown::PowerLost, Shutdown::ProcessDied]);
     }
 
@@ -484,13 +579,23 @@ mod tests {
             ("t-2", "partition.metadata"),
         ] {
             fs::create_dir(path.path().join(name)).expect("creates");
-            fs::write(path.path().join(name).join(file), format!("version: 0\ntopic_id: {}", Uuid::from_random([7; 16]))).expect("writes");
+            fs::write(
+                path.path().join(name).join(file),
+                format!("version: 0\ntopic_id: {}", Uuid::from_random([7; 16])),
+            )
+            .expect("writes");
         }
         let dir = DataFolder::open(path.path()).expect("opens");
-        let found: Vec<String> = dir.partitions().expect("lists").iter().map(|found| found.tp.to_string()).collect();
+        let found: Vec<String> =
+            dir.partitions().expect("lists").iter().map(|found| found.tp.to_string()).collect();
         assert_eq!(found, ["t-1", "t-2"]);
-        dir.leftovers().expect("lists").into_iter().for_each(|(_, leftover)| leftover.run().expect("removes"));
-        let left = fs::read_dir(path.path()).expect("lists").filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir()));
+        dir.leftovers()
+            .expect("lists")
+            .into_iter()
+            .for_each(|(_, leftover)| leftover.run().expect("removes"));
+        let left = fs::read_dir(path.path())
+            .expect("lists")
+            .filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir()));
         assert_eq!(left.count(), 5);
     }
 }

@@ -1,4 +1,5 @@
-//! The broker's integrity checks on a log that is not open, for `klog log verify` and `klog log repair`.
+//! The broker's integrity checks on a log that is not open, for `klog log verify` and
+//! `klog log repair`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,7 +14,9 @@ use crate::log::data_dir::{last_shutdown, read_meta};
 use crate::log::recovery::listing::files_of;
 use crate::log::recovery::open::{read_epochs, read_snapshot};
 use crate::log::segment::FileKind;
-use crate::log::{Checkpoint, DamageReport, FolderError, Shutdown, allow_gaps, is_exchanging, partition_of};
+use crate::log::{
+    Checkpoint, DamageReport, FolderError, Shutdown, allow_gaps, is_exchanging, partition_of,
+};
 use crate::os::replace_file;
 use crate::types::Offset;
 use crate::types::files::LEADER_EPOCHS;
@@ -24,21 +27,38 @@ pub(crate) fn audit_data_folder(data: &Path) -> Vec<FolderError> {
     if !data.is_dir() {
         return Vec::new();
     }
-    let checkpoints = [Checkpoint::RecoveryPoint, Checkpoint::LogStart, Checkpoint::HighWatermark, Checkpoint::Cleaned];
+    let checkpoints = [
+        Checkpoint::RecoveryPoint,
+        Checkpoint::LogStart,
+        Checkpoint::HighWatermark,
+        Checkpoint::Cleaned,
+    ];
     // A ZooKeeper-mode broker writes `broker.id`, and its directory can be inspected all the same.
-    let meta =
-        read_meta(data).err().filter(|error| matches!(error, FolderError::Io { .. }) || data.join(crate::types::files::QUORUM).exists());
-    checkpoints.into_iter().filter_map(|which| checkpoint::read(data, which).err()).chain(meta).collect()
+    let meta = read_meta(data).err().filter(|error| {
+        matches!(error, FolderError::Io { .. }) || data.join(crate::types::files::QUORUM).exists()
+    });
+    checkpoints
+        .into_iter()
+        .filter_map(|which| checkpoint::read(data, which).err())
+        .chain(meta)
+        .collect()
 }
 
-/// Returns the damage that a broker would find in the partition directory `dir` of the data directory `data`.
+/// Returns the damage that a broker would find in the partition directory `dir` of the data
+/// directory `data`.
 /// Fails on a file from a newer version.
 pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
-    let named = |file: PathBuf| move |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()));
-    let invalid = |file: PathBuf, cause: &str| DamageReport { file, cause: cause.to_owned(), offsets: None };
+    let named = |file: PathBuf| {
+        move |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", file.display()))
+    };
+    let invalid =
+        |file: PathBuf, cause: &str| DamageReport { file, cause: cause.to_owned(), offsets: None };
     let list = |kind| files_of(kind, dir).map_err(io::Error::other);
     let stored = StoredManifest::read(dir).map_err(named(MANIFEST.into()))?;
-    let mut found = Vec::from_iter(matches!(stored, StoredManifest::Corrupt).then(|| invalid(dir.join(MANIFEST), "checksum mismatch")));
+    let mut found = Vec::from_iter(
+        matches!(stored, StoredManifest::Corrupt)
+            .then(|| invalid(dir.join(MANIFEST), "checksum mismatch")),
+    );
     for at in list(FileKind::Snapshot)? {
         let path = FileKind::Snapshot.path(dir, at);
         if read_snapshot(dir, at).map_err(named(path.clone()))?.is_none() && path.exists() {
@@ -51,9 +71,14 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
     bases.extend(manifest.iter().flat_map(|manifest| manifest.segments.keys()));
     let gapless_from = list(FileKind::Gapless)?.into_iter().max();
     let scrub_all = |manifest: Option<&Manifest>| -> io::Result<Vec<DamageReport>> {
-        let exists = |base: &Offset| FileKind::Log.path(dir, *base).exists() || manifest.is_some_and(|it| it.segments.contains_key(base));
+        let exists = |base: &Offset| {
+            FileKind::Log.path(dir, *base).exists()
+                || manifest.is_some_and(|it| it.segments.contains_key(base))
+        };
         let bases: Vec<Offset> = bases.iter().copied().filter(exists).collect();
-        let scrub = |(i, base): (usize, &Offset)| audit_segment(dir, *base, bases.get(i + 1).copied(), manifest, gapless_from).transpose();
+        let scrub = |(i, base): (usize, &Offset)| {
+            audit_segment(dir, *base, bases.get(i + 1).copied(), manifest, gapless_from).transpose()
+        };
         bases.iter().enumerate().filter_map(scrub).collect()
     };
     if let Some(mut known) = manifest.clone() {
@@ -64,22 +89,33 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
         let start = epochs.iter().next().map_or(known.start, |(_, first)| first.max(known.start));
         known.epochs.advance(start);
         epochs.advance(start);
-        if epochs != known.epochs && epochs.latest().is_some() && !checkpoint::lack_checksums(data) {
+        if epochs != known.epochs && epochs.latest().is_some() && !checkpoint::lack_checksums(data)
+        {
             found.push(invalid(dir.join(LEADER_EPOCHS), "the epochs do not match the manifest"));
         }
     }
     if found.is_empty() && scrub_all(manifest.as_ref())?.is_empty() {
         return Ok(found);
     }
-    // Only now is the state of the data directory read, which would be slow for each of thousands of partitions.
+    // Only now is the state of the data directory read, which would be slow for each of thousands
+    // of partitions.
     let shutdown = last_shutdown(data);
     if shutdown == Shutdown::PowerLost {
         found.clear();
     }
-    let checkpointed = |which| partition_of(dir).and_then(|tp| checkpoint::read(data, which).ok()?.remove(&tp)).unwrap_or_default();
+    let checkpointed = |which| {
+        partition_of(dir)
+            .and_then(|tp| checkpoint::read(data, which).ok()?.remove(&tp))
+            .unwrap_or_default()
+    };
     let manifest = manifest.filter(|_| !checkpoint::lack_checksums(data));
-    let manifest =
-        manifest.map(|it| it.binding_after(shutdown, checkpointed(Checkpoint::RecoveryPoint), checkpointed(Checkpoint::LogStart)));
+    let manifest = manifest.map(|it| {
+        it.binding_after(
+            shutdown,
+            checkpointed(Checkpoint::RecoveryPoint),
+            checkpointed(Checkpoint::LogStart),
+        )
+    });
     found.extend(scrub_all(manifest.as_ref())?);
     Ok(found)
 }
@@ -91,12 +127,15 @@ fn audit_segment(
     manifest: Option<&Manifest>,
     gapless_from: Option<Offset>,
 ) -> io::Result<Option<DamageReport>> {
-    let len_of = |base| std::fs::metadata(FileKind::Log.path(dir, base)).map_or(0, |file| file.len());
+    let len_of =
+        |base| std::fs::metadata(FileKind::Log.path(dir, base)).map_or(0, |file| file.len());
     let file_len = len_of(base);
     let entry = manifest.and_then(|manifest| manifest.segments.get(&base));
     // An entry of a segment that has grown since describes only its beginning.
-    let exact = entry.filter(|entry| entry.state != SegmentState::Active || file_len <= entry.bytes_len);
-    let is_closed = entry.is_some_and(|entry| entry.state != SegmentState::Active) || next.is_some_and(|next| len_of(next) > 0);
+    let exact =
+        entry.filter(|entry| entry.state != SegmentState::Active || file_len <= entry.bytes_len);
+    let is_closed = entry.is_some_and(|entry| entry.state != SegmentState::Active)
+        || next.is_some_and(|next| len_of(next) > 0);
     let end = next.or(exact.map(|entry| entry.end)).or(Offset::new(i64::MAX)).unwrap_or(base);
     let known = manifest.filter(|_| exact.is_some());
     let batches = BatchChecker {
@@ -107,16 +146,33 @@ fn audit_segment(
         epochs_from: known.map_or(end, |manifest| manifest.epochs_from.max(manifest.start)),
     };
     // Recovery rebuilds missing indexes, and finishes an interrupted compaction.
-    let has_indexes = [FileKind::Index, FileKind::TimeIndex].iter().all(|kind| kind.path(dir, base).exists()) && !is_exchanging(dir, base);
+    let has_indexes =
+        [FileKind::Index, FileKind::TimeIndex].iter().all(|kind| kind.path(dir, base).exists())
+            && !is_exchanging(dir, base);
     let aborted = exact.map(|entry| (entry.aborted_count, entry.aborted_checksum));
-    // The indexes of an active segment may end in preallocated zeros, or lead the log after a crash.
+    // The indexes of an active segment may end in preallocated zeros, or lead the log after a
+    // crash.
     let counts = (!is_closed && exact.is_none()).then_some((0, 0));
-    let indexes = ExpectedIndexes { counts, aborted, lists_all_aborts: has_indexes && is_closed, max_timestamp: None, is_closed };
-    let (bytes_len, digest) = exact.map_or((file_len, None), |entry| (entry.bytes_len, entry.digest));
-    let mut job = ScrubJob::new(dir.into(), ExpectedSegment { batches, bytes_len, is_closed, is_compacted: false, digest, indexes });
+    let indexes = ExpectedIndexes {
+        counts,
+        aborted,
+        lists_all_aborts: has_indexes && is_closed,
+        max_timestamp: None,
+        is_closed,
+    };
+    let (bytes_len, digest) =
+        exact.map_or((file_len, None), |entry| (entry.bytes_len, entry.digest));
+    let mut job = ScrubJob::new(
+        dir.into(),
+        ExpectedSegment { batches, bytes_len, is_closed, is_compacted: false, digest, indexes },
+    );
     job.step(u64::MAX);
     let damage = job.verdict(false)?.filter(|damage| match damage.flaw {
-        Flaw::Index(FileKind::TxnIndex) => has_indexes || !is_closed || (exact.is_some() && FileKind::TxnIndex.path(dir, base).exists()),
+        Flaw::Index(FileKind::TxnIndex) => {
+            has_indexes
+                || !is_closed
+                || (exact.is_some() && FileKind::TxnIndex.path(dir, base).exists())
+        }
         Flaw::Index(_) => has_indexes,
         // Without a manifest entry, the caller's own scan distinguishes damage from a torn write.
         _ => exact.is_some() || damage.flaw == Flaw::EndsEarly,
@@ -124,7 +180,8 @@ fn audit_segment(
     Ok(damage.map(|damage| damage.report(dir, base, base..end)))
 }
 
-/// Withdraws the segments at `bases` from the manifest, and allows gaps, so that whatever is left of them counts as intact.
+/// Withdraws the segments at `bases` from the manifest, and allows gaps, so that whatever is left
+/// of them counts as intact.
 pub(crate) fn accept_loss(dir: &Path, bases: &[Offset]) -> io::Result<()> {
     allow_gaps(dir).map_err(io::Error::other)?;
     let Some(mut manifest) = StoredManifest::read(dir)?.valid() else { return Ok(()) };
@@ -139,16 +196,25 @@ pub(crate) fn empty_batch(dir: &Path, at: Offset) -> io::Result<Vec<u8>> {
     let builder = || BatchBuilder::new(BatchOptions::default());
     let blank = BatchHeader::read(&builder().finish()).map_err(io::Error::other)?;
     let leader_epoch = epoch.map_or(-1, |epoch| epoch.get());
-    Ok(builder().finish_like(&BatchHeader { base_offset: at.get(), last_offset_delta: 0, leader_epoch, ..blank }))
+    Ok(builder().finish_like(&BatchHeader {
+        base_offset: at.get(),
+        last_offset_delta: 0,
+        leader_epoch,
+        ..blank
+    }))
 }
 
 /// Whether the manifest in `dir` lists a segment that waits for repair.
 pub(crate) fn has_recorded_damage(dir: &Path) -> bool {
     let manifest = StoredManifest::read(dir).ok().and_then(StoredManifest::valid);
-    manifest.is_some_and(|manifest| manifest.segments.values().any(|entry| entry.state == SegmentState::Damaged))
+    manifest.is_some_and(|manifest| {
+        manifest.segments.values().any(|entry| entry.state == SegmentState::Damaged)
+    })
 }
 
 /// The checkpointed start offset of the log in `dir`.
 pub(crate) fn recorded_start(dir: &Path) -> Offset {
-    partition_of(dir).and_then(|tp| checkpoint::read(dir.parent()?, Checkpoint::LogStart).ok()?.remove(&tp)).unwrap_or_default()
+    partition_of(dir)
+        .and_then(|tp| checkpoint::read(dir.parent()?, Checkpoint::LogStart).ok()?.remove(&tp))
+        .unwrap_or_default()
 }

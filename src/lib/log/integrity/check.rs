@@ -1,6 +1,7 @@
 //! The checks that a stored batch must pass, shared by reads, the scrubber and `klog log verify`.
 //!
-//! A batch's CRC covers neither its base offset nor its leader epoch, so both are checked against the manifest.
+//! A batch's CRC covers neither its base offset nor its leader epoch, so both are checked against
+//! the manifest.
 
 use std::ops::Range;
 
@@ -46,7 +47,8 @@ pub(in crate::log) struct BatchChecker {
     pub(in crate::log) offsets: Range<Offset>,
     /// From here on the log has no offset gaps.
     pub(in crate::log) dense_from: Option<Offset>,
-    /// Whether the last batch must end where the next segment begins, even if there are gaps before it.
+    /// Whether the last batch must end where the next segment begins, even if there are gaps before
+    /// it.
     pub(in crate::log) reaches_end: bool,
     pub(in crate::log) epochs: Epochs,
     /// From here on `epochs` is authoritative.
@@ -54,14 +56,24 @@ pub(in crate::log) struct BatchChecker {
 }
 
 impl BatchChecker {
-    /// Checks a batch's CRC and offsets, and returns its offsets. `previous_end` is the end of the adjacent batch before it.
-    pub(in crate::log) fn check(&self, batch: &BatchView<'_>, position: u64, previous_end: Option<Offset>) -> Result<Range<Offset>, Flaw> {
+    /// Checks a batch's CRC and offsets, and returns its offsets. `previous_end` is the end of the
+    /// adjacent batch before it.
+    pub(in crate::log) fn check(
+        &self,
+        batch: &BatchView<'_>,
+        position: u64,
+        previous_end: Option<Offset>,
+    ) -> Result<Range<Offset>, Flaw> {
         batch.check_crc().map_err(|source| Flaw::Batch { position, source })?;
         let fits = |offsets: &Range<Offset>| {
-            let follows = previous_end.is_none_or(|end| offsets.start == end || (offsets.start > end && !self.is_dense_at(end)));
+            let follows = previous_end.is_none_or(|end| {
+                offsets.start == end || (offsets.start > end && !self.is_dense_at(end))
+            });
             follows && offsets.start >= self.offsets.start && offsets.end <= self.offsets.end
         };
-        offsets_of(batch.header()).filter(fits).ok_or(Flaw::Offset { position, offset: batch.header().base_offset })
+        offsets_of(batch.header())
+            .filter(fits)
+            .ok_or(Flaw::Offset { position, offset: batch.header().base_offset })
     }
 
     /// Returns the epoch that the batch was stored with, if it has a different one now.
@@ -82,15 +94,18 @@ impl BatchChecker {
 
 /// The offsets of a batch, unless its header has impossible ones.
 pub(in crate::log) fn offsets_of(header: &BatchHeader) -> Option<Range<Offset>> {
-    Some(Offset::new(header.base_offset)?..Offset::new(header.last_offset().checked_add(1)?)?).filter(|offsets| !offsets.is_empty())
+    Some(Offset::new(header.base_offset)?..Offset::new(header.last_offset().checked_add(1)?)?)
+        .filter(|offsets| !offsets.is_empty())
 }
 
-/// A batch's term in the digest of its segment. The digest detects a batch that was replaced, or moved within an offset gap.
+/// A batch's term in the digest of its segment. The digest detects a batch that was replaced, or
+/// moved within an offset gap.
 pub(in crate::log) fn digest_of(header: &BatchHeader) -> u64 {
     checksum_term(header.base_offset.cast_unsigned(), header.crc)
 }
 
-/// A term of an additive checksum. Both factors are odd, so changing either argument changes the product.
+/// A term of an additive checksum. Both factors are odd, so changing either argument changes the
+/// product.
 pub(in crate::log) fn checksum_term(position: u64, crc: u32) -> u64 {
     (position << 1 | 1).wrapping_mul(u64::from(crc) << 1 | 1)
 }
@@ -102,7 +117,8 @@ impl Log {
         BatchChecker {
             offsets: base..self.segment_end(i),
             dense_from: self.integrity.dense_from,
-            reaches_end: i + 1 < self.segments.len() && self.gapless_from.is_some_and(|from| base >= from),
+            reaches_end: i + 1 < self.segments.len()
+                && self.gapless_from.is_some_and(|from| base >= from),
             epochs: self.epochs.clone(),
             epochs_from: self.integrity.epochs_from.max(self.start),
         }

@@ -5,8 +5,9 @@
 //!      └── a failed read ──┴──▶ suspect ──scrub──┴──▶ damaged ──repair──▶ verified
 //! ```
 //!
-//! A damaged segment is closed and keeps its place and its offsets. Its valid batches are still served. A read of any
-//! other offset in it fails, so neither a consumer nor a follower can skip a record.
+//! A damaged segment is closed and keeps its place and its offsets. Its valid batches are still
+//! served. A read of any other offset in it fails, so neither a consumer nor a follower can skip a
+//! record.
 
 use std::cell::Cell;
 use std::io;
@@ -32,12 +33,14 @@ pub(in crate::log) struct Integrity {
     /// See [`super::manifest::Manifest::epochs_from`].
     pub(in crate::log) epochs_from: Offset,
     pub(in crate::log) is_manifest_stale: bool,
-    /// The producer state was replayed across damage. It is not snapshotted, and is rebuilt after the repair.
+    /// The producer state was replayed across damage. It is not snapshotted, and is rebuilt after
+    /// the repair.
     pub(in crate::log) has_partial_producers: bool,
     /// How many times compaction has replaced segments.
     pub(in crate::log) swaps_count: u64,
     pub(in crate::log) stage: RepairStage,
-    /// Files that were found damaged and rewritten from redundant state, until the owner has logged them.
+    /// Files that were found damaged and rewritten from redundant state, until the owner has logged
+    /// them.
     pub(in crate::log) restored: Vec<PathBuf>,
 }
 
@@ -47,11 +50,14 @@ pub(crate) enum RepairStage {
     /// An in-sync replica may have one. This replica stays out of the ISR.
     #[default]
     Fetching,
-    /// The repair needs disk space or an upgraded peer. This replica replicates again, but does not lead.
+    /// The repair needs disk space or an upgraded peer. This replica replicates again, but does not
+    /// lead.
     Postponed,
-    /// No in-sync replica has one. This replica replicates again, so that the rest of the partition stays available.
+    /// No in-sync replica has one. This replica replicates again, so that the rest of the partition
+    /// stays available.
     Waiting,
-    /// No replica has one. Reads of the damaged offsets fail with an error that clients do not retry.
+    /// No replica has one. Reads of the damaged offsets fail with an error that clients do not
+    /// retry.
     NoCopy,
 }
 
@@ -89,14 +95,17 @@ pub(in crate::log) struct Run {
 pub(crate) struct DamageReport {
     pub(crate) file: PathBuf,
     pub(crate) cause: String,
-    /// From the first to the last offset that cannot be read. `None` if the file can be rebuilt locally.
+    /// From the first to the last offset that cannot be read. `None` if the file can be rebuilt
+    /// locally.
     pub(crate) offsets: Option<Range<Offset>>,
 }
 
 impl std::fmt::Display for DamageReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}", self.cause)?;
-        self.offsets.iter().try_for_each(|lost| write!(f, "; offsets {} to {} are affected", lost.start, lost.end.get() - 1))
+        self.offsets.iter().try_for_each(|lost| {
+            write!(f, "; offsets {} to {} are affected", lost.start, lost.end.get() - 1)
+        })
     }
 }
 
@@ -119,7 +128,8 @@ impl Health {
     /// Requests a scrub if the error points at the file, and not at a limit of the process.
     pub(in crate::log) fn suspect_after(&self, error: &io::Error) {
         use io::ErrorKind::{InvalidData, NotFound, UnexpectedEof};
-        if is_disk_failure(error) || matches!(error.kind(), NotFound | UnexpectedEof | InvalidData) {
+        if is_disk_failure(error) || matches!(error.kind(), NotFound | UnexpectedEof | InvalidData)
+        {
             self.suspect();
         }
     }
@@ -157,33 +167,50 @@ impl Health {
 impl Damage {
     /// The run that covers `offset`.
     pub(in crate::log) fn run_at(&self, offset: Offset) -> Option<&Run> {
-        self.runs.get(self.runs.partition_point(|run| run.offsets.end <= offset)).filter(|run| run.offsets.start <= offset)
+        self.runs
+            .get(self.runs.partition_point(|run| run.offsets.end <= offset))
+            .filter(|run| run.offsets.start <= offset)
     }
 
     /// The parts of `offsets` that no run covers.
     pub(in crate::log) fn holes(&self, offsets: Range<Offset>) -> Vec<Range<Offset>> {
-        let starts = [offsets.start].into_iter().chain(self.runs.iter().map(|run| run.offsets.end.max(offsets.start)));
+        let starts = [offsets.start]
+            .into_iter()
+            .chain(self.runs.iter().map(|run| run.offsets.end.max(offsets.start)));
         let ends = self.runs.iter().map(|run| run.offsets.start).chain([offsets.end]);
         starts.zip(ends).map(|(start, end)| start..end).filter(|hole| !hole.is_empty()).collect()
     }
 
     /// Describes the damage within `offsets` of the segment at `base`.
-    pub(in crate::log) fn report(&self, dir: &std::path::Path, base: Offset, offsets: Range<Offset>) -> DamageReport {
+    pub(in crate::log) fn report(
+        &self,
+        dir: &std::path::Path,
+        base: Offset,
+        offsets: Range<Offset>,
+    ) -> DamageReport {
         let holes = self.holes(offsets);
         let offsets = holes.first().zip(holes.last()).map(|(first, last)| first.start..last.end);
-        DamageReport { file: self.flaw.file().path(dir, base), cause: self.flaw.to_string(), offsets }
+        DamageReport {
+            file: self.flaw.file().path(dir, base),
+            cause: self.flaw.to_string(),
+            offsets,
+        }
     }
 }
 
 impl Segment {
     /// The error for a read that hits `flaw`.
     pub(in crate::log) fn read_error(&self, flaw: &Flaw) -> ReadError {
-        let (position, source) =
-            if let Flaw::Batch { position, source } = flaw.clone() { (position, source) } else { (0, RecordError::Truncated) };
+        let (position, source) = if let Flaw::Batch { position, source } = flaw.clone() {
+            (position, source)
+        } else {
+            (0, RecordError::Truncated)
+        };
         ReadError::Damaged { segment: self.base, position, source }
     }
 
-    /// Marks the segment as damaged, with nothing readable until a scrub has found its valid batches.
+    /// Marks the segment as damaged, with nothing readable until a scrub has found its valid
+    /// batches.
     pub(in crate::log) fn mark_damaged(&mut self, flaw: Flaw) {
         self.health.damage = Some(Damage { flaw, runs: Vec::new() });
         self.health.suspect();
@@ -195,20 +222,27 @@ impl Segment {
 impl Log {
     /// Whether a segment is damaged or waits for a scrub.
     pub(crate) fn needs_repair(&self) -> bool {
-        self.live_segments().any(|(_, segment)| segment.health.is_suspect() || segment.health.damage.is_some())
+        self.live_segments()
+            .any(|(_, segment)| segment.health.is_suspect() || segment.health.damage.is_some())
     }
 
     /// The damaged files, in offset order.
     pub(crate) fn damage(&self) -> Vec<DamageReport> {
         let report = |(i, segment): (usize, &Segment)| {
-            Some(segment.health.damage.as_ref()?.report(&self.dir, segment.base, segment.base.max(self.start)..self.segment_end(i)))
+            Some(segment.health.damage.as_ref()?.report(
+                &self.dir,
+                segment.base,
+                segment.base.max(self.start)..self.segment_end(i),
+            ))
         };
         self.live_segments().filter_map(report).collect()
     }
 
     /// `None` unless records are damaged.
     pub(crate) fn repair_stage(&self) -> Option<RepairStage> {
-        self.live_segments().any(|(_, segment)| segment.health.has_bad_records()).then_some(self.integrity.stage)
+        self.live_segments()
+            .any(|(_, segment)| segment.health.has_bad_records())
+            .then_some(self.integrity.stage)
     }
 
     pub(crate) fn set_repair_stage(&mut self, stage: RepairStage) {
@@ -223,10 +257,13 @@ impl Log {
     /// Requests a scrub of the segments that hold these offsets.
     pub(crate) fn suspect(&self, offsets: Range<Offset>) {
         let segments = self.segments.iter().skip(self.segment_of(offsets.start));
-        segments.take_while(|segment| segment.base < offsets.end).for_each(|segment| segment.health.suspect());
+        segments
+            .take_while(|segment| segment.base < offsets.end)
+            .for_each(|segment| segment.health.suspect());
     }
 
-    /// Turns an error about damage into one that clients retry, for as long as a repair may succeed.
+    /// Turns an error about damage into one that clients retry, for as long as a repair may
+    /// succeed.
     pub(crate) fn retriable_if_repairable(&self, error: ReadError) -> ReadError {
         let ReadError::Damaged { segment, .. } = &error else { return error };
         let health = &self.segments[self.segment_of(*segment)].health;
@@ -238,9 +275,14 @@ impl Log {
         }
     }
 
-    /// Reads for another replica's repair: up to the log end, and always verified. [`ReadError::Damaged`] means that this
-    /// replica is known to lack the offset.
-    pub(crate) fn read_for_repair(&self, from: Offset, bytes_max: usize, source: ReadFrom) -> Result<Option<FileSlice>, ReadError> {
+    /// Reads for another replica's repair: up to the log end, and always verified.
+    /// [`ReadError::Damaged`] means that this replica is known to lack the offset.
+    pub(crate) fn read_for_repair(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+        source: ReadFrom,
+    ) -> Result<Option<FileSlice>, ReadError> {
         let segment = &self.segments[self.segment_of(from)];
         let unverified_end = segment.health.unverified_end.get();
         segment.health.distrust(segment.bytes_len);
@@ -253,11 +295,14 @@ impl Log {
         }
     }
 
-    /// Fails if the producer state is partial and the transaction spans damaged offsets. A commit marker there would mean
-    /// that the entry covers committed records.
+    /// Fails if the producer state is partial and the transaction spans damaged offsets. A commit
+    /// marker there would mean that the entry covers committed records.
     pub(in crate::log) fn check_abort(&self, txn: &AbortedTxn) -> Result<(), ReadError> {
-        for (i, segment) in self.segments.iter().enumerate().take_while(|_| self.integrity.has_partial_producers) {
-            let is_spanned = |hole: &Range<Offset>| txn.first < hole.end.get() && txn.last >= hole.end.get();
+        for (i, segment) in
+            self.segments.iter().enumerate().take_while(|_| self.integrity.has_partial_producers)
+        {
+            let is_spanned =
+                |hole: &Range<Offset>| txn.first < hole.end.get() && txn.last >= hole.end.get();
             if let Some(damage) = &segment.health.damage
                 && damage.holes(segment.base..self.segment_end(i)).iter().any(is_spanned)
             {
@@ -272,21 +317,40 @@ impl Log {
         self.segments.iter().enumerate().skip(self.segment_of(self.start))
     }
 
-    /// Verifies what a read from offset `from` skips and returns, if that has not happened since the log was opened.
-    /// The read returns `bytes` of the `last`th segment.
-    pub(in crate::log) fn verify_read(&self, from: Offset, last: usize, bytes: Range<u64>, source: ReadFrom) -> Result<(), ReadError> {
+    /// Verifies what a read from offset `from` skips and returns, if that has not happened since
+    /// the log was opened. The read returns `bytes` of the `last`th segment.
+    pub(in crate::log) fn verify_read(
+        &self,
+        from: Offset,
+        last: usize,
+        bytes: Range<u64>,
+        source: ReadFrom,
+    ) -> Result<(), ReadError> {
         for i in self.segment_of(from)..=last {
             let segment = &self.segments[i];
-            let is_new = i == last && bytes.start >= segment.health.unverified_end.get() && segment.has_recent_at(from);
+            let is_new = i == last
+                && bytes.start >= segment.health.unverified_end.get()
+                && segment.has_recent_at(from);
             if segment.health.is_unverified() && !is_new {
-                self.verify_segment(i, from.max(segment.base), if i == last { bytes.end } else { segment.bytes_len }, source)?;
+                self.verify_segment(
+                    i,
+                    from.max(segment.base),
+                    if i == last { bytes.end } else { segment.bytes_len },
+                    source,
+                )?;
             }
         }
         Ok(())
     }
 
     /// Verifies the `i`th segment from the batch before offset `from` up to position `to`.
-    fn verify_segment(&self, i: usize, from: Offset, to: u64, source: ReadFrom) -> Result<(), ReadError> {
+    fn verify_segment(
+        &self,
+        i: usize,
+        from: Offset,
+        to: u64,
+        source: ReadFrom,
+    ) -> Result<(), ReadError> {
         let segment = &self.segments[i];
         let health = &self.segments[i].health;
         let run = health.damage.as_ref().and_then(|damage| damage.run_at(from));
@@ -294,14 +358,19 @@ impl Log {
             Some(run) => (run.bytes.start, to.min(run.bytes.end)),
             None => (segment.position_before(from, &self.dir)?, to),
         };
-        let (first, mut position, mut end) = match health.verified.get().filter(|(first, last, _)| (*first..=*last).contains(&begin)) {
+        let (first, mut position, mut end) = match health
+            .verified
+            .get()
+            .filter(|(first, last, _)| (*first..=*last).contains(&begin))
+        {
             _ if begin >= health.unverified_end.get() => return Ok(()),
             _ if run.is_some() => (begin, begin, None),
             Some((_, last, _)) if to <= last => return Ok(()),
             Some((first, last, end)) => (first, last, Some(end)),
             None => {
                 // Only the batch before it shows whether a batch's offset was lowered.
-                let earlier = segment.position_at_most(begin.saturating_sub(1), &self.dir)?.min(begin);
+                let earlier =
+                    segment.position_at_most(begin.saturating_sub(1), &self.dir)?.min(begin);
                 (begin, earlier, (earlier == 0).then_some(segment.base))
             }
         };
@@ -317,12 +386,20 @@ impl Log {
         let mut reader = BatchReader::new(&slice.file, to);
         let mut follows_gap = false;
         while position < to {
-            let batch = reader.batch_at(position).inspect_err(|error| health.suspect_after(error))?;
+            let batch =
+                reader.batch_at(position).inspect_err(|error| health.suspect_after(error))?;
             let batch = batch.map_err(|source| failed(Flaw::Batch { position, source }))?;
             let offsets = checker.check(&batch, position, end).map_err(failed)?;
-            // The records of a batch with a wrong epoch are still worth serving if the segment cannot be rebuilt.
-            if checker.corrected_epoch(batch.header()).is_some() && (run.is_none() || self.integrity.stage != RepairStage::NoCopy) {
-                return Err(if run.is_some() { segment.read_error(&Flaw::Epoch { position }) } else { failed(Flaw::Epoch { position }) });
+            // The records of a batch with a wrong epoch are still worth serving if the segment
+            // cannot be rebuilt.
+            if checker.corrected_epoch(batch.header()).is_some()
+                && (run.is_none() || self.integrity.stage != RepairStage::NoCopy)
+            {
+                return Err(if run.is_some() {
+                    segment.read_error(&Flaw::Epoch { position })
+                } else {
+                    failed(Flaw::Epoch { position })
+                });
             }
             follows_gap = end != Some(offsets.start);
             end = Some(offsets.end);
@@ -334,7 +411,8 @@ impl Log {
         }
         // Only the batch after it shows whether a batch's offset was raised.
         if follows_gap
-            && let Some(next) = segment.headers(to, &self.dir)?.read_from(source).next().transpose()?
+            && let Some(next) =
+                segment.headers(to, &self.dir)?.read_from(source).next().transpose()?
             && next.header.base_offset < end.get()
         {
             return Err(failed(Flaw::Offset { position: to, offset: next.header.base_offset }));

@@ -11,9 +11,10 @@
 //!
 //! `-` stands for an unknown value. Every version keeps the form of the first and last lines.
 //!
-//! The manifest may lag behind the log but never overstates it: an entry is added after its bytes are written, and is
-//! withdrawn before they are removed or replaced. It needs no fsync of its own. After a power loss, entries above the
-//! recovery point are ignored, and a torn manifest counts as absent.
+//! The manifest may lag behind the log but never overstates it: an entry is added after its bytes
+//! are written, and is withdrawn before they are removed or replaced. It needs no fsync of its own.
+//! After a power loss, entries above the recovery point are ignored, and a torn manifest counts as
+//! absent.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -80,12 +81,21 @@ pub(in crate::log) enum StoredManifest {
 }
 
 impl StoredManifest {
-    /// Fails if the file is from a newer version. The manifest of a differently named partition counts as absent.
+    /// Fails if the file is from a newer version. The manifest of a differently named partition
+    /// counts as absent.
     pub(in crate::log) fn read(dir: &Path) -> io::Result<StoredManifest> {
-        let Some(bytes) = read_optional(&dir.join(MANIFEST))? else { return Ok(StoredManifest::Absent) };
-        let Some(body) = envelope::open(MANIFEST, VERSION, &bytes)? else { return Ok(StoredManifest::Corrupt) };
+        let Some(bytes) = read_optional(&dir.join(MANIFEST))? else {
+            return Ok(StoredManifest::Absent);
+        };
+        let Some(body) = envelope::open(MANIFEST, VERSION, &bytes)? else {
+            return Ok(StoredManifest::Corrupt);
+        };
         Ok(match Manifest::parse(body) {
-            Some(manifest) if partition_of(dir).is_some_and(|tp| tp.to_string() != manifest.partition) => StoredManifest::Absent,
+            Some(manifest)
+                if partition_of(dir).is_some_and(|tp| tp.to_string() != manifest.partition) =>
+            {
+                StoredManifest::Absent
+            }
             Some(manifest) => StoredManifest::Valid(manifest),
             None => StoredManifest::Corrupt,
         })
@@ -104,14 +114,30 @@ impl Manifest {
         let offset = |word: &str| Offset::new(word.parse().ok()?);
         let mut lines = body.lines().map(|line| line.split(' ').collect::<Vec<_>>());
         let ["partition", partition, topic_id] = lines.next()?[..] else { return None };
-        let ["offsets", start, end, dense_from, epochs_from] = lines.next()?[..] else { return None };
+        let ["offsets", start, end, dense_from, epochs_from] = lines.next()?[..] else {
+            return None;
+        };
         let mut epochs = Epochs::default();
         let mut segments = BTreeMap::new();
         for line in lines {
             match line[..] {
-                ["epoch", epoch, start] => _ = epochs.assign(LeaderEpoch::new(epoch.parse().ok()?)?, offset(start)?),
-                ["segment", base, end, bytes_len, state, digest, aborted_count, aborted_checksum, timestamp, at] => {
-                    let states = [SegmentState::Active, SegmentState::Closed, SegmentState::Damaged];
+                ["epoch", epoch, start] => {
+                    _ = epochs.assign(LeaderEpoch::new(epoch.parse().ok()?)?, offset(start)?)
+                }
+                [
+                    "segment",
+                    base,
+                    end,
+                    bytes_len,
+                    state,
+                    digest,
+                    aborted_count,
+                    aborted_checksum,
+                    timestamp,
+                    at,
+                ] => {
+                    let states =
+                        [SegmentState::Active, SegmentState::Closed, SegmentState::Damaged];
                     let entry = SegmentEntry {
                         end: offset(end)?,
                         bytes_len: bytes_len.parse().ok()?,
@@ -119,7 +145,11 @@ impl Manifest {
                         digest: digest.parse().ok(),
                         aborted_count: aborted_count.parse().ok()?,
                         aborted_checksum: aborted_checksum.parse().ok()?,
-                        max_timestamp: timestamp.parse().ok().zip(offset(at)).map(|(timestamp, offset)| MaxTimestamp { timestamp, offset }),
+                        max_timestamp: timestamp
+                            .parse()
+                            .ok()
+                            .zip(offset(at))
+                            .map(|(timestamp, offset)| MaxTimestamp { timestamp, offset }),
                     };
                     segments.insert(offset(base)?, entry);
                 }
@@ -140,22 +170,51 @@ impl Manifest {
 
     pub(in crate::log) fn to_text(&self) -> String {
         let mut text = format!("partition {} {}\n", self.partition, self.topic_id);
-        let _ = writeln!(text, "offsets {} {} {} {}", self.start, self.end, or_dash(self.dense_from), self.epochs_from);
+        let _ = writeln!(
+            text,
+            "offsets {} {} {} {}",
+            self.start,
+            self.end,
+            or_dash(self.dense_from),
+            self.epochs_from
+        );
         for (epoch, start) in self.epochs.iter() {
             let _ = writeln!(text, "epoch {epoch} {start}");
         }
-        for (base, SegmentEntry { end, bytes_len, state, digest, aborted_count, aborted_checksum, max_timestamp }) in &self.segments {
+        for (
+            base,
+            SegmentEntry {
+                end,
+                bytes_len,
+                state,
+                digest,
+                aborted_count,
+                aborted_checksum,
+                max_timestamp,
+            },
+        ) in &self.segments
+        {
             let state = state.name();
             let digest = or_dash(*digest);
             let timestamp = or_dash(max_timestamp.map(|it| it.timestamp));
             let at = or_dash(max_timestamp.map(|it| it.offset));
-            let _ = writeln!(text, "segment {base} {end} {bytes_len} {state} {digest} {aborted_count} {aborted_checksum} {timestamp} {at}");
+            let _ = writeln!(
+                text,
+                "segment {base} {end} {bytes_len} {state} {digest} {aborted_count} \
+                 {aborted_checksum} {timestamp} {at}"
+            );
         }
         envelope::seal(MANIFEST, VERSION, &text)
     }
 
-    /// Drops the entries that may be invalid after the last run: deleted records, and whatever a power loss may have lost.
-    pub(in crate::log) fn binding_after(mut self, shutdown: Shutdown, recovery_point: Offset, log_start: Offset) -> Manifest {
+    /// Drops the entries that may be invalid after the last run: deleted records, and whatever a
+    /// power loss may have lost.
+    pub(in crate::log) fn binding_after(
+        mut self,
+        shutdown: Shutdown,
+        recovery_point: Offset,
+        log_start: Offset,
+    ) -> Manifest {
         self.start = self.start.max(log_start);
         self.segments.retain(|_, entry| entry.end > self.start);
         if shutdown == Shutdown::PowerLost {
@@ -164,16 +223,23 @@ impl Manifest {
                 SegmentState::Closed => entry.end <= recovery_point,
                 SegmentState::Damaged => true,
             });
-            self.end = self.segments.values().next_back().map_or(Offset::ZERO, |last| last.end.min(self.end));
+            self.end = self
+                .segments
+                .values()
+                .next_back()
+                .map_or(Offset::ZERO, |last| last.end.min(self.end));
             self.epochs.truncate(self.end);
             self.dense_from = None;
         }
         self
     }
 
-    /// Withdraws everything from `to` on. A damaged segment stays listed, so that its damage is not forgotten.
+    /// Withdraws everything from `to` on. A damaged segment stays listed, so that its damage is not
+    /// forgotten.
     pub(in crate::log) fn truncate(&mut self, to: Offset) {
-        self.segments.retain(|base, entry| entry.end <= to || (*base < to && entry.state == SegmentState::Damaged));
+        self.segments.retain(|base, entry| {
+            entry.end <= to || (*base < to && entry.state == SegmentState::Damaged)
+        });
         for entry in self.segments.values_mut().filter(|entry| entry.end > to) {
             entry.end = to;
             entry.digest = None;
@@ -192,11 +258,14 @@ impl Manifest {
             return Ok(());
         }
         match write_file(path, text.as_bytes()) {
-            Err(error) if is_disk_full(&error) && text.len() <= stored.len().next_multiple_of(512) => {
+            Err(error)
+                if is_disk_full(&error) && text.len() <= stored.len().next_multiple_of(512) =>
+            {
                 let mut file = std::fs::File::options().write(true).open(path)?;
                 file.write_all(text.as_bytes())?;
                 file.set_len(text.len() as u64)?;
-                // Unlike a rename, this write is not ordered before the directory changes that follow.
+                // Unlike a rename, this write is not ordered before the directory changes that
+                // follow.
                 file.sync_data()
             }
             written => written,
@@ -221,25 +290,30 @@ fn or_dash(value: Option<impl ToString>) -> String {
 impl Log {
     /// Describes the log as it is now.
     pub(in crate::log) fn manifest(&self) -> Manifest {
-        let entries = self.segments.iter().enumerate().filter(|(i, segment)| segment.base < self.segment_end(*i)).map(|(i, segment)| {
-            let state = if segment.health.has_bad_records() {
-                SegmentState::Damaged
-            } else if i + 1 == self.segments.len() {
-                SegmentState::Active
-            } else {
-                SegmentState::Closed
-            };
-            let entry = SegmentEntry {
-                end: self.segment_end(i),
-                bytes_len: segment.bytes_len,
-                state,
-                digest: segment.health.digest,
-                aborted_count: segment.aborted.written_count(),
-                aborted_checksum: segment.aborted.checksum(),
-                max_timestamp: segment.cached_max_timestamp(),
-            };
-            (segment.base, entry)
-        });
+        let entries = self
+            .segments
+            .iter()
+            .enumerate()
+            .filter(|(i, segment)| segment.base < self.segment_end(*i))
+            .map(|(i, segment)| {
+                let state = if segment.health.has_bad_records() {
+                    SegmentState::Damaged
+                } else if i + 1 == self.segments.len() {
+                    SegmentState::Active
+                } else {
+                    SegmentState::Closed
+                };
+                let entry = SegmentEntry {
+                    end: self.segment_end(i),
+                    bytes_len: segment.bytes_len,
+                    state,
+                    digest: segment.health.digest,
+                    aborted_count: segment.aborted.written_count(),
+                    aborted_checksum: segment.aborted.checksum(),
+                    max_timestamp: segment.cached_max_timestamp(),
+                };
+                (segment.base, entry)
+            });
         Manifest {
             partition: self.tp.to_string(),
             topic_id: self.topic_id,
@@ -252,20 +326,27 @@ impl Log {
         }
     }
 
-    /// Brings the manifest up to date. After a failure the old one still holds, and housekeeping retries.
+    /// Brings the manifest up to date. After a failure the old one still holds, and housekeeping
+    /// retries.
     pub(in crate::log) fn save_manifest(&mut self) {
-        // A failed compaction swap or truncation leaves files that differ from the segments in memory.
+        // A failed compaction swap or truncation leaves files that differ from the segments in
+        // memory.
         if !self.is_poisoned() && self.truncation == TruncationState::Idle {
             self.integrity.dense_from.get_or_insert(self.end);
-            self.integrity.is_manifest_stale = self.manifest().write(&self.dir.join(MANIFEST)).is_err();
+            self.integrity.is_manifest_stale =
+                self.manifest().write(&self.dir.join(MANIFEST)).is_err();
         }
     }
 
-    /// Writes a manifest that holds both before and after a change. Call it before touching any file.
+    /// Writes a manifest that holds both before and after a change. Call it before touching any
+    /// file.
     ///
-    /// A manifest that cannot be written is removed, because freeing space must work on a full disk. It is never removed
-    /// while it records damage.
-    pub(in crate::log) fn withdraw(&mut self, change: impl FnOnce(&mut Manifest)) -> Result<(), LogError> {
+    /// A manifest that cannot be written is removed, because freeing space must work on a full
+    /// disk. It is never removed while it records damage.
+    pub(in crate::log) fn withdraw(
+        &mut self,
+        change: impl FnOnce(&mut Manifest),
+    ) -> Result<(), LogError> {
         let mut manifest = self.manifest();
         let path = self.dir.join(MANIFEST);
         change(&mut manifest);
@@ -274,7 +355,11 @@ impl Log {
         }
         self.integrity.is_manifest_stale = true;
         match manifest.write(&path) {
-            Err(_) if manifest.segments.values().all(|entry| entry.state != SegmentState::Damaged) => FileOp::Remove(path).apply(),
+            Err(_)
+                if manifest.segments.values().all(|entry| entry.state != SegmentState::Damaged) =>
+            {
+                FileOp::Remove(path).apply()
+            }
             written => written.map_err(io_at(path)),
         }
     }

@@ -1,7 +1,8 @@
 //! Detects and repairs damaged segments.
 //!
-//! The manifest records what a log must contain. Reads and scrubs check the segments against it, `health.rs` tracks the result, and a
-//! repair replaces a damaged segment with batches from other replicas.
+//! The manifest records what a log must contain. Reads and scrubs check the segments against it,
+//! `health.rs` tracks the result, and a repair replaces a damaged segment with batches from other
+//! replicas.
 
 pub(super) mod audit;
 pub(super) mod check;

@@ -1,7 +1,9 @@
-//! Collects the batches of a replacement segment from the other replicas, and from the valid parts of the old segment.
+//! Collects the batches of a replacement segment from the other replicas, and from the valid parts
+//! of the old segment.
 //!
-//! A peer's batch is accepted only if it has the leader epoch that this log records for its offset. One leader writes an
-//! offset once per epoch, so such a batch is the one that was stored here, whether or not the peer is in sync.
+//! A peer's batch is accepted only if it has the leader epoch that this log records for its offset.
+//! One leader writes an offset once per epoch, so such a batch is the one that was stored here,
+//! whether or not the peer is in sync.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
@@ -41,7 +43,8 @@ impl<'a> RepairSource<'a> {
         RepairSource { read: Box::new(read), is_unavailable: false, is_in_sync: true }
     }
 
-    /// Sets whether the peer is in the ISR. A compacted log comes from an out-of-sync replica only if all in-sync ones lack it.
+    /// Sets whether the peer is in the ISR. A compacted log comes from an out-of-sync replica only
+    /// if all in-sync ones lack it.
     pub(crate) fn in_sync(self, is_in_sync: bool) -> RepairSource<'a> {
         RepairSource { is_in_sync, ..self }
     }
@@ -55,7 +58,8 @@ impl<'a> RepairSource<'a> {
 /// Batches from one peer, and the offsets that they account for.
 struct Supply {
     batches: Bytes,
-    /// The offsets from the first batch on. If the peer has only later batches, this is an empty range at the segment's end.
+    /// The offsets from the first batch on. If the peer has only later batches, this is an empty
+    /// range at the segment's end.
     offsets: Range<Offset>,
 }
 
@@ -67,13 +71,17 @@ pub(in crate::log) struct Refetched {
 pub(in crate::log) struct Refetcher<'a, 'b> {
     job: &'a RepairJob,
     peers: &'a mut [RepairSource<'b>],
-    /// The peer that supplied batches last. It is tried first, so that a compacted log comes from one replica.
+    /// The peer that supplied batches last. It is tried first, so that a compacted log comes from
+    /// one replica.
     current: Option<usize>,
     has_outdated_peer: bool,
 }
 
 impl<'a, 'b> Refetcher<'a, 'b> {
-    pub(in crate::log) fn new(job: &'a RepairJob, peers: &'a mut [RepairSource<'b>]) -> Refetcher<'a, 'b> {
+    pub(in crate::log) fn new(
+        job: &'a RepairJob,
+        peers: &'a mut [RepairSource<'b>],
+    ) -> Refetcher<'a, 'b> {
         Refetcher { job, peers, current: None, has_outdated_peer: false }
     }
 
@@ -86,18 +94,27 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         old.damage.as_ref().map(|damage| damage.holes(self.wanted(old))).unwrap_or_default()
     }
 
-    /// Fails if no peer has the beginning of a hole. This keeps the retries of a hopeless repair cheap.
+    /// Fails if no peer has the beginning of a hole. This keeps the retries of a hopeless repair
+    /// cheap.
     pub(in crate::log) fn probe(&mut self, old: &OldSegment) -> Result<(), RepairError> {
         for hole in self.holes(old) {
             if self.fetch(old, hole.start)?.is_none() {
-                return Err(if self.has_outdated_peer { RepairError::OutdatedPeers } else { RepairError::NoCopy(hole.start) });
+                return Err(if self.has_outdated_peer {
+                    RepairError::OutdatedPeers
+                } else {
+                    RepairError::NoCopy(hole.start)
+                });
             }
         }
         Ok(())
     }
 
     /// Writes the replacement of `old` to `path`.
-    pub(in crate::log) fn write(&mut self, old: &OldSegment, path: &Path) -> Result<Refetched, RepairError> {
+    pub(in crate::log) fn write(
+        &mut self,
+        old: &OldSegment,
+        path: &Path,
+    ) -> Result<Refetched, RepairError> {
         let job = self.job;
         let mut out = BufWriter::new(File::create(path)?);
         let needs_peers = job.is_whole_log || !self.holes(old).is_empty();
@@ -107,9 +124,14 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         while next < old.offsets.end {
             let own = old.damage.as_ref().map_or(Some(&intact), |damage| damage.run_at(next));
             let supply = if needs_peers { self.fetch(old, next)? } else { None };
-            if let Some(supply) = supply.filter(|supply| supply.offsets.start <= next || job.is_whole_log || own.is_none()) {
+            if let Some(supply) = supply
+                .filter(|supply| supply.offsets.start <= next || job.is_whole_log || own.is_none())
+            {
                 // A peer's gap must not skip batches that are valid here.
-                let skipped = self.holes(old).into_iter().find(|hole| hole.contains(&next) && hole.end < supply.offsets.start);
+                let skipped = self
+                    .holes(old)
+                    .into_iter()
+                    .find(|hole| hole.contains(&next) && hole.end < supply.offsets.start);
                 if let Some(hole) = skipped.filter(|_| !job.is_whole_log) {
                     next = hole.end;
                     continue;
@@ -129,8 +151,14 @@ impl<'a, 'b> Refetcher<'a, 'b> {
                         return Ok(());
                     }
                     offsets_count += i64::from(header.last_offset_delta) + 1;
-                    let epoch = job.checker.corrected_epoch(header).unwrap_or(header.leader_epoch).to_be_bytes();
-                    [&bytes[..PREFIX_LEN], &epoch, &bytes[MAGIC_AT..]].iter().try_for_each(|part| out.write_all(part))
+                    let epoch = job
+                        .checker
+                        .corrected_epoch(header)
+                        .unwrap_or(header.leader_epoch)
+                        .to_be_bytes();
+                    [&bytes[..PREFIX_LEN], &epoch, &bytes[MAGIC_AT..]]
+                        .iter()
+                        .try_for_each(|part| out.write_all(part))
                 })?;
             }
             next = run.offsets.end;
@@ -139,8 +167,8 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         Ok(Refetched { has_gaps: offsets_count < (old.offsets.end - old.offsets.start).get() })
     }
 
-    /// Asks the peers for the batches of `old` from `from` on. Without compaction, a gap there is accepted only if every
-    /// peer has responded and none has the offset.
+    /// Asks the peers for the batches of `old` from `from` on. Without compaction, a gap there is
+    /// accepted only if every peer has responded and none has the offset.
     fn fetch(&mut self, old: &OldSegment, from: Offset) -> io::Result<Option<Supply>> {
         let first = self.current.filter(|i| self.peers[*i].is_in_sync).unwrap_or(0);
         let count = self.peers.len();
@@ -148,22 +176,28 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         let mut order: Vec<usize> = (0..count).map(|i| (first + i) % count).collect();
         order.order_by_key(|i| !self.peers[*i].is_in_sync);
         for i in order {
-            if self.job.is_whole_log && !self.peers[i].is_in_sync && self.peers.iter().any(|peer| peer.is_in_sync && peer.is_unavailable) {
+            if self.job.is_whole_log
+                && !self.peers[i].is_in_sync
+                && self.peers.iter().any(|peer| peer.is_in_sync && peer.is_unavailable)
+            {
                 break;
             }
             let peer = &mut self.peers[i];
-            let (bytes, is_verified) = match if peer.is_unavailable { PeerRead::Unavailable } else { (peer.read)(from) } {
-                PeerRead::Verified(bytes) => (bytes, true),
-                PeerRead::Unverified(bytes) if !self.job.is_whole_log => (bytes, false),
-                read @ (PeerRead::Unverified(_) | PeerRead::Unavailable) => {
-                    self.has_outdated_peer |= matches!(read, PeerRead::Unverified(_));
-                    peer.is_unavailable = true;
-                    if self.job.is_whole_log && self.current == Some(i) {
-                        return Err(io::Error::other("the replica that supplied the records stopped responding"));
+            let (bytes, is_verified) =
+                match if peer.is_unavailable { PeerRead::Unavailable } else { (peer.read)(from) } {
+                    PeerRead::Verified(bytes) => (bytes, true),
+                    PeerRead::Unverified(bytes) if !self.job.is_whole_log => (bytes, false),
+                    read @ (PeerRead::Unverified(_) | PeerRead::Unavailable) => {
+                        self.has_outdated_peer |= matches!(read, PeerRead::Unverified(_));
+                        peer.is_unavailable = true;
+                        if self.job.is_whole_log && self.current == Some(i) {
+                            return Err(io::Error::other(
+                                "the replica that supplied the records stopped responding",
+                            ));
+                        }
+                        continue;
                     }
-                    continue;
-                }
-            };
+                };
             let Some(supply) = self.accept(old, from, &bytes) else { continue };
             if supply.offsets.start <= from || self.job.is_whole_log {
                 self.current = Some(i);
@@ -171,7 +205,10 @@ impl<'a, 'b> Refetcher<'a, 'b> {
             }
             after_gap.extend(is_verified.then_some(supply));
         }
-        Ok(after_gap.into_iter().min_by_key(|supply| supply.offsets.start).filter(|_| !self.peers.iter().any(RepairSource::is_unavailable)))
+        Ok(after_gap
+            .into_iter()
+            .min_by_key(|supply| supply.offsets.start)
+            .filter(|_| !self.peers.iter().any(RepairSource::is_unavailable)))
     }
 
     /// The leading batches of a response that belong into the replacement of `old`.
@@ -182,10 +219,17 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         let lowest = if from == log.offsets.start { old.offsets.start } else { from };
         let (mut taken, mut bytes_len): (Option<Range<Offset>>, usize) = (None, 0);
         for batch in split_batches(bytes).map_while(Result::ok) {
-            let Some(offsets) = offsets_of(batch.header()).filter(|_| batch.check_crc().is_ok()) else { break };
-            let epoch = log.epochs.at(offsets.start.max(from)).filter(|_| offsets.start < log.offsets.end);
+            let Some(offsets) = offsets_of(batch.header()).filter(|_| batch.check_crc().is_ok())
+            else {
+                break;
+            };
+            let epoch =
+                log.epochs.at(offsets.start.max(from)).filter(|_| offsets.start < log.offsets.end);
             let follows = match &taken {
-                Some(taken) => offsets.start == taken.end || (offsets.start > taken.end && self.job.is_whole_log),
+                Some(taken) => {
+                    offsets.start == taken.end
+                        || (offsets.start > taken.end && self.job.is_whole_log)
+                }
                 None => offsets.start >= lowest && offsets.end > from,
             };
             if !follows || epoch.is_some_and(|epoch| epoch.get() != batch.header().leader_epoch) {

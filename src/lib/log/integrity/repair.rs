@@ -1,11 +1,14 @@
-//! Repair: builds replacements for damaged segments without the partition's lock, and swaps them in under it.
+//! Repair: builds replacements for damaged segments without the partition's lock, and swaps them in
+//! under it.
 //!
-//! Replacements are written and synced in `repairing/`, which the next start removes. Nothing else changes before they
-//! are complete. A segment loses its indexes before its records are replaced, and stays marked as damaged in the
-//! manifest until the swap is over, so a crash at any step only causes another scrub or repair.
+//! Replacements are written and synced in `repairing/`, which the next start removes. Nothing else
+//! changes before they are complete. A segment loses its indexes before its records are replaced,
+//! and stays marked as damaged in the manifest until the swap is over, so a crash at any step only
+//! causes another scrub or repair.
 //!
-//! A compacted log is replaced as a whole. Replicas compact independently, so a single segment from a peer could lack a
-//! tombstone or marker that this log still needs, or bring back a record whose tombstone this log has dropped.
+//! A compacted log is replaced as a whole. Replicas compact independently, so a single segment from
+//! a peer could lack a tombstone or marker that this log still needs, or bring back a record whose
+//! tombstone this log has dropped.
 
 use std::io;
 use std::ops::Range;
@@ -74,7 +77,8 @@ pub(crate) struct RepairJob {
     generation: (u64, u64),
 }
 
-/// The output of a [`RepairJob`], for [`Log::repaired`]. Drop it without the lock: that frees the old files.
+/// The output of a [`RepairJob`], for [`Log::repaired`]. Drop it without the lock: that frees the
+/// old files.
 #[derive(Debug)]
 pub(crate) struct Replacements {
     dir: Arc<Path>,
@@ -106,12 +110,23 @@ impl RepairJob {
         targets.iter().try_for_each(|old| refetcher.probe(old))?;
         remove_tree(&work)?;
         // An attempt that cannot succeed would fill the disk for the other partitions.
-        let needed: u64 = targets.iter().filter(|old| self.is_whole_log || old.has_bad_records).map(|old| old.bytes_len).sum();
-        if disk_space(&self.dir).is_ok_and(|space| space.bytes_total > 0 && space.bytes_usable < needed) {
+        let needed: u64 = targets
+            .iter()
+            .filter(|old| self.is_whole_log || old.has_bad_records)
+            .map(|old| old.bytes_len)
+            .sum();
+        if disk_space(&self.dir)
+            .is_ok_and(|space| space.bytes_total > 0 && space.bytes_usable < needed)
+        {
             return Err(io::Error::from(io::ErrorKind::StorageFull).into());
         }
         std::fs::create_dir(&work)?;
-        let mut output = Replacements { dir: Arc::clone(&self.dir), segments: Vec::new(), gaps_end: None, generation: self.generation };
+        let mut output = Replacements {
+            dir: Arc::clone(&self.dir),
+            segments: Vec::new(),
+            gaps_end: None,
+            generation: self.generation,
+        };
         let mut producers = Producers::default();
         for old in targets {
             let base = old.offsets.start;
@@ -122,7 +137,8 @@ impl RepairJob {
             }
             let listed = self.intact_txn_index(old)?;
             if listed.is_none() && !self.is_whole_log {
-                producers = self.producers_at(base, output.gaps_end.is_none() && !self.is_compacted)?;
+                producers =
+                    self.producers_at(base, output.gaps_end.is_none() && !self.is_compacted)?;
             }
             let mut segment = Segment::empty(base, old.created_at);
             let mut aborted = Vec::new();
@@ -130,7 +146,10 @@ impl RepairJob {
                 let header = batch.header();
                 segment.record_append(header, &work, self.index_interval_bytes);
                 aborted.extend(match &listed {
-                    Some(listed) => listed.binary_search_by_key(&header.base_offset, |txn| txn.last).ok().map(|at| listed[at]),
+                    Some(listed) => listed
+                        .binary_search_by_key(&header.base_offset, |txn| txn.last)
+                        .ok()
+                        .map(|at| listed[at]),
                     None => producers.apply(header, marker_of(header, batch.bytes())),
                 });
             })?;
@@ -143,8 +162,15 @@ impl RepairJob {
             sync_segment(&work, base)?;
             segment.release_resources();
             // A hard link keeps the swap from freeing a large file under the lock.
-            let _ = std::fs::hard_link(FileKind::Log.path(&self.dir, base), work.join(format!("{base}.old")));
-            output.segments.push(Replacement { segment, has_records, damaged_file: old.damage.as_ref().map(|damage| damage.flaw.file()) });
+            let _ = std::fs::hard_link(
+                FileKind::Log.path(&self.dir, base),
+                work.join(format!("{base}.old")),
+            );
+            output.segments.push(Replacement {
+                segment,
+                has_records,
+                damaged_file: old.damage.as_ref().map(|damage| damage.flaw.file()),
+            });
         }
         sync_folder(&work)?;
         // Damaged segments are swapped last, so that an interrupted swap is repeated as a whole.
@@ -155,11 +181,17 @@ impl RepairJob {
     /// The segment's transaction index, if it is intact and still applies.
     fn intact_txn_index(&self, old: &OldSegment) -> io::Result<Option<Vec<AbortedTxn>>> {
         let entries = read_entries::<34>(&FileKind::TxnIndex.path(&self.dir, old.offsets.start))?;
-        // A segment that ends early takes over the offsets of a missing one, whose aborts it does not list.
-        let is_wrong = old.damage.as_ref().is_some_and(|damage| matches!(damage.flaw, Flaw::Index(FileKind::TxnIndex) | Flaw::EndsEarly));
-        let applies = !self.is_whole_log && !is_wrong && checksum_of(0, &entries) == old.aborted_checksum;
+        // A segment that ends early takes over the offsets of a missing one, whose aborts it does
+        // not list.
+        let is_wrong = old.damage.as_ref().is_some_and(|damage| {
+            matches!(damage.flaw, Flaw::Index(FileKind::TxnIndex) | Flaw::EndsEarly)
+        });
+        let applies =
+            !self.is_whole_log && !is_wrong && checksum_of(0, &entries) == old.aborted_checksum;
         // Without a manifest entry, a lost index looks like an empty one.
-        let may_be_lost = entries.is_empty() && old.has_bad_records && !self.segments[..self.first].iter().any(|old| old.has_bad_records);
+        let may_be_lost = entries.is_empty()
+            && old.has_bad_records
+            && !self.segments[..self.first].iter().any(|old| old.has_bad_records);
         Ok((applies && !may_be_lost).then(|| entries.iter().map(AbortedTxn::from_bytes).collect()))
     }
 
@@ -174,14 +206,21 @@ impl RepairJob {
                 return Err(RepairError::NoCopy(old.offsets.start));
             }
             let path = FileKind::Log.path(&self.dir, old.offsets.start);
-            self.for_batches(&path, old, |batch| _ = producers.apply(batch.header(), marker_of(batch.header(), batch.bytes())))?;
+            self.for_batches(&path, old, |batch| {
+                _ = producers.apply(batch.header(), marker_of(batch.header(), batch.bytes()))
+            })?;
             producers.settle(old.offsets.end);
         }
         Ok(producers)
     }
 
     /// Visits the batches of a file that holds the offsets of `old`. Fails if one is invalid.
-    fn for_batches(&self, path: &Path, old: &OldSegment, mut visit: impl FnMut(&BatchView<'_>)) -> io::Result<()> {
+    fn for_batches(
+        &self,
+        path: &Path,
+        old: &OldSegment,
+        mut visit: impl FnMut(&BatchView<'_>),
+    ) -> io::Result<()> {
         let file = LogFile::open_to_read(path)?;
         self.for_batches_in(&file, 0..file.bytes_len()?, old, |batch| {
             visit(batch);
@@ -197,13 +236,21 @@ impl RepairJob {
         old: &OldSegment,
         mut visit: impl FnMut(&BatchView<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let checker = BatchChecker { offsets: old.offsets.clone(), dense_from: None, ..self.checker.clone() };
-        let invalid = |flaw: Flaw| io::Error::new(io::ErrorKind::InvalidData, format!("segment {}: {flaw}", old.offsets.start));
+        let checker =
+            BatchChecker { offsets: old.offsets.clone(), dense_from: None, ..self.checker.clone() };
+        let invalid = |flaw: Flaw| {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("segment {}: {flaw}", old.offsets.start),
+            )
+        };
         let mut reader = BatchReader::new(file, bytes.end);
         let mut position = bytes.start;
         let mut end = None;
         while position < bytes.end {
-            let batch = reader.batch_at(position)?.map_err(|source| invalid(Flaw::Batch { position, source }))?;
+            let batch = reader
+                .batch_at(position)?
+                .map_err(|source| invalid(Flaw::Batch { position, source }))?;
             end = Some(checker.check(&batch, position, end).map_err(invalid)?.end);
             visit(&batch)?;
             position += batch.bytes().len() as u64;
@@ -218,7 +265,10 @@ impl Replacements {
         let work = self.dir.join(REPAIRING);
         let mut steps = Vec::new();
         for Replacement { segment, has_records, .. } in &self.segments {
-            let rename = |kind: FileKind| FileOp::Rename { from: kind.path(&work, segment.base), to: kind.path(&self.dir, segment.base) };
+            let rename = |kind: FileKind| FileOp::Rename {
+                from: kind.path(&work, segment.base),
+                to: kind.path(&self.dir, segment.base),
+            };
             let remove = |kind: FileKind| FileOp::Remove(kind.path(&self.dir, segment.base));
             // The marker of a transaction that is open in the snapshot may lie in a gap now.
             steps.extend(self.gaps_end.map(|_| remove(FileKind::Snapshot)));
@@ -235,39 +285,66 @@ impl Drop for Replacements {
     fn drop(&mut self) {
         // The next repair or recovery removes any leftovers.
         let _ = sync_folder(&self.dir).and_then(|()| remove_tree(&self.dir.join(REPAIRING)));
-        let mut kept: Vec<PathBuf> =
-            std::fs::read_dir(self.dir.join(QUARANTINE)).into_iter().flatten().flatten().map(|it| it.path()).collect();
+        let mut kept: Vec<PathBuf> = std::fs::read_dir(self.dir.join(QUARANTINE))
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path())
+            .collect();
         kept.sort();
         kept.iter().rev().skip(QUARANTINED_MAX).for_each(|path| _ = std::fs::remove_file(path));
     }
 }
 
 /// A name in the quarantine directory for a segment's file. Names sort by time.
-pub(in crate::log) fn quarantine_path(dir: &Path, kind: FileKind, base: Offset, now: WallMs) -> io::Result<PathBuf> {
+pub(in crate::log) fn quarantine_path(
+    dir: &Path,
+    kind: FileKind,
+    base: Offset,
+    now: WallMs,
+) -> io::Result<PathBuf> {
     let quarantine = dir.join(QUARANTINE);
     std::fs::create_dir_all(&quarantine)?;
     Ok(quarantine.join(format!("{}-{:020}.{}.damaged", now.0, base.get(), kind.suffix())))
 }
 
 impl Log {
-    /// The repair of the first damaged segment whose base offset is at least `from`. One job at a time.
+    /// The repair of the first damaged segment whose base offset is at least `from`. One job at a
+    /// time.
     ///
     /// It may lower [`Log::cleaned_to`], which must be checkpointed before [`Log::repaired`].
-    pub(crate) fn repair_job(&mut self, from: Offset, now: WallMs) -> Result<Option<RepairJob>, LogError> {
-        let is_due = |segment: &Segment| segment.base >= from && segment.health.damage.is_some() && !segment.health.is_suspect();
-        let Some((i, _)) = self.live_segments().find(|(_, segment)| is_due(segment) && !self.is_poisoned()) else { return Ok(None) };
+    pub(crate) fn repair_job(
+        &mut self,
+        from: Offset,
+        now: WallMs,
+    ) -> Result<Option<RepairJob>, LogError> {
+        let is_due = |segment: &Segment| {
+            segment.base >= from && segment.health.damage.is_some() && !segment.health.is_suspect()
+        };
+        let Some((i, _)) =
+            self.live_segments().find(|(_, segment)| is_due(segment) && !self.is_poisoned())
+        else {
+            return Ok(None);
+        };
         let is_compacted = self.is_compacted();
-        let is_whole_log = is_compacted && self.segments[i].health.has_bad_records() && self.damage().iter().any(|it| it.offsets.is_some());
-        let has_gaps_in_active = self.integrity.dense_from.is_none_or(|from| from > self.active_base()) && self.active_base() < self.end;
+        let is_whole_log = is_compacted
+            && self.segments[i].health.has_bad_records()
+            && self.damage().iter().any(|it| it.offsets.is_some());
+        let has_gaps_in_active =
+            self.integrity.dense_from.is_none_or(|from| from > self.active_base())
+                && self.active_base() < self.end;
         if self.active().health.damage.is_some() || (is_whole_log && has_gaps_in_active) {
             self.roll(now).map_err(io_at(&*self.dir))?;
         }
         if is_whole_log && self.config.topic.compact {
-            // The peer's removal offset may be ahead of this log's, but not of what this replica has reported as compacted.
-            self.removal.bounds.removal_offset = self.removal.bounds.removal_offset.max(self.cleaned_to);
+            // The peer's removal offset may be ahead of this log's, but not of what this replica
+            // has reported as compacted.
+            self.removal.bounds.removal_offset =
+                self.removal.bounds.removal_offset.max(self.cleaned_to);
             // The replacement may hold any record that its source has not compacted yet.
             self.removal.bounds.copied_clean_to = Offset::ZERO;
-            // This fails on a full disk. The repair then fails too, and its next attempt retries this.
+            // This fails on a full disk. The repair then fails too, and its next attempt retries
+            // this.
             let _ = self.sync_removal_bounds();
             self.cleaned_to = self.start;
         }
@@ -280,7 +357,8 @@ impl Log {
             created_at: segment.created_at,
         };
         let last = if is_whole_log { self.segments.len() - 2 } else { i };
-        let segments: Vec<OldSegment> = self.live_segments().take_while(|(i, _)| *i <= last).map(old).collect();
+        let segments: Vec<OldSegment> =
+            self.live_segments().take_while(|(i, _)| *i <= last).map(old).collect();
         Ok(Some(RepairJob {
             dir: Arc::clone(&self.dir),
             first: if is_whole_log { 0 } else { segments.len() - 1 },
@@ -293,8 +371,13 @@ impl Log {
         }))
     }
 
-    /// Swaps the replacements in. Returns false, and changes nothing, if their segments were truncated or deleted since the job began.
-    pub(crate) fn repaired(&mut self, output: &mut Replacements, now: WallMs) -> Result<bool, LogError> {
+    /// Swaps the replacements in. Returns false, and changes nothing, if their segments were
+    /// truncated or deleted since the job began.
+    pub(crate) fn repaired(
+        &mut self,
+        output: &mut Replacements,
+        now: WallMs,
+    ) -> Result<bool, LogError> {
         if output.generation != self.generation()
             || self.is_poisoned()
             || output.segments.iter().any(|new| new.segment.base < self.first_base())
@@ -308,7 +391,8 @@ impl Log {
             let i = self.segment_of(new.segment.base);
             match swapped {
                 Ok(()) => std::mem::swap(&mut self.segments[i], &mut new.segment),
-                // The segment's files may be old or new. The next repair replaces them in either case.
+                // The segment's files may be old or new. The next repair replaces them in either
+                // case.
                 Err(_) => self.segments[i].mark_damaged(Flaw::Contents),
             }
         }
@@ -320,19 +404,33 @@ impl Log {
         Ok(true)
     }
 
-    /// Updates the manifest and the other state that must change before the file operations of a swap.
-    pub(in crate::log) fn prepare_repair_swap(&mut self, output: &Replacements, now: WallMs) -> Result<(), LogError> {
+    /// Updates the manifest and the other state that must change before the file operations of a
+    /// swap.
+    pub(in crate::log) fn prepare_repair_swap(
+        &mut self,
+        output: &Replacements,
+        now: WallMs,
+    ) -> Result<(), LogError> {
         if let Some(end) = output.gaps_end {
             self.integrity.dense_from = self.integrity.dense_from.map(|from| from.max(end));
             if self.gapless_from.is_some_and(|from| from < end) {
                 self.move_gapless_marker(Some(end))?;
             }
         }
-        let intact = output.segments.iter().filter(|new| new.has_records && new.damaged_file != Some(FileKind::Log));
-        self.withdraw(|manifest| intact.for_each(|new| _ = manifest.segments.remove(&new.segment.base)))?;
-        for (kind, base) in output.segments.iter().filter_map(|new| Some((new.damaged_file?, new.segment.base))) {
-            // A good copy is on the disk, so the repair continues if the damaged file cannot be kept.
-            let _ = quarantine_path(&self.dir, kind, base, now).and_then(|to| std::fs::hard_link(kind.path(&self.dir, base), to));
+        let intact = output
+            .segments
+            .iter()
+            .filter(|new| new.has_records && new.damaged_file != Some(FileKind::Log));
+        self.withdraw(|manifest| {
+            intact.for_each(|new| _ = manifest.segments.remove(&new.segment.base))
+        })?;
+        for (kind, base) in
+            output.segments.iter().filter_map(|new| Some((new.damaged_file?, new.segment.base)))
+        {
+            // A good copy is on the disk, so the repair continues if the damaged file cannot be
+            // kept.
+            let _ = quarantine_path(&self.dir, kind, base, now)
+                .and_then(|to| std::fs::hard_link(kind.path(&self.dir, base), to));
         }
         Ok(())
     }

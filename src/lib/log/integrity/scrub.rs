@@ -1,4 +1,5 @@
-//! Scrubbing: reads one segment without the partition's lock, and finds its valid batches and its flaws.
+//! Scrubbing: reads one segment without the partition's lock, and finds its valid batches and its
+//! flaws.
 
 use std::io;
 use std::ops::Range;
@@ -27,7 +28,8 @@ pub(in crate::log) struct ExpectedSegment {
     pub(in crate::log) bytes_len: u64,
     /// The file of a segment that is not closed may be longer.
     pub(in crate::log) is_closed: bool,
-    /// Whether an offset gap between two valid batches of a damaged segment is put down to compaction.
+    /// Whether an offset gap between two valid batches of a damaged segment is put down to
+    /// compaction.
     pub(in crate::log) is_compacted: bool,
     pub(in crate::log) digest: Option<u64>,
     pub(in crate::log) indexes: ExpectedIndexes,
@@ -38,13 +40,15 @@ pub(in crate::log) struct ExpectedSegment {
 pub(crate) struct ScrubJob {
     dir: Arc<Path>,
     expected: ExpectedSegment,
-    /// The log's counts of truncations and compaction swaps. If either changes, the result is discarded.
+    /// The log's counts of truncations and compaction swaps. If either changes, the result is
+    /// discarded.
     generation: (u64, u64),
     was_suspect: bool,
     indexes: Option<IndexChecker>,
     position: u64,
     runs: Vec<Run>,
-    /// If the last valid batch follows an offset gap: its position, and the end of the batch before it.
+    /// If the last valid batch follows an offset gap: its position, and the end of the batch before
+    /// it.
     gap: Option<(u64, Offset)>,
     digest: u64,
     flaw: Option<Flaw>,
@@ -76,7 +80,8 @@ impl ScrubJob {
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        self.failure.is_some() || (self.indexes.is_some() && self.position >= self.expected.bytes_len)
+        self.failure.is_some()
+            || (self.indexes.is_some() && self.position >= self.expected.bytes_len)
     }
 
     /// Scrubs about `bytes_max` more bytes, and returns how many it covered. Blocks.
@@ -90,9 +95,11 @@ impl ScrubJob {
         let expected = self.expected.bytes_len;
         if self.indexes.is_none() {
             self.indexes = Some(IndexChecker::load(&self.dir, self.base(), self.expected.indexes)?);
-            self.has_bad_snapshot = snapshot::is_corrupt(&FileKind::Snapshot.path(&self.dir, self.base()));
+            self.has_bad_snapshot =
+                snapshot::is_corrupt(&FileKind::Snapshot.path(&self.dir, self.base()));
         }
-        // Opened by name, because the log's own descriptor still reads a file that was deleted or replaced.
+        // Opened by name, because the log's own descriptor still reads a file that was deleted or
+        // replaced.
         let file = match LogFile::open_to_read(&FileKind::Log.path(&self.dir, self.base())) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.flaw = Some(Flaw::Missing);
@@ -139,11 +146,14 @@ impl ScrubJob {
             Err(error) => return Err(error),
         };
         let is_adjacent = valid_to == position;
-        let offsets = match self.expected.batches.check(&batch, position, is_adjacent.then_some(end)) {
-            Ok(offsets) if offsets.start < end => return Ok(Err(Flaw::Offset { position, offset: offsets.start.get() })),
-            Ok(offsets) => offsets,
-            Err(flaw) => return Ok(Err(flaw)),
-        };
+        let offsets =
+            match self.expected.batches.check(&batch, position, is_adjacent.then_some(end)) {
+                Ok(offsets) if offsets.start < end => {
+                    return Ok(Err(Flaw::Offset { position, offset: offsets.start.get() }));
+                }
+                Ok(offsets) => offsets,
+                Err(flaw) => return Ok(Err(flaw)),
+            };
         if self.expected.batches.corrected_epoch(batch.header()).is_some() {
             self.flaw.get_or_insert(Flaw::Epoch { position });
         }
@@ -152,37 +162,56 @@ impl ScrubJob {
         self.gap = (offsets.start > end).then_some((position, end));
         self.position += batch.bytes().len() as u64;
         let continues = is_adjacent && (offsets.start == end || self.expected.is_compacted);
-        match self.runs.last_mut().filter(|run| continues && position - run.bytes.start < RUN_BYTES) {
+        match self.runs.last_mut().filter(|run| continues && position - run.bytes.start < RUN_BYTES)
+        {
             Some(run) => (run.offsets.end, run.bytes.end) = (offsets.end, self.position),
-            None => self.runs.push(Run { offsets: if continues { end..offsets.end } else { offsets }, bytes: position..self.position }),
+            None => self.runs.push(Run {
+                offsets: if continues { end..offsets.end } else { offsets },
+                bytes: position..self.position,
+            }),
         }
         Ok(Ok(()))
     }
 
-    /// Skips invalid bytes, going by the batch's length field or the offset index. A search for the next header could
-    /// find a batch that is only the value of a record.
+    /// Skips invalid bytes, going by the batch's length field or the offset index. A search for the
+    /// next header could find a batch that is only the value of a record.
     fn step_over(&mut self, flaw: Flaw, file: &LogFile) {
         // If two batches overlap, the first may be the wrong one if a gap precedes it.
         if let (Flaw::Offset { .. }, Some((position, end))) = (&flaw, self.gap.take())
             && let Some(run) = self.runs.pop().filter(|run| run.bytes.start < position)
         {
-            self.runs.push(Run { offsets: run.offsets.start..end, bytes: run.bytes.start..position });
+            self.runs
+                .push(Run { offsets: run.offsets.start..end, bytes: run.bytes.start..position });
         }
         self.flaw.get_or_insert(flaw);
-        let indexed = self.indexes.as_ref().and_then(|indexes| indexes.position_after(self.position));
-        self.position = indexed.into_iter().chain(stated_end(file, self.position)).fold(self.expected.bytes_len, u64::min);
+        let indexed =
+            self.indexes.as_ref().and_then(|indexes| indexes.position_after(self.position));
+        self.position = indexed
+            .into_iter()
+            .chain(stated_end(file, self.position))
+            .fold(self.expected.bytes_len, u64::min);
     }
 
-    /// Concludes a finished scrub. With `needs_indexes`, even an intact segment is reported as lacking its indexes.
+    /// Concludes a finished scrub. With `needs_indexes`, even an intact segment is reported as
+    /// lacking its indexes.
     pub(in crate::log) fn verdict(&mut self, needs_indexes: bool) -> io::Result<Option<Damage>> {
         assert!(self.is_done());
         self.failure.take().map_or(Ok(()), Err)?;
         let ((end, valid_to), offsets) = (self.valid_end(), self.expected.batches.offsets.clone());
         let ends_early = self.expected.batches.ends_early(end);
         let differs = self.expected.digest.is_some_and(|digest| digest != self.digest);
-        let of_records = self.flaw.take().or(ends_early.then_some(Flaw::EndsEarly)).or(differs.then_some(Flaw::Contents));
-        let is_complete = of_records.is_none() || (self.expected.digest == Some(self.digest) && !ends_early);
-        let of_index = self.indexes.as_ref().and_then(IndexChecker::verdict).or(needs_indexes.then_some(FileKind::Index));
+        let of_records = self
+            .flaw
+            .take()
+            .or(ends_early.then_some(Flaw::EndsEarly))
+            .or(differs.then_some(Flaw::Contents));
+        let is_complete =
+            of_records.is_none() || (self.expected.digest == Some(self.digest) && !ends_early);
+        let of_index = self
+            .indexes
+            .as_ref()
+            .and_then(IndexChecker::verdict)
+            .or(needs_indexes.then_some(FileKind::Index));
         let Some(flaw) = of_records.or(of_index.map(Flaw::Index)) else { return Ok(None) };
         let mut damage = Damage { flaw, runs: std::mem::take(&mut self.runs) };
         if is_complete {
@@ -204,10 +233,13 @@ impl ScrubJob {
 pub(in crate::log) fn stated_end(file: &LogFile, position: u64) -> Option<u64> {
     let mut length = [0; 4];
     file.read_at(position + 8, &mut length).ok()?;
-    Some(u64::from(u32::from_be_bytes(length))).filter(|length| *length > 0).map(|length| position + PREFIX_LEN as u64 + length)
+    Some(u64::from(u32::from_be_bytes(length)))
+        .filter(|length| *length > 0)
+        .map(|length| position + PREFIX_LEN as u64 + length)
 }
 
-/// Extends `runs` to cover all of `offsets`. Use it for a segment that has lost no batch, whose gaps are therefore not damage.
+/// Extends `runs` to cover all of `offsets`. Use it for a segment that has lost no batch, whose
+/// gaps are therefore not damage.
 fn close_gaps(runs: &mut Vec<Run>, offsets: Range<Offset>) {
     let mut end = offsets.start;
     for run in runs.iter_mut() {
@@ -222,29 +254,50 @@ fn close_gaps(runs: &mut Vec<Run>, offsets: Range<Offset>) {
 impl Log {
     /// The scrub of the first segment whose base offset is at least `from`.
     pub(crate) fn scrub_job(&self, from: Offset) -> Option<ScrubJob> {
-        let i = self.segments.partition_point(|segment| segment.base < from).max(self.segment_of(self.start));
-        self.segments.get(i).filter(|segment| segment.base < self.end && !self.is_poisoned()).map(|_| self.scrub_job_at(i))
+        let i = self
+            .segments
+            .partition_point(|segment| segment.base < from)
+            .max(self.segment_of(self.start));
+        self.segments
+            .get(i)
+            .filter(|segment| segment.base < self.end && !self.is_poisoned())
+            .map(|_| self.scrub_job_at(i))
     }
 
     /// The scrub of the first suspect segment.
     pub(crate) fn urgent_scrub_job(&self) -> Option<ScrubJob> {
-        self.live_segments().find(|(_, segment)| segment.health.is_suspect() && !self.is_poisoned()).map(|(i, _)| self.scrub_job_at(i))
+        self.live_segments()
+            .find(|(_, segment)| segment.health.is_suspect() && !self.is_poisoned())
+            .map(|(i, _)| self.scrub_job_at(i))
     }
 
     pub(in crate::log) fn scrub_job_at(&self, i: usize) -> ScrubJob {
         let segment = &self.segments[i];
         let is_closed = i + 1 < self.segments.len();
         let indexes = ExpectedIndexes {
-            counts: segment.health.damage.is_none().then(|| (segment.offsets.written_count(), segment.times.written_count())),
+            counts: segment
+                .health
+                .damage
+                .is_none()
+                .then(|| (segment.offsets.written_count(), segment.times.written_count())),
             aborted: Some((segment.aborted.written_count(), segment.aborted.checksum())),
-            lists_all_aborts: segment.aborted.count() == segment.aborted.written_count() && !self.integrity.has_partial_producers,
-            max_timestamp: segment.cached_max_timestamp().map(|max_timestamp| max_timestamp.timestamp),
+            lists_all_aborts: segment.aborted.count() == segment.aborted.written_count()
+                && !self.integrity.has_partial_producers,
+            max_timestamp: segment
+                .cached_max_timestamp()
+                .map(|max_timestamp| max_timestamp.timestamp),
             is_closed,
         };
         let bytes_len = segment.bytes_len;
         let digest = segment.health.digest;
-        let expected =
-            ExpectedSegment { batches: self.checker(i), bytes_len, is_closed, is_compacted: self.is_compacted(), digest, indexes };
+        let expected = ExpectedSegment {
+            batches: self.checker(i),
+            bytes_len,
+            is_closed,
+            is_compacted: self.is_compacted(),
+            digest,
+            indexes,
+        };
         ScrubJob {
             generation: self.generation(),
             was_suspect: segment.health.is_suspect(),
@@ -260,7 +313,10 @@ impl Log {
         let is_active = i + 1 == self.segments.len();
         let segment = &mut self.segments[i];
         // A read that failed during the scrub may concern bytes that the job had already checked.
-        if !is_current || segment.base != job.base() || segment.health.is_suspect() != job.was_suspect {
+        if !is_current
+            || segment.base != job.base()
+            || segment.health.is_suspect() != job.was_suspect
+        {
             return Ok(());
         }
         let snapshot = FileKind::Snapshot.path(&dir, segment.base);
@@ -270,10 +326,13 @@ impl Log {
         }
         let has_grown = segment.bytes_len != job.expected.bytes_len;
         let had_bad_records = segment.health.has_bad_records();
-        let verdict = job.verdict(segment.health.damage.is_some()).map_err(io_at(FileKind::Log.path(&dir, segment.base)))?;
+        let verdict = job
+            .verdict(segment.health.damage.is_some())
+            .map_err(io_at(FileKind::Log.path(&dir, segment.base)))?;
         let Some(damage) = verdict.filter(|_| segment.base < self.end) else {
             // Saving also restores a manifest that was damaged while the log was open.
-            self.integrity.is_manifest_stale |= segment.health.digest.is_none() || i + 2 >= self.segments.len();
+            self.integrity.is_manifest_stale |=
+                segment.health.digest.is_none() || i + 2 >= self.segments.len();
             let health = &mut self.segments[i].health;
             *health = Health::verified(if has_grown { health.digest } else { Some(job.digest) });
             return Ok(());

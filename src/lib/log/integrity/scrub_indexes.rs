@@ -46,7 +46,11 @@ pub(in crate::log) struct IndexChecker {
 }
 
 impl IndexChecker {
-    pub(in crate::log) fn load(dir: &Path, base: Offset, expected: ExpectedIndexes) -> io::Result<IndexChecker> {
+    pub(in crate::log) fn load(
+        dir: &Path,
+        base: Offset,
+        expected: ExpectedIndexes,
+    ) -> io::Result<IndexChecker> {
         let mut offsets = read_entries::<8>(&FileKind::Index.path(dir, base))?;
         let mut times = read_entries::<12>(&FileKind::TimeIndex.path(dir, base))?;
         let mut aborted = read_entries::<34>(&FileKind::TxnIndex.path(dir, base))?;
@@ -62,12 +66,18 @@ impl IndexChecker {
             expected,
             has_bad_offsets: offsets.len() != offsets_count,
             has_bad_times: times.len() != times_count,
-            has_bad_aborted: expected.aborted.is_some_and(|known| known != (aborted.len(), checksum_of(0, &aborted))),
+            has_bad_aborted: expected
+                .aborted
+                .is_some_and(|known| known != (aborted.len(), checksum_of(0, &aborted))),
             offsets: offsets.iter().map(OffsetEntry::from_bytes).collect(),
             offsets_seen: 0,
             times: times.iter().map(TimeEntry::from_bytes).collect(),
             times_seen: 0,
-            aborted: aborted.iter().map(AbortedTxn::from_bytes).map(|txn| (txn.last, txn)).collect_map(),
+            aborted: aborted
+                .iter()
+                .map(AbortedTxn::from_bytes)
+                .map(|txn| (txn.last, txn))
+                .collect_map(),
             open: BTreeMap::new(),
             markers: BTreeMap::new(),
             max_timestamp: -1,
@@ -77,7 +87,9 @@ impl IndexChecker {
 
     /// The first indexed position after `position`.
     pub(in crate::log) fn position_after(&self, position: u64) -> Option<u64> {
-        let next = self.offsets.get(self.offsets.partition_point(|entry| u64::from(entry.position) <= position))?;
+        let next = self
+            .offsets
+            .get(self.offsets.partition_point(|entry| u64::from(entry.position) <= position))?;
         Some(u64::from(next.position)).filter(|next| *next > position)
     }
 
@@ -86,19 +98,29 @@ impl IndexChecker {
         let header = batch.header();
         self.last = header.last_offset() - self.base;
         self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
-        // Up to Kafka 3.8 an entry may name the last offset of several batches, with the position of the first.
-        if let Some(entry) = self.offsets.get(self.offsets_seen).filter(|entry| u64::from(entry.position) == position) {
+        // Up to Kafka 3.8 an entry may name the last offset of several batches, with the position
+        // of the first.
+        if let Some(entry) = self
+            .offsets
+            .get(self.offsets_seen)
+            .filter(|entry| u64::from(entry.position) == position)
+        {
             self.has_bad_offsets |= i64::from(entry.relative) < header.base_offset - self.base;
             self.offsets_seen += 1;
         }
-        if let Some(entry) = self.times.get(self.times_seen).filter(|entry| i64::from(entry.relative) <= self.last) {
+        if let Some(entry) =
+            self.times.get(self.times_seen).filter(|entry| i64::from(entry.relative) <= self.last)
+        {
             self.has_bad_times |= entry.timestamp != self.max_timestamp;
             self.times_seen += 1;
         }
         let producer = header.producer_id;
         let offset = header.base_offset;
         let Some(marker) = marker_of(header, batch.bytes()) else {
-            if header.attributes.is_transactional() && !header.attributes.is_control() && header.records_count > 0 {
+            if header.attributes.is_transactional()
+                && !header.attributes.is_control()
+                && header.records_count > 0
+            {
                 self.open.insert(producer, offset);
             }
             return;
@@ -108,7 +130,10 @@ impl IndexChecker {
         let is_abort = marker.control == ControlType::Abort;
         self.has_bad_aborted |= match self.aborted.get(&offset) {
             Some(txn) => {
-                !is_abort || txn.producer_id != producer || Some(txn.first) <= previous || records.is_some_and(|at| at < txn.first)
+                !is_abort
+                    || txn.producer_id != producer
+                    || Some(txn.first) <= previous
+                    || records.is_some_and(|at| at < txn.first)
             }
             None => is_abort && records.is_some() && self.expected.lists_all_aborts,
         };
@@ -122,11 +147,17 @@ impl IndexChecker {
             || self.offsets.last().is_some_and(|entry| i64::from(entry.relative) > self.last);
         // An entry cannot refer to an offset 2³² or more above the base.
         let has_max = self.max_timestamp > 0 && u32::try_from(self.last).is_ok();
-        let lacks_max = self.expected.max_timestamp.is_some_and(|known| known != self.max_timestamp)
-            || (self.expected.is_closed && self.times.last().is_none_or(|entry| entry.timestamp != self.max_timestamp));
-        let has_bad_times = self.has_bad_times || self.times_seen < self.times.len() || (has_max && lacks_max);
-        let verdicts =
-            [(self.has_bad_aborted, FileKind::TxnIndex), (has_bad_offsets, FileKind::Index), (has_bad_times, FileKind::TimeIndex)];
+        let lacks_max =
+            self.expected.max_timestamp.is_some_and(|known| known != self.max_timestamp)
+                || (self.expected.is_closed
+                    && self.times.last().is_none_or(|entry| entry.timestamp != self.max_timestamp));
+        let has_bad_times =
+            self.has_bad_times || self.times_seen < self.times.len() || (has_max && lacks_max);
+        let verdicts = [
+            (self.has_bad_aborted, FileKind::TxnIndex),
+            (has_bad_offsets, FileKind::Index),
+            (has_bad_times, FileKind::TimeIndex),
+        ];
         verdicts.into_iter().find_map(|(is_bad, kind)| is_bad.then_some(kind))
     }
 }

@@ -1,6 +1,7 @@
 //! Flushes a log to disk without holding its lock, and closes it.
 //!
-//! A failed flush poisons the log. The kernel may have dropped the dirty pages, so a successful retry would prove nothing.
+//! A failed flush poisons the log. The kernel may have dropped the dirty pages, so a successful
+//! retry would prove nothing.
 
 use std::fs::File;
 use std::io;
@@ -27,13 +28,15 @@ pub struct FlushJob {
     flush_state: FlushState,
 }
 
-/// While these values are unchanged, a flush has to sync only the `.log` files. The active segment's offset and time indexes are not
-/// covered, because recovery rebuilds them after a power loss.
+/// While these values are unchanged, a flush has to sync only the `.log` files. The active
+/// segment's offset and time indexes are not covered, because recovery rebuilds them after a power
+/// loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::log) struct FlushState {
     active_base: Offset,
     epoch: Option<LeaderEpoch>,
-    /// The written entries of the transaction index. On a full disk, an entry is written later than its marker.
+    /// The written entries of the transaction index. On a full disk, an entry is written later than
+    /// its marker.
     aborted_count: usize,
     truncations_count: u64,
 }
@@ -43,7 +46,8 @@ pub(in crate::log) struct FlushState {
 enum FlushScope {
     /// All appended records, for a caller that is waiting.
     All,
-    /// Only closed segments. This runs in the background and is throttled so that it does not delay other I/O.
+    /// Only closed segments. This runs in the background and is throttled so that it does not delay
+    /// other I/O.
     Closed,
 }
 
@@ -51,7 +55,8 @@ enum FlushScope {
 #[derive(Debug)]
 pub struct FlushResult {
     result: Result<Offset, LogError>,
-    /// Keeps the files of a failed flush open until the log is poisoned. The kernel reports the error once, and not to a reopened file.
+    /// Keeps the files of a failed flush open until the log is poisoned. The kernel reports the
+    /// error once, and not to a reopened file.
     _failed: Vec<(Offset, Arc<LogFile>)>,
     scope: FlushScope,
     flush_state: FlushState,
@@ -72,7 +77,10 @@ impl FlushJob {
 
     /// Syncs the files. Blocks on the disk.
     pub fn run(self) -> FlushResult {
-        let result = self.sync().map_err(|source| LogError::Io { path: self.dir.to_path_buf(), source }).map(|()| self.upto);
+        let result = self
+            .sync()
+            .map_err(|source| LogError::Io { path: self.dir.to_path_buf(), source })
+            .map(|()| self.upto);
         let _failed = if result.is_err() { self.logs } else { Vec::new() };
         FlushResult { result, _failed, scope: self.scope, flush_state: self.flush_state }
     }
@@ -98,7 +106,8 @@ pub(in crate::log) fn sync_segment(dir: &Path, base: Offset) -> io::Result<()> {
     FileKind::OF_SEGMENT.iter().try_for_each(|kind| sync_file(&kind.path(dir, base)))
 }
 
-/// Syncs a file if it exists. An empty index has no file, and retention may have deleted the segment.
+/// Syncs a file if it exists. An empty index has no file, and retention may have deleted the
+/// segment.
 fn sync_file(path: &Path) -> io::Result<()> {
     match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -107,10 +116,11 @@ fn sync_file(path: &Path) -> io::Result<()> {
 }
 
 impl Log {
-    /// Returns a job that flushes all appended records, or `None` if they are flushed. Fails if the log is poisoned.
+    /// Returns a job that flushes all appended records, or `None` if they are flushed. Fails if the
+    /// log is poisoned.
     ///
-    /// If very many closed segments are unflushed, the job covers only the oldest, like [`Log::closed_flush_job`], and more jobs must
-    /// follow.
+    /// If very many closed segments are unflushed, the job covers only the oldest, like
+    /// [`Log::closed_flush_job`], and more jobs must follow.
     pub fn flush_job(&self) -> Result<Option<FlushJob>, LogError> {
         debug_assert!(!self.has_buffered(), "buffered batches are written before a flush");
         if self.end <= self.recovery_point {
@@ -127,10 +137,11 @@ impl Log {
         !self.is_poisoned() && self.sealed_end < self.active().base
     }
 
-    /// Returns a job that flushes closed segments so that recovery can skip them, or `None` if they are flushed. If there are very many, it
-    /// takes the oldest.
+    /// Returns a job that flushes closed segments so that recovery can skip them, or `None` if they
+    /// are flushed. If there are very many, it takes the oldest.
     ///
-    /// As in Kafka, the active segment is left out, because appending to a file blocks while the file is synced.
+    /// As in Kafka, the active segment is left out, because appending to a file blocks while the
+    /// file is synced.
     pub fn closed_flush_job(&self) -> Result<Option<FlushJob>, LogError> {
         self.has_closed_unsynced().then(|| self.flush_job_for(FlushScope::Closed)).transpose()
     }
@@ -140,28 +151,62 @@ impl Log {
         let count = self.segments.len() - usize::from(scope == FlushScope::Closed);
         let mut logs = Vec::new();
         let mut taken = 0;
-        for (_, segment) in self.segments.iter().take(count).skip(first).enumerate().take_while(|(i, _)| may_open_another(*i)) {
+        for (_, segment) in self
+            .segments
+            .iter()
+            .take(count)
+            .skip(first)
+            .enumerate()
+            .take_while(|(i, _)| may_open_another(*i))
+        {
             taken += 1;
             let file = match segment.file(&self.dir) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound && segment.health.damage.is_some() => continue,
-                file => file.map_err(|source| LogError::Io { path: self.dir.to_path_buf(), source })?,
+                Err(error)
+                    if error.kind() == io::ErrorKind::NotFound
+                        && segment.health.damage.is_some() =>
+                {
+                    continue;
+                }
+                file => {
+                    file.map_err(|source| LogError::Io { path: self.dir.to_path_buf(), source })?
+                }
             };
             logs.push((segment.base, Arc::clone(file)));
         }
-        let (upto, scope) = self.segments.get(first + taken).map_or((self.end, FlushScope::All), |left| (left.base, FlushScope::Closed));
+        let (upto, scope) = self
+            .segments
+            .get(first + taken)
+            .map_or((self.end, FlushScope::All), |left| (left.base, FlushScope::Closed));
         let flush_state = self.flush_state();
-        let mut job = FlushJob { dir: Arc::clone(&self.dir), scope, logs, other_files: Vec::new(), dirs: Vec::new(), upto, flush_state };
+        let mut job = FlushJob {
+            dir: Arc::clone(&self.dir),
+            scope,
+            logs,
+            other_files: Vec::new(),
+            dirs: Vec::new(),
+            upto,
+            flush_state,
+        };
         // Skip unchanged files, because even their sync waits for the disk.
         if self.synced_state != Some(flush_state) {
-            let indexes = |base| [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex].map(|kind| kind.path(&self.dir, base));
+            let indexes = |base| {
+                [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex]
+                    .map(|kind| kind.path(&self.dir, base))
+            };
             job.other_files.extend(job.logs.iter().flat_map(|(base, _)| indexes(*base)));
-            // The snapshot from a roll is the only record of the producers once the earlier segments are deleted.
-            let begun = self.segments.iter().filter(|segment| segment.base > self.sealed_end && segment.base <= upto);
-            job.other_files.extend(begun.map(|segment| FileKind::Snapshot.path(&self.dir, segment.base)));
+            // The snapshot from a roll is the only record of the producers once the earlier
+            // segments are deleted.
+            let begun = self
+                .segments
+                .iter()
+                .filter(|segment| segment.base > self.sealed_end && segment.base <= upto);
+            job.other_files
+                .extend(begun.map(|segment| FileKind::Snapshot.path(&self.dir, segment.base)));
             job.other_files.push(self.dir.join(LEADER_EPOCHS));
             job.dirs.push(self.dir.to_path_buf());
             if self.synced_state.is_none() {
-                // The partition directory may be new. Without the topic id, its records could be adopted by a later topic of the same name.
+                // The partition directory may be new. Without the topic id, its records could be
+                // adopted by a later topic of the same name.
                 job.other_files.push(self.dir.join(PARTITION_METADATA));
                 job.dirs.extend(self.dir.parent().map(Path::to_path_buf));
             }
@@ -181,10 +226,12 @@ impl Log {
 
     /// Records the result of a flush.
     ///
-    /// A failure poisons the log, unless the cause was a lack of file descriptors. In that case the next flush repeats the work.
+    /// A failure poisons the log, unless the cause was a lack of file descriptors. In that case the
+    /// next flush repeats the work.
     pub fn flushed(&mut self, to: FlushResult, now: WallMs) -> Result<(), LogError> {
         match to.result {
-            // The log was truncated during the flush, so the flushed offsets may hold unflushed records now.
+            // The log was truncated during the flush, so the flushed offsets may hold unflushed
+            // records now.
             Ok(_) if to.flush_state.truncations_count != self.truncations_count => Ok(()),
             Ok(upto) => {
                 let from = self.sealed_end;
@@ -206,18 +253,22 @@ impl Log {
         }
     }
 
-    /// Returns whether `flush.messages` or `flush.ms` requires a flush now. If neither is set, durability relies on replication.
+    /// Returns whether `flush.messages` or `flush.ms` requires a flush now. If neither is set,
+    /// durability relies on replication.
     pub fn flush_due(&self, now: WallMs) -> bool {
         let topic = &self.config.topic;
         let unflushed = (self.end - self.recovery_point).get();
         let is_due_by_count = topic.flush_messages.is_some_and(|limit| unflushed >= limit);
-        let is_due_by_time = topic.flush_ms.is_some_and(|limit| now.0.saturating_sub(self.last_flush.0) >= limit);
+        let is_due_by_time =
+            topic.flush_ms.is_some_and(|limit| now.0.saturating_sub(self.last_flush.0) >= limit);
         unflushed > 0 && (is_due_by_count || is_due_by_time)
     }
 
-    /// Frees preallocated space and writes the indexes and a producer snapshot, so that the log reopens without a scan.
+    /// Frees preallocated space and writes the indexes and a producer snapshot, so that the log
+    /// reopens without a scan.
     ///
-    /// It does not sync. [`DataFolder::mark_clean`](crate::log::DataFolder::mark_clean) syncs all closed logs at once.
+    /// It does not sync. [`DataFolder::mark_clean`](crate::log::DataFolder::mark_clean) syncs all
+    /// closed logs at once.
     pub fn close(mut self, now: WallMs) -> Result<(), LogError> {
         if self.is_poisoned() {
             return Err(LogError::Poisoned);
@@ -227,7 +278,8 @@ impl Log {
         self.write_buffered().map_err(failed)?;
         // If this fails, the spare is removed after the next start.
         let _ = self.discard_spare().map(std::fs::remove_file);
-        let is_written = self.appender.as_mut().map(Appender::cut_tail).transpose().map_err(failed)?.is_some();
+        let is_written =
+            self.appender.as_mut().map(Appender::cut_tail).transpose().map_err(failed)?.is_some();
         if self.active().health.damage.is_none() {
             self.active_mut().index_max_timestamp(&dir).map_err(failed)?;
             self.active_mut().write_indexes(&dir, is_written).map_err(failed)?;
@@ -238,7 +290,8 @@ impl Log {
         if self.first_base() < self.end {
             self.take_snapshot().map_err(failed)?;
         }
-        // After a clean shutdown the manifest is taken for the log's true end, so an outdated one must not stay.
+        // After a clean shutdown the manifest is taken for the log's true end, so an outdated one
+        // must not stay.
         self.withdraw(|_| ())
     }
 }
@@ -252,7 +305,8 @@ mod tests {
     use crate::log::{EndTxn, ReadFrom, RecoveryParams, ValidBatch};
     use crate::wire::records::{Attributes, ProducerStamp};
 
-    /// Appends and flushes. Returns the number of segments that the flush synced, and its other paths.
+    /// Appends and flushes. Returns the number of segments that the flush synced, and its other
+    /// paths.
     fn synced(log: &mut Log, batch: &ValidBatch, leader_epoch: i32) -> (usize, Vec<PathBuf>) {
         log.append_as_leader(batch, epoch(leader_epoch), NOW).expect("appends");
         let job = log.flush_job().expect("succeeds").expect("there is work to do");
@@ -261,11 +315,18 @@ mod tests {
         taken
     }
 
-    /// Aborts a transaction of one record. Returns the other paths that were synced with its marker.
+    /// Aborts a transaction of one record. Returns the other paths that were synced with its
+    /// marker.
     fn aborted(log: &mut Log) -> Vec<PathBuf> {
         let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
         synced(log, &stamped(&[b"a"], NOW.0, producer, Attributes::default().transactional()), 1);
-        let abort = EndTxn { producer_id: 5, producer_epoch: 0, commits: false, coordinator_epoch: 0, epoch_is_raised: false };
+        let abort = EndTxn {
+            producer_id: 5,
+            producer_epoch: 0,
+            commits: false,
+            coordinator_epoch: 0,
+            epoch_is_raised: false,
+        };
         synced(log, &ValidBatch::marker(&abort, NOW), 1).1
     }
 
@@ -306,19 +367,27 @@ mod tests {
         let mut log = open(dir.path(), &config(&[]), CLEAN);
         let plain = batch(&[b"a"], NOW.0);
         let own = log.dir.to_path_buf();
-        assert!(synced(&mut log, &plain, 0).1.ends_with(&[own.join(PARTITION_METADATA), own.clone(), dir.path().to_owned()]));
+        assert!(synced(&mut log, &plain, 0).1.ends_with(&[
+            own.join(PARTITION_METADATA),
+            own.clone(),
+            dir.path().to_owned()
+        ]));
         assert_eq!(synced(&mut log, &plain, 0), (1, Vec::new()));
         assert!(synced(&mut log, &plain, 1).1.contains(&own.join(LEADER_EPOCHS)));
         assert!(aborted(&mut log).contains(&FileKind::TxnIndex.path(&own, offset(0))));
         synced(&mut log, &plain, 1);
         log.roll(NOW).expect("rolls");
-        // In the second round, the segment was already closed and synced, and the truncation has closed it again.
+        // In the second round, the segment was already closed and synced, and the truncation has
+        // closed it again.
         for end in [offset(6), offset(5)] {
             assert!(log.has_closed_unsynced(), "though all of its records are on the disk");
             let (segments_count, other_files) = synced(&mut log, &plain, 1);
             assert_eq!((segments_count, log.sealed_end()), (2, end));
             assert!(other_files.contains(&FileKind::TimeIndex.path(&own, offset(0))));
-            assert!(other_files.contains(&FileKind::Snapshot.path(&own, end)), "the snapshot of the roll is synced");
+            assert!(
+                other_files.contains(&FileKind::Snapshot.path(&own, end)),
+                "the snapshot of the roll is synced"
+            );
             log.truncate_to(offset(5), NOW).expect("truncates");
         }
     }
@@ -330,10 +399,14 @@ mod tests {
         let mut log = open(dir.path(), &config, CLEAN);
         log.append_as_leader(&batch(&[b"a"], NOW.0), epoch(0), NOW).expect("appends");
         log.close(NOW).expect("closes");
-        assert_eq!([CLEAN, DIED].map(|opened| open(dir.path(), &config, opened).flush_due(NOW)), [false, true]);
+        assert_eq!(
+            [CLEAN, DIED].map(|opened| open(dir.path(), &config, opened).flush_due(NOW)),
+            [false, true]
+        );
     }
 
-    /// A time index without its last entries would hide records from timestamp lookups, and make retention delete them early.
+    /// A time index without its last entries would hide records from timestamp lookups, and make
+    /// retention delete them early.
     #[test]
     fn time_index_is_rebuilt_after_power_loss_right_after_a_roll() {
         let dir = tempfile::tempdir().expect("a directory");
@@ -351,7 +424,8 @@ mod tests {
         drop(log);
         std::fs::write(&times, on_disk).expect("writes");
         let log = open(dir.path(), &config, opened);
-        let found = log.offset_for_time(WallMs(NOW.0 + 590), log.end(), ReadFrom::Disk).expect("reads");
+        let found =
+            log.offset_for_time(WallMs(NOW.0 + 590), log.end(), ReadFrom::Disk).expect("reads");
         assert_eq!(found.map(|found| found.offset), Some(offset(590)));
     }
 
@@ -364,8 +438,16 @@ mod tests {
             let source = io::Error::from_raw_os_error(errno);
             let result = Err(LogError::Io { path: dir.path().to_owned(), source });
             assert!(
-                log.flushed(FlushResult { result, _failed: Vec::new(), scope: FlushScope::All, flush_state: log.flush_state() }, NOW)
-                    .is_err()
+                log.flushed(
+                    FlushResult {
+                        result,
+                        _failed: Vec::new(),
+                        scope: FlushScope::All,
+                        flush_state: log.flush_state()
+                    },
+                    NOW
+                )
+                .is_err()
             );
         }
         assert_eq!((log.is_poisoned(), log.recovery_point()), (false, offset(0)));

@@ -7,7 +7,8 @@ use crate::log::segment::spare::Spare;
 use crate::types::WallMs;
 
 impl Log {
-    /// Returns whether [`Log::housekeeping`], a flush of closed segments or a repair has work to do.
+    /// Returns whether [`Log::housekeeping`], a flush of closed segments or a repair has work to
+    /// do.
     pub(crate) fn has_pending_work(&self) -> bool {
         self.has_new_appends
             || self.appender.is_some()
@@ -20,17 +21,24 @@ impl Log {
             || self.segments.iter().any(Segment::holds_resources)
     }
 
-    /// Returns the milliseconds until a log without pending work needs [`Log::housekeeping`]: for `flush.ms`, `max.compaction.lag.ms`
-    /// or producer expiry. Retention has its own schedule.
+    /// Returns the milliseconds until a log without pending work needs [`Log::housekeeping`]: for
+    /// `flush.ms`, `max.compaction.lag.ms` or producer expiry. Retention has its own schedule.
     pub(crate) fn housekeeping_due_in_ms(&self, now: WallMs) -> Option<u64> {
         let topic = &self.config.topic;
         let active = self.active();
-        let remaining_ms = |since: WallMs, ms: i64| ms.saturating_sub(now.0.saturating_sub(since.0)).max(0).unsigned_abs();
+        let remaining_ms = |since: WallMs, ms: i64| {
+            ms.saturating_sub(now.0.saturating_sub(since.0)).max(0).unsigned_abs()
+        };
         let flush_ms = topic.flush_ms.filter(|_| self.recovery_point < self.end);
-        let flush = if self.flush_due(now) { Some(0) } else { flush_ms.map(|ms| remaining_ms(self.last_flush, ms)) };
+        let flush = if self.flush_due(now) {
+            Some(0)
+        } else {
+            flush_ms.map(|ms| remaining_ms(self.last_flush, ms))
+        };
         let lag_ms = topic.max_compaction_lag_ms.filter(|_| topic.compact && active.bytes_len > 0);
         let roll = lag_ms.map(|ms| active.held_since.map_or(0, |since| remaining_ms(since, ms)));
-        let expiry = (!self.producers.entries.is_empty()).then(|| self.config.producer_expiry_ms.unsigned_abs() / EXPIRY_CHECKS_MIN);
+        let expiry = (!self.producers.entries.is_empty())
+            .then(|| self.config.producer_expiry_ms.unsigned_abs() / EXPIRY_CHECKS_MIN);
         [flush, roll, expiry].into_iter().flatten().min()
     }
 }

@@ -1,4 +1,5 @@
-//! The operations on a log other than appends and reads: flushing, housekeeping, retention, truncation and deletion.
+//! The operations on a log other than appends and reads: flushing, housekeeping, retention,
+//! truncation and deletion.
 
 pub(super) mod flush;
 pub(super) mod housekeeping;

@@ -1,6 +1,7 @@
 //! Deletes segments and partition directories.
 //!
-//! A file is first renamed under the partition lock, which is quick. A [`Removal`] then deletes it without the lock.
+//! A file is first renamed under the partition lock, which is quick. A [`Removal`] then deletes it
+//! without the lock.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,8 @@ use crate::log::{Log, LogError};
 use crate::os::remove_tree;
 use crate::types::Offset;
 
-/// Files and directories that are no longer part of a log and have to be deleted. Readers that have them open can finish.
+/// Files and directories that are no longer part of a log and have to be deleted. Readers that have
+/// them open can finish.
 #[derive(Debug, Default)]
 pub struct Removal {
     pub(in crate::log) paths: Vec<PathBuf>,
@@ -38,9 +40,12 @@ impl Removal {
     /// Deletes the paths. It can be retried after a failure.
     pub fn run(&self) -> Result<(), LogError> {
         for path in &self.paths {
-            let removed = if path.is_dir() { remove_tree(path) } else { std::fs::remove_file(path) };
+            let removed =
+                if path.is_dir() { remove_tree(path) } else { std::fs::remove_file(path) };
             match removed {
-                Err(source) if source.kind() != io::ErrorKind::NotFound => return Err(io_at(path)(source)),
+                Err(source) if source.kind() != io::ErrorKind::NotFound => {
+                    return Err(io_at(path)(source));
+                }
                 _ => (),
             }
         }
@@ -57,7 +62,8 @@ impl Log {
     }
 }
 
-/// Renames a stray partition directory so that it is neither opened nor deleted. Returns its new path.
+/// Renames a stray partition directory so that it is neither opened nor deleted. Returns its new
+/// path.
 pub fn set_stray_aside(dir: &Path) -> Result<PathBuf, LogError> {
     rename_uniquely(dir, "stray")
 }
@@ -68,7 +74,8 @@ fn rename_uniquely(dir: &Path, suffix: &str) -> Result<PathBuf, LogError> {
     Ok(renamed)
 }
 
-/// Returns the path `NAME.UNIQUE-SUFFIX` beside a directory, as in Kafka. `NAME` is shortened to stay within 255 bytes.
+/// Returns the path `NAME.UNIQUE-SUFFIX` beside a directory, as in Kafka. `NAME` is shortened to
+/// stay within 255 bytes.
 pub(super) fn unique_sibling(dir: &Path, suffix: &str) -> io::Result<PathBuf> {
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(io::Error::other)?;
@@ -80,16 +87,19 @@ pub(super) fn unique_sibling(dir: &Path, suffix: &str) -> io::Result<PathBuf> {
 
 /// Deletes the files of a segment.
 ///
-/// The `.log` is deleted last, so the segment survives a failure. The offset index is deleted first, because its absence makes recovery
-/// scan the segment and rebuild the transaction index.
+/// The `.log` is deleted last, so the segment survives a failure. The offset index is deleted
+/// first, because its absence makes recovery scan the segment and rebuild the transaction index.
 pub(in crate::log) fn remove_segment(dir: &Path, base: Offset) -> Result<(), LogError> {
     for kind in [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Log] {
-        rename_deleted(kind.path(dir, base))?.map_or(Ok(()), std::fs::remove_file).map_err(io_at(dir))?;
+        rename_deleted(kind.path(dir, base))?
+            .map_or(Ok(()), std::fs::remove_file)
+            .map_err(io_at(dir))?;
     }
     Ok(())
 }
 
-/// Adds `.deleted` to a file's name, as Kafka does before it deletes the file. Returns `None` if the file does not exist.
+/// Adds `.deleted` to a file's name, as Kafka does before it deletes the file. Returns `None` if
+/// the file does not exist.
 pub(in crate::log) fn rename_deleted(path: PathBuf) -> Result<Option<PathBuf>, LogError> {
     let mut renamed = path.clone().into_os_string();
     renamed.push(".deleted");

@@ -11,14 +11,20 @@ use crate::types::files::LEADER_EPOCHS;
 use crate::types::limits::SEGMENTS_REMOVED_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
 
-/// An active segment of at least this size is rolled and deleted once DeleteRecords has covered all of it. Kafka never does this. A smaller
-/// segment is not worth new files.
+/// An active segment of at least this size is rolled and deleted once DeleteRecords has covered all
+/// of it. Kafka never does this. A smaller segment is not worth new files.
 const TRIMMED_BYTES_MIN: u64 = 1 << 20;
 
 impl Log {
-    /// Removes the segments below the log start offset, and with `check_limits` also those past `retention.ms` or `retention.bytes`
-    /// (Kafka's `UnifiedLog.deleteOldSegments`). [`Log::housekeeping`] calls this.
-    pub fn retain(&mut self, now: WallMs, high_watermark: Offset, check_limits: bool) -> Result<Option<Removal>, LogError> {
+    /// Removes the segments below the log start offset, and with `check_limits` also those past
+    /// `retention.ms` or `retention.bytes` (Kafka's `UnifiedLog.deleteOldSegments`).
+    /// [`Log::housekeeping`] calls this.
+    pub fn retain(
+        &mut self,
+        now: WallMs,
+        high_watermark: Offset,
+        check_limits: bool,
+    ) -> Result<Option<Removal>, LogError> {
         let mut removed_count = 0;
         let mut left = self.size_bytes();
         let topic = &self.config.topic;
@@ -31,11 +37,17 @@ impl Log {
                 break;
             }
             let is_expired = match topic.retention_ms.filter(|_| delete && self.is_clock_trusted) {
-                Some(ms) => segment.is_older_than(now.0.saturating_sub(ms), self.file_lag_ms, &dir).map_err(io_at(&*dir))?,
+                Some(ms) => segment
+                    .is_older_than(now.0.saturating_sub(ms), self.file_lag_ms, &dir)
+                    .map_err(io_at(&*dir))?,
                 None => false,
             };
-            let is_over_size = delete && topic.retention_bytes.is_some_and(|limit| left - segment.bytes_len >= limit.max(0).unsigned_abs());
-            let before_start = end <= self.start && (next.is_some() || segment.bytes_len >= TRIMMED_BYTES_MIN);
+            let is_over_size = delete
+                && topic
+                    .retention_bytes
+                    .is_some_and(|limit| left - segment.bytes_len >= limit.max(0).unsigned_abs());
+            let before_start =
+                end <= self.start && (next.is_some() || segment.bytes_len >= TRIMMED_BYTES_MIN);
             if !(is_expired || is_over_size || before_start) {
                 break;
             }
@@ -48,7 +60,8 @@ impl Log {
         if removed_count == self.segments.len()
             && let Err(source) = self.roll(now)
         {
-            // On a full disk, delete the closed segments first. That frees space for the next attempt to roll.
+            // On a full disk, delete the closed segments first. That frees space for the next
+            // attempt to roll.
             removed_count -= 1;
             if removed_count == 0 {
                 return Err(io_at(&*dir)(source));
@@ -64,8 +77,8 @@ impl Log {
         Ok(Some(removal))
     }
 
-    /// Raises the log start offset for DeleteRecords, and returns whether it moved. The next housekeeping deletes the segments below it.
-    /// `to` must not be above the high watermark.
+    /// Raises the log start offset for DeleteRecords, and returns whether it moved. The next
+    /// housekeeping deletes the segments below it. `to` must not be above the high watermark.
     pub fn advance_start(&mut self, to: Offset) -> bool {
         let moved = to > self.start;
         if moved {
@@ -77,7 +90,8 @@ impl Log {
         moved
     }
 
-    /// Removes the first `count` segments from the log. If one cannot be renamed, it and the later ones stay for the next attempt.
+    /// Removes the first `count` segments from the log. If one cannot be renamed, it and the later
+    /// ones stay for the next attempt.
     fn remove_segments(&mut self, count: usize) -> Result<Removal, LogError> {
         let kept_from = self.segment_end(count - 1);
         self.withdraw(|manifest| manifest.segments.retain(|base, _| *base >= kept_from))?;
@@ -91,8 +105,11 @@ impl Log {
             }
             removed_count += 1;
             // Recovery deletes any of these that are left behind.
-            let others = [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Snapshot];
-            paths.extend(others.into_iter().filter_map(|kind| rename_deleted(kind.path(&self.dir, segment.base)).ok().flatten()));
+            let others =
+                [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Snapshot];
+            paths.extend(others.into_iter().filter_map(|kind| {
+                rename_deleted(kind.path(&self.dir, segment.base)).ok().flatten()
+            }));
         }
         self.segments.drain(..removed_count);
         let start = self.first_base();
@@ -103,8 +120,8 @@ impl Log {
         Ok(Removal { paths, is_partial: removed_count == SEGMENTS_REMOVED_AT_ONCE_MAX })
     }
 
-    /// Drops the epochs below the log start offset. A failed write is ignored, because retention must work on a full disk. The next change
-    /// or recovery updates the file.
+    /// Drops the epochs below the log start offset. A failed write is ignored, because retention
+    /// must work on a full disk. The next change or recovery updates the file.
     fn drop_old_epochs(&mut self) {
         if self.epochs.advance(self.start) {
             let _ = self.write_epochs();

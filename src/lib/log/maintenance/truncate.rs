@@ -1,4 +1,5 @@
-//! Truncates the tail of a log, or empties it. A follower does this when its log differs from the leader's.
+//! Truncates the tail of a log, or empties it. A follower does this when its log differs from the
+//! leader's.
 
 use std::io;
 use std::sync::Arc;
@@ -11,22 +12,26 @@ use crate::log::segment::Segment;
 use crate::log::{Log, LogError, ReadFrom};
 use crate::types::{Offset, WallMs};
 
-/// The progress of a truncation. [`Log::finish_truncation`] completes a failed one before the next append.
+/// The progress of a truncation. [`Log::finish_truncation`] completes a failed one before the next
+/// append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::log) enum TruncationState {
     /// No truncation is in progress.
     Idle,
-    /// The epochs and producer state may refer to removed records, or the truncated segment is not closed yet.
+    /// The epochs and producer state may refer to removed records, or the truncated segment is not
+    /// closed yet.
     Started,
-    /// In addition, only some files of the last segment were removed. The same truncation can be retried.
+    /// In addition, only some files of the last segment were removed. The same truncation can be
+    /// retried.
     SegmentPartlyDeleted,
 }
 
 impl Log {
     /// Removes all records from offset `to` on, and updates the indexes, epochs and producer state.
     ///
-    /// Returns whether the recovery point moved back. If so, checkpoint it before the next append, or recovery would trust unflushed
-    /// records. After an error it may also have moved, and the log ends at its last remaining record.
+    /// Returns whether the recovery point moved back. If so, checkpoint it before the next append,
+    /// or recovery would trust unflushed records. After an error it may also have moved, and the
+    /// log ends at its last remaining record.
     pub fn truncate_to(&mut self, to: Offset, now: WallMs) -> Result<bool, LogError> {
         if to >= self.end && self.truncation == TruncationState::Idle {
             return Ok(false);
@@ -48,9 +53,11 @@ impl Log {
         if let Some(mut appender) = self.appender.take() {
             appender.cut_tail().map_err(failed)?;
         }
-        let kept_to = self.remove_from(self.segment_of(to) + 1).and_then(|()| self.truncate_active(to, now).map_err(failed));
-        // Do this even after a failure. A follower that reports an epoch without records would be instructed to truncate to its log end
-        // forever.
+        let kept_to = self
+            .remove_from(self.segment_of(to) + 1)
+            .and_then(|()| self.truncate_active(to, now).map_err(failed));
+        // Do this even after a failure. A follower that reports an epoch without records would be
+        // instructed to truncate to its log end forever.
         self.epochs.truncate(self.end);
         let kept_to = kept_to?;
         if self.gapless_from.is_some_and(|from| from > self.end) {
@@ -59,26 +66,34 @@ impl Log {
         self.write_epochs()?;
         self.rebuild_producers(now)?;
         self.truncation = TruncationState::Idle;
-        // Close the segment, so that the truncated page is never written again. A socket keeps the pages that `sendfile` gave it, even
-        // after this process exits. A new append would put the next leader's epoch, which the CRC does not cover, in front of the truncated
-        // batch. A slow replica could then accept that batch in place of the committed one.
+        // Close the segment, so that the truncated page is never written again. A socket keeps the
+        // pages that `sendfile` gave it, even after this process exits. A new append would put the
+        // next leader's epoch, which the CRC does not cover, in front of the truncated batch. A
+        // slow replica could then accept that batch in place of the committed one.
         //
-        // The exception is a truncation into a compaction gap, which only an unclean election causes. Recovery would take a segment that
-        // ends there for the result of a power loss.
+        // The exception is a truncation into a compaction gap, which only an unclean election
+        // causes. Recovery would take a segment that ends there for the result of a power loss.
         if kept_to == Some(self.end) {
-            self.roll(now).map_err(failed).inspect_err(|_| self.truncation = TruncationState::Started)?;
+            self.roll(now)
+                .map_err(failed)
+                .inspect_err(|_| self.truncation = TruncationState::Started)?;
         }
         self.release_files_if_scarce(self.end);
         Ok(self.end < checkpointed)
     }
 
-    /// Empties the log and restarts it at `at`, usually the leader's log start offset (Kafka's `truncateFullyAndStartAt`). Returns whether
-    /// the recovery point moved back.
-    pub fn truncate_fully_and_start_at(&mut self, at: Offset, now: WallMs) -> Result<bool, LogError> {
+    /// Empties the log and restarts it at `at`, usually the leader's log start offset (Kafka's
+    /// `truncateFullyAndStartAt`). Returns whether the recovery point moved back.
+    pub fn truncate_fully_and_start_at(
+        &mut self,
+        at: Offset,
+        now: WallMs,
+    ) -> Result<bool, LogError> {
         self.reset_to(at, now)
     }
 
-    /// Completes a failed truncation. Call it before appending, because the epochs and producer state may refer to removed records.
+    /// Completes a failed truncation. Call it before appending, because the epochs and producer
+    /// state may refer to removed records.
     pub(in crate::log) fn finish_truncation(&mut self, now: WallMs) -> io::Result<()> {
         let ended = match self.truncation {
             TruncationState::Idle => return Ok(()),
@@ -99,13 +114,15 @@ impl Log {
         // The removed batch may have contained the log start offset.
         self.start = self.start.min(self.end);
         self.recovery_point = self.recovery_point.min(self.end);
-        self.sealed_end = self.sealed_end.min(self.segments.last().map_or(self.end, |active| active.base));
+        self.sealed_end =
+            self.sealed_end.min(self.segments.last().map_or(self.end, |active| active.base));
         self.cleaned_to = self.cleaned_to.min(self.end);
         self.integrity.dense_from = self.integrity.dense_from.map(|from| from.min(self.end));
         self.integrity.epochs_from = self.integrity.epochs_from.min(self.end);
     }
 
-    /// Truncates the last segment before the batch that contains `to`. Returns the offset after its last remaining batch.
+    /// Truncates the last segment before the batch that contains `to`. Returns the offset after its
+    /// last remaining batch.
     fn truncate_active(&mut self, to: Offset, now: WallMs) -> io::Result<Option<Offset>> {
         let dir = Arc::clone(&self.dir);
         if self.active().health.damage.is_some() {
@@ -113,9 +130,13 @@ impl Log {
         }
         if self.active().health.is_unverified() {
             // A damaged header could put the truncation at the wrong position.
-            let end =
-                self.active().find(to, &dir, ReadFrom::Disk).map_err(io::Error::other)?.map_or(self.active().bytes_len, |batch| batch.end);
-            self.verify_read(to, self.segments.len() - 1, 0..end, ReadFrom::Disk).map_err(io::Error::other)?;
+            let end = self
+                .active()
+                .find(to, &dir, ReadFrom::Disk)
+                .map_err(io::Error::other)?
+                .map_or(self.active().bytes_len, |batch| batch.end);
+            self.verify_read(to, self.segments.len() - 1, 0..end, ReadFrom::Disk)
+                .map_err(io::Error::other)?;
         }
         let batch = self.active().find(to, &dir, ReadFrom::Disk).map_err(io::Error::other)?;
         if let Some(batch) = batch {
@@ -126,7 +147,8 @@ impl Log {
         self.active_mut().truncate_indexes(&dir)
     }
 
-    /// Ends a damaged last segment at `to`. Its file is unchanged, and the repair drops the records after `to`.
+    /// Ends a damaged last segment at `to`. Its file is unchanged, and the repair drops the records
+    /// after `to`.
     fn truncate_damaged(&mut self, to: Offset, now: WallMs) -> io::Result<Option<Offset>> {
         let dir = Arc::clone(&self.dir);
         let base = self.active_base();
@@ -145,7 +167,8 @@ impl Log {
         Ok(Some(self.end))
     }
 
-    /// Empties the log, restarts it at `to` and clears the producer state. Returns whether the recovery point moved back.
+    /// Empties the log, restarts it at `to` and clears the producer state. Returns whether the
+    /// recovery point moved back.
     pub(in crate::log) fn reset_to(&mut self, to: Offset, now: WallMs) -> Result<bool, LogError> {
         let moved_back = to < self.recovery_point || to < self.start;
         self.withdraw(|manifest| {
@@ -179,10 +202,14 @@ impl Log {
         Ok(moved_back)
     }
 
-    /// Removes the segments from index `keep` on. It starts with the last, so that an interruption leaves no hole.
+    /// Removes the segments from index `keep` on. It starts with the last, so that an interruption
+    /// leaves no hole.
     pub(in crate::log) fn remove_from(&mut self, keep: usize) -> Result<(), LogError> {
-        while let Some(base) = self.segments.get(keep..).and_then(<[Segment]>::last).map(|last| last.base) {
-            remove_segment(&self.dir, base).inspect_err(|_| self.truncation = TruncationState::SegmentPartlyDeleted)?;
+        while let Some(base) =
+            self.segments.get(keep..).and_then(<[Segment]>::last).map(|last| last.base)
+        {
+            remove_segment(&self.dir, base)
+                .inspect_err(|_| self.truncation = TruncationState::SegmentPartlyDeleted)?;
             self.segments.pop();
             self.lower_end_to(base);
         }

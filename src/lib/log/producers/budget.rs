@@ -18,7 +18,8 @@ use crate::types::limits::PRODUCERS_PER_PARTITION_MAX;
 const ENTRY_BYTES: usize = 400;
 /// Three times the longest default delivery timeout, which is librdkafka's.
 const EARLY_EXPIRY_MS: i64 = 15 * 60_000;
-/// A partition with fewer entries is never evicted from, because its oldest producers are likely to be active.
+/// A partition with fewer entries is never evicted from, because its oldest producers are likely to
+/// be active.
 const EVICTION_ENTRIES_MIN: usize = 1024;
 const WARNING_INTERVAL_S: u64 = 60;
 
@@ -66,7 +67,11 @@ impl Usage {
 
     /// How long an idle producer is kept.
     pub(super) fn expiry_ms(self, configured_ms: i64) -> i64 {
-        if self.entries >= self.entries_max / 4 * 3 { configured_ms.min(EARLY_EXPIRY_MS) } else { configured_ms }
+        if self.entries >= self.entries_max / 4 * 3 {
+            configured_ms.min(EARLY_EXPIRY_MS)
+        } else {
+            configured_ms
+        }
     }
 
     fn is_full(self) -> bool {
@@ -76,7 +81,8 @@ impl Usage {
     /// Whether a partition with this many entries must evict some before it adds one.
     pub(super) fn must_evict(self, partition_entries: usize) -> bool {
         partition_entries >= PRODUCERS_PER_PARTITION_MAX
-            || (partition_entries >= EVICTION_ENTRIES_MIN && self.entries >= self.entries_max / 2 * 3)
+            || (partition_entries >= EVICTION_ENTRIES_MIN
+                && self.entries >= self.entries_max / 2 * 3)
     }
 }
 
@@ -99,11 +105,15 @@ impl LimitEvent {
             return;
         }
         let (event, effect) = match self {
-            LimitEvent::ExpiredEarly => {
-                ("producers_expired_early", "expired those idle for 15 minutes, so their retries are not deduplicated")
-            }
+            LimitEvent::ExpiredEarly => (
+                "producers_expired_early",
+                "expired those idle for 15 minutes, so their retries are not deduplicated",
+            ),
             LimitEvent::Rejected => ("producer_rejected", "rejecting new ones until others expire"),
-            LimitEvent::Evicted => ("producers_evicted", "evicted the oldest of a partition, so their retries are not deduplicated"),
+            LimitEvent::Evicted => (
+                "producers_evicted",
+                "evicted the oldest of a partition, so their retries are not deduplicated",
+            ),
         };
         let Usage { entries, entries_max } = Usage::current();
         let advice = "reuse producers, lower producer.id.expiration.ms or add memory";
@@ -119,7 +129,8 @@ impl Log {
 
     /// Whether this log knows the producer, or there is memory for another. Logs a rejection.
     pub(crate) fn admits_producer(&self, producer_id: i64) -> bool {
-        let admits = self.producers.entries.contains_key(&producer_id) || !Log::is_producer_state_full();
+        let admits =
+            self.producers.entries.contains_key(&producer_id) || !Log::is_producer_state_full();
         if !admits {
             LimitEvent::Rejected.log();
         }
@@ -133,11 +144,23 @@ mod tests {
 
     #[test]
     fn expiry_comes_before_rejection_and_eviction_comes_last() {
-        for (entries, expected) in
-            [(2999, [false; 3]), (3000, [true, false, false]), (4000, [true, true, false]), (5999, [true, true, false]), (6000, [true; 3])]
-        {
+        for (entries, expected) in [
+            (2999, [false; 3]),
+            (3000, [true, false, false]),
+            (4000, [true, true, false]),
+            (5999, [true, true, false]),
+            (6000, [true; 3]),
+        ] {
             let usage = Usage { entries, entries_max: 4000 };
-            assert_eq!([usage.expiry_ms(i64::MAX) == EARLY_EXPIRY_MS, usage.is_full(), usage.must_evict(2000)], expected, "{entries}");
+            assert_eq!(
+                [
+                    usage.expiry_ms(i64::MAX) == EARLY_EXPIRY_MS,
+                    usage.is_full(),
+                    usage.must_evict(2000)
+                ],
+                expected,
+                "{entries}"
+            );
             assert_eq!(usage.expiry_ms(10), 10);
             assert!(!usage.must_evict(10));
         }

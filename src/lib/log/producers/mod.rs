@@ -1,7 +1,8 @@
-//! A partition's producer state: sequences, epochs and open transactions, like Kafka's `ProducerStateManager`.
+//! A partition's producer state: sequences, epochs and open transactions, like Kafka's
+//! `ProducerStateManager`.
 //!
-//! The same batches produce the same state on every replica and after every restart, except for entries that expire or exceed the memory
-//! budget.
+//! The same batches produce the same state on every replica and after every restart, except for
+//! entries that expire or exceed the memory budget.
 
 mod budget;
 pub(super) mod replay;
@@ -18,7 +19,8 @@ use crate::wire::records::{BatchHeader, ControlType};
 use budget::{EntryCount, LimitEvent, Usage};
 use verification::Verification;
 
-/// How soon Kafka forgets a producer whose timestamps have expired (`producer.id.expiration.check.interval.ms`).
+/// How soon Kafka forgets a producer whose timestamps have expired
+/// (`producer.id.expiration.check.interval.ms`).
 pub(in crate::log) const KAFKA_EXPIRY_INTERVAL_MS: i64 = 600_000;
 
 /// The state of all unexpired producers of a log.
@@ -27,7 +29,8 @@ pub(in crate::log) struct Producers {
     pub(in crate::log) entries: BTreeMap<i64, Producer>,
     /// Maps the first offset of each open transaction to its producer id.
     ongoing: BTreeMap<Offset, i64>,
-    /// Maps the first offset of each ended transaction to its marker's offset, until the marker is below the high watermark.
+    /// Maps the first offset of each ended transaction to its marker's offset, until the marker is
+    /// below the high watermark.
     ended: BTreeMap<Offset, Offset>,
     counted: EntryCount,
 }
@@ -134,7 +137,9 @@ impl Producers {
             return Ok(Verdict::Append);
         }
         let producer = self.entries.get(&batch.producer_id);
-        if let (Origin::Client, Some(known)) = (origin, producer.and_then(|producer| producer.find(batch))) {
+        if let (Origin::Client, Some(known)) =
+            (origin, producer.and_then(|producer| producer.find(batch)))
+        {
             return Ok(Verdict::Duplicate(*known));
         }
         self.check_epoch(batch.producer_id, batch.producer_epoch)?;
@@ -147,36 +152,54 @@ impl Producers {
     }
 
     pub(in crate::log) fn is_in_sequence(&self, batch: &BatchHeader) -> bool {
-        self.entries
-            .get(&batch.producer_id)
-            .is_some_and(|producer| producer.find(batch).is_some() || producer.check_sequence(batch).is_ok())
+        self.entries.get(&batch.producer_id).is_some_and(|producer| {
+            producer.find(batch).is_some() || producer.check_sequence(batch).is_ok()
+        })
     }
 
     /// Returns whether a sequence gap before this batch may be the result of compaction.
     ///
-    /// Compaction keeps a producer's last batch only while the producer is known. A replica that fetches the log later may therefore learn
-    /// an outdated sequence from an earlier batch. The gap is accepted only if Kafka would have expired the producer and accepted any
-    /// sequence. Old timestamps alone are not enough: a mirror has them too, and must not overtake one of its rejected batches.
-    pub(in crate::log) fn may_have_compacted_gap(&self, batch: &BatchHeader, now: WallMs, expiry_ms: i64) -> bool {
+    /// Compaction keeps a producer's last batch only while the producer is known. A replica that
+    /// fetches the log later may therefore learn an outdated sequence from an earlier batch. The
+    /// gap is accepted only if Kafka would have expired the producer and accepted any sequence. Old
+    /// timestamps alone are not enough: a mirror has them too, and must not overtake one of its
+    /// rejected batches.
+    pub(in crate::log) fn may_have_compacted_gap(
+        &self,
+        batch: &BatchHeader,
+        now: WallMs,
+        expiry_ms: i64,
+    ) -> bool {
         self.entries.get(&batch.producer_id).is_some_and(|producer| {
             let is_ahead = batch.producer_epoch > producer.epoch
-                || Sequence::wrapped(producer.last_sequence()).is_before(Sequence::wrapped(batch.base_sequence));
+                || Sequence::wrapped(producer.last_sequence())
+                    .is_before(Sequence::wrapped(batch.base_sequence));
             let is_plain = producer.txn_first.is_none() && !batch.attributes.is_transactional();
-            let is_idle = producer.idle_since.is_some_and(|since| now.0.saturating_sub(since.0) >= KAFKA_EXPIRY_INTERVAL_MS);
-            is_ahead && is_plain && is_idle && now.0.saturating_sub(producer.last_timestamp) >= expiry_ms
+            let is_idle = producer
+                .idle_since
+                .is_some_and(|since| now.0.saturating_sub(since.0) >= KAFKA_EXPIRY_INTERVAL_MS);
+            is_ahead
+                && is_plain
+                && is_idle
+                && now.0.saturating_sub(producer.last_timestamp) >= expiry_ms
         })
     }
 
-    /// Returns the last offset of an earlier batch that has this batch's base sequence and belongs to an ended transaction.
+    /// Returns the last offset of an earlier batch that has this batch's base sequence and belongs
+    /// to an ended transaction.
     pub(in crate::log) fn ended_with_sequence(&self, batch: &BatchHeader) -> Option<Offset> {
         let producer = self.transactional_producer(batch)?;
-        let known = producer.batches.iter().find(|known| batch.base_sequence >= 0 && known.first_sequence() == batch.base_sequence)?;
+        let known = producer.batches.iter().find(|known| {
+            batch.base_sequence >= 0 && known.first_sequence() == batch.base_sequence
+        })?;
         producer.txn_first.is_none_or(|first| known.last < first).then_some(known.last)
     }
 
-    /// Returns the last offset that this transactional batch's producer wrote, if that transaction has ended.
+    /// Returns the last offset that this transactional batch's producer wrote, if that transaction
+    /// has ended.
     pub(in crate::log) fn ended_last(&self, batch: &BatchHeader) -> Option<Offset> {
-        let producer = self.transactional_producer(batch).filter(|producer| producer.txn_first.is_none())?;
+        let producer =
+            self.transactional_producer(batch).filter(|producer| producer.txn_first.is_none())?;
         producer.batches.back().map(|known| known.last)
     }
 
@@ -188,19 +211,32 @@ impl Producers {
 
     /// Returns whether the producer has an open transaction in that epoch.
     pub(in crate::log) fn is_open(&self, producer_id: i64, epoch: i16) -> bool {
-        self.entries.get(&producer_id).is_some_and(|producer| producer.txn_first.is_some() && producer.epoch == epoch)
+        self.entries
+            .get(&producer_id)
+            .is_some_and(|producer| producer.txn_first.is_some() && producer.epoch == epoch)
     }
 
     /// Rejects a producer that was fenced by a newer epoch.
-    pub(in crate::log) fn check_epoch(&self, producer_id: i64, epoch: i16) -> Result<(), AppendError> {
+    pub(in crate::log) fn check_epoch(
+        &self,
+        producer_id: i64,
+        epoch: i16,
+    ) -> Result<(), AppendError> {
         match self.entries.get(&producer_id) {
-            Some(producer) if epoch < producer.epoch => Err(AppendError::OldProducerEpoch { producer_id, epoch, current: producer.epoch }),
+            Some(producer) if epoch < producer.epoch => {
+                Err(AppendError::OldProducerEpoch { producer_id, epoch, current: producer.epoch })
+            }
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Updates the state for an appended batch. If the batch is an abort marker, returns the aborted transaction.
-    pub(in crate::log) fn apply(&mut self, batch: &BatchHeader, marker: Option<Marker>) -> Option<AbortedTxn> {
+    /// Updates the state for an appended batch. If the batch is an abort marker, returns the
+    /// aborted transaction.
+    pub(in crate::log) fn apply(
+        &mut self,
+        batch: &BatchHeader,
+        marker: Option<Marker>,
+    ) -> Option<AbortedTxn> {
         if batch.producer_id < 0 {
             return None;
         }
@@ -213,7 +249,9 @@ impl Producers {
                     self.evict_oldest();
                 }
                 self.counted.set(self.entries.len() + 1);
-                self.entries.entry(batch.producer_id).or_insert_with(|| Producer::new(batch.producer_epoch))
+                self.entries
+                    .entry(batch.producer_id)
+                    .or_insert_with(|| Producer::new(batch.producer_epoch))
             }
         };
         if batch.producer_epoch > producer.epoch {
@@ -236,7 +274,8 @@ impl Producers {
         let txn_first = producer.txn_first.take()?;
         self.ongoing.remove(&txn_first);
         self.ended.insert(txn_first, last);
-        let last_stable = self.ongoing.first_key_value().map_or(last.next(), |(offset, _)| *offset).get();
+        let last_stable =
+            self.ongoing.first_key_value().map_or(last.next(), |(offset, _)| *offset).get();
         (marker.control == ControlType::Abort).then_some(AbortedTxn {
             producer_id: batch.producer_id,
             first: txn_first.get(),
@@ -245,9 +284,14 @@ impl Producers {
         })
     }
 
-    /// Returns the first offset of the oldest transaction that has no marker below the high watermark.
+    /// Returns the first offset of the oldest transaction that has no marker below the high
+    /// watermark.
     pub(in crate::log) fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
-        let ended = self.ended.iter().find(|(_, marker)| **marker >= high_watermark).map(|(first, _)| *first);
+        let ended = self
+            .ended
+            .iter()
+            .find(|(_, marker)| **marker >= high_watermark)
+            .map(|(first, _)| *first);
         let ongoing = self.ongoing.first_key_value().map(|(first, _)| *first);
         ended.into_iter().chain(ongoing).min()
     }
@@ -259,16 +303,20 @@ impl Producers {
 
     /// Drops the oldest ended transactions whose markers are below the high watermark.
     pub(in crate::log) fn settle(&mut self, high_watermark: Offset) {
-        // Stop at the first unstable one. Later ones cannot affect the last stable offset before it does.
-        while let Some(first) = self.ended.first_entry().filter(|first| *first.get() < high_watermark) {
+        // Stop at the first unstable one. Later ones cannot affect the last stable offset before it
+        // does.
+        while let Some(first) =
+            self.ended.first_entry().filter(|first| *first.get() < high_watermark)
+        {
             first.remove();
         }
     }
 
     /// Expires producers that have been idle for the expiry time and have no open transaction.
     ///
-    /// Idle time starts at the first call after a producer's last append. Kafka uses record timestamps instead, which expires an active
-    /// producer that copies old records, so that its retries are stored twice.
+    /// Idle time starts at the first call after a producer's last append. Kafka uses record
+    /// timestamps instead, which expires an active producer that copies old records, so that its
+    /// retries are stored twice.
     pub(in crate::log) fn expire(&mut self, now: WallMs, configured_ms: i64) {
         let expiry_ms = Usage::current().expiry_ms(configured_ms);
         let count_before = self.entries.len();
@@ -282,13 +330,15 @@ impl Producers {
         }
     }
 
-    /// Evicts the eighth of the producers that wrote least recently, except those with an open transaction. Evicting many keeps this rare.
-    /// It orders them by offset, which is the same on every replica.
+    /// Evicts the eighth of the producers that wrote least recently, except those with an open
+    /// transaction. Evicting many keeps this rare. It orders them by offset, which is the same on
+    /// every replica.
     fn evict_oldest(&mut self) {
         let last = |producer: &Producer| producer.batches.back().map(|batch| batch.last);
         let mut ends: Vec<_> = self.entries.values().map(last).collect();
         let (_, newest_evicted, _) = ends.select_nth_unstable(self.entries.len() / 8);
-        self.entries.retain(|_, producer| producer.txn_first.is_some() || last(producer) > *newest_evicted);
+        self.entries
+            .retain(|_, producer| producer.txn_first.is_some() || last(producer) > *newest_evicted);
         LimitEvent::Evicted.log();
     }
 
@@ -325,7 +375,14 @@ impl Producers {
 
 impl Producer {
     fn new(epoch: i16) -> Producer {
-        Producer { epoch, coordinator_epoch: -1, last_timestamp: -1, txn_first: None, batches: VecDeque::new(), idle_since: None }
+        Producer {
+            epoch,
+            coordinator_epoch: -1,
+            last_timestamp: -1,
+            txn_first: None,
+            batches: VecDeque::new(),
+            idle_since: None,
+        }
     }
 
     fn last_sequence(&self) -> i32 {
@@ -333,32 +390,56 @@ impl Producer {
     }
 
     fn find(&self, batch: &BatchHeader) -> Option<&SequencedBatch> {
-        let same = |known: &&SequencedBatch| known.first_sequence() == batch.base_sequence && known.last_sequence == batch.last_sequence();
+        let same = |known: &&SequencedBatch| {
+            known.first_sequence() == batch.base_sequence
+                && known.last_sequence == batch.last_sequence()
+        };
         if self.epoch == batch.producer_epoch { self.batches.iter().find(same) } else { None }
     }
 
     /// Checks a marker like Kafka's `ProducerAppendInfo.appendEndTxnMarker`.
     ///
-    /// A coordinator resends a marker if the response was lost. A marker with its transaction's own epoch is always accepted again. One
-    /// with a bumped epoch is accepted again only if no new transaction is open.
-    fn check_marker(&self, batch: &BatchHeader, marker: Marker, evidence: TxnEvidence<'_>) -> Result<(), AppendError> {
+    /// A coordinator resends a marker if the response was lost. A marker with its transaction's own
+    /// epoch is always accepted again. One with a bumped epoch is accepted again only if no new
+    /// transaction is open.
+    fn check_marker(
+        &self,
+        batch: &BatchHeader,
+        marker: Marker,
+        evidence: TxnEvidence<'_>,
+    ) -> Result<(), AppendError> {
         let producer_id = batch.producer_id;
         let epoch = batch.producer_epoch;
-        if matches!(evidence, TxnEvidence::RaisedEpoch) && epoch == self.epoch && self.txn_first.is_some() {
+        if matches!(evidence, TxnEvidence::RaisedEpoch)
+            && epoch == self.epoch
+            && self.txn_first.is_some()
+        {
             return Err(AppendError::MarkerTooLate { producer_id, epoch });
         }
         if marker.coordinator_epoch < self.coordinator_epoch {
-            return Err(AppendError::OldCoordinatorEpoch { epoch: marker.coordinator_epoch, current: self.coordinator_epoch });
+            return Err(AppendError::OldCoordinatorEpoch {
+                epoch: marker.coordinator_epoch,
+                current: self.coordinator_epoch,
+            });
         }
         Ok(())
     }
 
     /// Checks a data batch against its producer's state, which is `None` for an unknown producer.
-    fn check_data(producer: Option<&Producer>, batch: &BatchHeader, origin: Origin, evidence: TxnEvidence<'_>) -> Result<(), AppendError> {
+    fn check_data(
+        producer: Option<&Producer>,
+        batch: &BatchHeader,
+        origin: Origin,
+        evidence: TxnEvidence<'_>,
+    ) -> Result<(), AppendError> {
         let producer_id = batch.producer_id;
-        let is_open = producer.is_some_and(|producer| producer.txn_first.is_some() && producer.epoch == batch.producer_epoch);
+        let is_open = producer.is_some_and(|producer| {
+            producer.txn_first.is_some() && producer.epoch == batch.producer_epoch
+        });
         let verified = match evidence {
-            TxnEvidence::OpenOrVerified(None) if batch.attributes.is_transactional() && !is_open => {
+            TxnEvidence::OpenOrVerified(None)
+                if batch.attributes.is_transactional() && !is_open =>
+            {
                 return Err(AppendError::NoTransaction { producer_id });
             }
             TxnEvidence::OpenOrVerified(verified) => verified,
@@ -371,14 +452,20 @@ impl Producer {
             });
             match producer {
                 _ if overtakes => {
-                    return Err(AppendError::OutOfOrderSequence { producer_id, sequence: batch.base_sequence, last_sequence: -1 });
+                    return Err(AppendError::OutOfOrderSequence {
+                        producer_id,
+                        sequence: batch.base_sequence,
+                        last_sequence: -1,
+                    });
                 }
                 Some(producer) => producer.check_sequence(batch)?,
                 // The producer's earlier records may all be deleted, so any sequence is accepted.
                 None => (),
             }
         }
-        if producer.is_some_and(|producer| producer.txn_first.is_some()) && !batch.attributes.is_transactional() {
+        if producer.is_some_and(|producer| producer.txn_first.is_some())
+            && !batch.attributes.is_transactional()
+        {
             return Err(AppendError::TransactionOpen { producer_id });
         }
         Ok(())
@@ -386,12 +473,17 @@ impl Producer {
 
     /// Kafka's `ProducerAppendInfo.checkSequence`.
     fn check_sequence(&self, batch: &BatchHeader) -> Result<(), AppendError> {
-        let last_sequence = if self.epoch == batch.producer_epoch { self.last_sequence() } else { -1 };
+        let last_sequence =
+            if self.epoch == batch.producer_epoch { self.last_sequence() } else { -1 };
         let next = Sequence::new(last_sequence).map_or(0, |last| last.plus(1).get());
         if batch.base_sequence == next {
             return Ok(());
         }
-        Err(AppendError::OutOfOrderSequence { producer_id: batch.producer_id, sequence: batch.base_sequence, last_sequence })
+        Err(AppendError::OutOfOrderSequence {
+            producer_id: batch.producer_id,
+            sequence: batch.base_sequence,
+            last_sequence,
+        })
     }
 
     fn push(&mut self, batch: &BatchHeader, last: Offset) {
@@ -437,6 +529,9 @@ mod tests {
         assert!(producers.entries.len() < PRODUCERS_PER_PARTITION_MAX);
         let known = |number: i64| producers.entries.contains_key(&number);
         let newest = PRODUCERS_PER_PARTITION_MAX as i64;
-        assert_eq!([known(0), known(1), known(newest / 4), known(newest)], [true, false, true, true]);
+        assert_eq!(
+            [known(0), known(1), known(newest / 4), known(newest)],
+            [true, false, true, true]
+        );
     }
 }

@@ -25,7 +25,8 @@ pub(in crate::log) struct Replayed {
 }
 
 impl Log {
-    /// Replays the log from offset `from` on. Damaged batches are left out, and their segments are marked.
+    /// Replays the log from offset `from` on. Damaged batches are left out, and their segments are
+    /// marked.
     pub(in crate::log) fn replay_producers(&mut self, from: Offset) -> io::Result<()> {
         self.integrity.has_partial_producers = false;
         // After a power loss the index may list markers that the log has lost.
@@ -42,12 +43,16 @@ impl Log {
             let path = FileKind::TxnIndex.path(&self.dir, segment.base);
             if self.integrity.has_partial_producers {
                 // The existing entries were made with all batches in view.
-                let listed = segment.aborted.last(|| path.clone())?.map(|entry| AbortedTxn::from_bytes(&entry).last);
+                let listed = segment
+                    .aborted
+                    .last(|| path.clone())?
+                    .map(|entry| AbortedTxn::from_bytes(&entry).last);
                 aborted.retain(|txn| Some(txn.last) > listed);
             } else {
                 segment.forget_aborted(from, &self.dir)?;
             }
-            // A closed segment may already count as synced, and recovery does not look for lost entries before the next snapshot.
+            // A closed segment may already count as synced, and recovery does not look for lost
+            // entries before the next snapshot.
             let must_sync = is_closed && !aborted.is_empty();
             segment.add_aborted(aborted, &self.dir)?;
             if must_sync {
@@ -58,14 +63,19 @@ impl Log {
         Ok(())
     }
 
-    /// Drops the aborted transactions that end at or after `from`. A replay adds back those that are still in the log.
+    /// Drops the aborted transactions that end at or after `from`. A replay adds back those that
+    /// are still in the log.
     fn forget_aborted(&mut self, from: Offset) -> io::Result<()> {
         let dir = Arc::clone(&self.dir);
         let first = self.segment_of(from);
-        self.segments.iter_mut().skip(first).try_for_each(|segment| segment.forget_aborted(from, &dir))
+        self.segments
+            .iter_mut()
+            .skip(first)
+            .try_for_each(|segment| segment.forget_aborted(from, &dir))
     }
 
-    /// Replays the `i`th segment. If that meets damage, a scrub finds the batches that can be replayed.
+    /// Replays the `i`th segment. If that meets damage, a scrub finds the batches that can be
+    /// replayed.
     fn replay_valid(&mut self, i: usize, from: Offset) -> io::Result<Replayed> {
         let before = self.producers.clone();
         let replayed = replay_segment(&self.segments[i], &self.dir, from, &mut self.producers)?;
@@ -81,7 +91,13 @@ impl Log {
         segment.mark_damaged(damage.flaw);
         let mut replayed = Replayed::default();
         for run in damage.runs.into_iter().filter(|run| run.offsets.end > from) {
-            replay_bytes(&FileKind::Log.path(&self.dir, segment.base), run.bytes, from, &mut self.producers, &mut replayed)?;
+            replay_bytes(
+                &FileKind::Log.path(&self.dir, segment.base),
+                run.bytes,
+                from,
+                &mut self.producers,
+                &mut replayed,
+            )?;
         }
         replayed.is_partial |= segment.health.has_bad_records();
         Ok(replayed)
@@ -89,8 +105,14 @@ impl Log {
 }
 
 /// Replays a segment from offset `from` on, up to the first damage.
-pub(in crate::log) fn replay_segment(segment: &Segment, dir: &Path, from: Offset, producers: &mut Producers) -> io::Result<Replayed> {
-    let mut replayed = Replayed { is_partial: segment.health.has_bad_records(), ..Replayed::default() };
+pub(in crate::log) fn replay_segment(
+    segment: &Segment,
+    dir: &Path,
+    from: Offset,
+    producers: &mut Producers,
+) -> io::Result<Replayed> {
+    let mut replayed =
+        Replayed { is_partial: segment.health.has_bad_records(), ..Replayed::default() };
     if !replayed.is_partial {
         let bytes = segment.position_before(from, dir)?..segment.bytes_len;
         replay_bytes(&FileKind::Log.path(dir, segment.base), bytes, from, producers, &mut replayed)
@@ -99,7 +121,13 @@ pub(in crate::log) fn replay_segment(segment: &Segment, dir: &Path, from: Offset
     Ok(replayed)
 }
 
-fn replay_bytes(path: &Path, bytes: Range<u64>, from: Offset, producers: &mut Producers, replayed: &mut Replayed) -> io::Result<()> {
+fn replay_bytes(
+    path: &Path,
+    bytes: Range<u64>,
+    from: Offset,
+    producers: &mut Producers,
+    replayed: &mut Replayed,
+) -> io::Result<()> {
     if bytes.is_empty() {
         return Ok(());
     }
@@ -110,7 +138,10 @@ fn replay_bytes(path: &Path, bytes: Range<u64>, from: Offset, producers: &mut Pr
     while let Ok(batch) = reader.batch_at(position)? {
         let header = batch.header();
         // Batches without a producer do not change the state, so their CRC can wait.
-        if header.base_offset <= last || header.last_offset() == i64::MAX || (header.producer_id != -1 && batch.check_crc().is_err()) {
+        if header.base_offset <= last
+            || header.last_offset() == i64::MAX
+            || (header.producer_id != -1 && batch.check_crc().is_err())
+        {
             break;
         }
         (position, last) = (position + header.total_len() as u64, header.last_offset());

@@ -7,11 +7,13 @@
 //! | 6 | 4 | Number of entries |
 //! | 10 | 46 each | Entries |
 //!
-//! An entry has the producer id i64, epoch i16, last sequence i32, last offset i64, offset delta i32, timestamp i64, coordinator epoch i32
-//! and the first offset of the open transaction i64 (or −1).
+//! An entry has the producer id i64, epoch i16, last sequence i32, last offset i64, offset delta
+//! i32, timestamp i64, coordinator epoch i32 and the first offset of the open transaction i64 (or
+//! −1).
 //!
-//! Kafka stores only a producer's last batch, so after a restart it rejects the retry of an earlier one. klog writes one entry for each
-//! recent batch, oldest first. Kafka can read that, because it keeps the last entry of each producer.
+//! Kafka stores only a producer's last batch, so after a restart it rejects the retry of an earlier
+//! one. klog writes one entry for each recent batch, oldest first. Kafka can read that, because it
+//! keeps the last entry of each producer.
 
 use crc_fast::crc32_iscsi as crc32c;
 
@@ -44,7 +46,13 @@ pub(in crate::log) fn to_bytes(producers: &Producers) -> Vec<u8> {
     bytes
 }
 
-fn put_entry(bytes: &mut Vec<u8>, id: i64, producer: &Producer, batch: Option<&SequencedBatch>, (timestamp, txn): (i64, Option<Offset>)) {
+fn put_entry(
+    bytes: &mut Vec<u8>,
+    id: i64,
+    producer: &Producer,
+    batch: Option<&SequencedBatch>,
+    (timestamp, txn): (i64, Option<Offset>),
+) {
     bytes.extend_from_slice(&id.to_be_bytes());
     bytes.extend_from_slice(&producer.epoch.to_be_bytes());
     bytes.extend_from_slice(&batch.map_or(-1, |batch| batch.last_sequence).to_be_bytes());
@@ -58,21 +66,26 @@ fn put_entry(bytes: &mut Vec<u8>, id: i64, producer: &Producer, batch: Option<&S
 /// Fails if the bytes are a snapshot in a newer format.
 pub(in crate::log) fn check_version(bytes: &[u8]) -> std::io::Result<()> {
     match bytes {
-        [0, version @ 2..=u8::MAX, ..] => Err(crate::log::error::newer_version(u32::from(*version), 1)),
+        [0, version @ 2..=u8::MAX, ..] => {
+            Err(crate::log::error::newer_version(u32::from(*version), 1))
+        }
         _ => Ok(()),
     }
 }
 
 /// Whether the file exists and is damaged.
 pub(in crate::log) fn is_corrupt(path: &std::path::Path) -> bool {
-    std::fs::read(path).is_ok_and(|bytes| check_version(&bytes).is_ok() && from_bytes(&bytes).is_none())
+    std::fs::read(path)
+        .is_ok_and(|bytes| check_version(&bytes).is_ok() && from_bytes(&bytes).is_none())
 }
 
 /// Decodes a snapshot. Returns `None` if it is corrupt.
 pub(in crate::log) fn from_bytes(bytes: &[u8]) -> Option<Producers> {
     let head: &[u8; ENTRIES_AT] = bytes.first_chunk()?;
     let [v0, v1, c0, c1, c2, c3, ..] = *head;
-    if i16::from_be_bytes([v0, v1]) != 1 || u32::from_be_bytes([c0, c1, c2, c3]) != crc32c(bytes.get(6..)?) {
+    if i16::from_be_bytes([v0, v1]) != 1
+        || u32::from_be_bytes([c0, c1, c2, c3]) != crc32c(bytes.get(6..)?)
+    {
         return None;
     }
     let (entries, rest) = bytes.get(ENTRIES_AT..)?.as_chunks::<ENTRY_LEN>();
@@ -81,13 +94,24 @@ pub(in crate::log) fn from_bytes(bytes: &[u8]) -> Option<Producers> {
     }
     let mut producers = Producers::default();
     for entry in entries {
-        let long = |at: usize| entry.get(at..at + 8).and_then(|field| field.try_into().ok()).map(i64::from_be_bytes);
-        let int = |at: usize| entry.get(at..at + 4).and_then(|field| field.try_into().ok()).map(i32::from_be_bytes);
+        let long = |at: usize| {
+            entry.get(at..at + 8).and_then(|field| field.try_into().ok()).map(i64::from_be_bytes)
+        };
+        let int = |at: usize| {
+            entry.get(at..at + 4).and_then(|field| field.try_into().ok()).map(i32::from_be_bytes)
+        };
         let timestamp = long(26)?;
-        let batch =
-            Offset::new(long(14)?).map(|last| Some(SequencedBatch { last_sequence: int(10)?, last, offset_delta: int(22)?, timestamp }));
+        let batch = Offset::new(long(14)?).map(|last| {
+            Some(SequencedBatch {
+                last_sequence: int(10)?,
+                last,
+                offset_delta: int(22)?,
+                timestamp,
+            })
+        });
         let id = long(0)?;
-        let mut batches = producers.entries.get(&id).map(|before| before.batches.clone()).unwrap_or_default();
+        let mut batches =
+            producers.entries.get(&id).map(|before| before.batches.clone()).unwrap_or_default();
         batches.extend(batch.flatten());
         while batches.len() > PRODUCER_BATCHES_KEPT {
             batches.pop_front();

@@ -19,12 +19,13 @@ use crate::types::files::{self, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
 use crate::types::{CollectMap as _, Offset};
 use crate::wire::records::{BatchHeader, HEADER_LEN};
 
-/// The extension of a segment that Apache Kafka's compaction was swapping in. The segments that it replaces may already be deleted.
+/// The extension of a segment that Apache Kafka's compaction was swapping in. The segments that it
+/// replaces may already be deleted.
 pub const SWAP_ENDING: &str = "log.swap";
 
 /// The error message for such a file.
-pub const SWAP_LEFT: &str =
-    "Apache Kafka stopped during compaction, and some records exist only in this file: start Kafka once on this directory";
+pub const SWAP_LEFT: &str = "Apache Kafka stopped during compaction, and some records exist only \
+     in this file: start Kafka once on this directory";
 
 /// The files in a partition directory.
 #[derive(Default)]
@@ -47,12 +48,18 @@ pub(super) struct Listing {
 impl Listing {
     /// Returns the base offset and file length of the segment after the one at `base`.
     fn next(&self, base: Offset) -> Option<(Offset, u64)> {
-        self.segments.range((Bound::Excluded(base), Bound::Unbounded)).next().map(|(next, lens)| (*next, lens.log))
+        self.segments
+            .range((Bound::Excluded(base), Bound::Unbounded))
+            .next()
+            .map(|(next, lens)| (*next, lens.log))
     }
 
-    /// Returns whether the indexes of the segment at `base` can be trusted. Those of the active segment may be missing.
+    /// Returns whether the indexes of the segment at `base` can be trusted. Those of the active
+    /// segment may be missing.
     pub(super) fn is_indexed(&self, dir: &Path, base: Offset) -> bool {
-        self.segments.get(&base).is_none_or(|lens| self.next(base).is_none() || has_indexes(dir, base, lens))
+        self.segments
+            .get(&base)
+            .is_none_or(|lens| self.next(base).is_none() || has_indexes(dir, base, lens))
             && self.reindexing.first().is_none_or(|from| base < *from)
     }
 
@@ -62,7 +69,9 @@ impl Listing {
         if self.is_indexed(dir, base) {
             return Some(next);
         }
-        let is_after_marker = |later: Offset, lens: &FileLens| lens.log > 0 && self.gapless_from.is_some_and(|from| later >= from);
+        let is_after_marker = |later: Offset, lens: &FileLens| {
+            lens.log > 0 && self.gapless_from.is_some_and(|from| later >= from)
+        };
         self.segments
             .range(next..)
             .find(|(later, lens)| is_after_marker(**later, lens))
@@ -71,20 +80,39 @@ impl Listing {
     }
 }
 
-/// Creates the partition directory if needed, deletes the leftovers of earlier runs, and lists the rest.
-pub(super) fn prepare_listing(dir: &Path, manifest: Option<&Manifest>, shutdown: Shutdown) -> Result<Listing, LogError> {
+/// Creates the partition directory if needed, deletes the leftovers of earlier runs, and lists the
+/// rest.
+pub(super) fn prepare_listing(
+    dir: &Path,
+    manifest: Option<&Manifest>,
+    shutdown: Shutdown,
+) -> Result<Listing, LogError> {
     if dir.is_symlink() && !dir.exists() {
-        return Err(LogError::Malformed { path: dir.to_owned(), what: "broken symbolic link: restore its target or remove the link" });
+        return Err(LogError::Malformed {
+            path: dir.to_owned(),
+            what: "broken symbolic link: restore its target or remove the link",
+        });
     }
     std::fs::create_dir_all(dir).map_err(io_at(dir))?;
-    [COMPACTING, REPAIRING].iter().try_for_each(|work| remove_tree(&dir.join(work))).map_err(io_at(dir))?;
+    [COMPACTING, REPAIRING]
+        .iter()
+        .try_for_each(|work| remove_tree(&dir.join(work)))
+        .map_err(io_at(dir))?;
     let mut listing = read_listing(dir)?;
-    listing.leftovers.drain(..).try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
+    listing
+        .leftovers
+        .drain(..)
+        .try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
     if let Some(manifest) = manifest {
         // A missing segment keeps its place and its transaction index.
         let last = listing.segments.keys().next_back().copied();
-        for base in manifest.segments.keys().filter(|base| manifest.fixes_end(**base, last, shutdown)) {
-            listing.segments.entry(*base).or_insert_with(|| listing.logless.remove(base).unwrap_or_default());
+        for base in
+            manifest.segments.keys().filter(|base| manifest.fixes_end(**base, last, shutdown))
+        {
+            listing
+                .segments
+                .entry(*base)
+                .or_insert_with(|| listing.logless.remove(base).unwrap_or_default());
         }
     }
     listing.logless.keys().try_for_each(|base| remove_segment(dir, *base))?;
@@ -105,17 +133,25 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
             return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
         }
         let of_segment = files::of_segment(name);
-        let replaced = [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
-        if replaced
-            .is_some_and(|replaced| of_segment.is_some() || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST, COMPACTION].contains(&replaced))
-        {
+        let replaced =
+            [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
+        if replaced.is_some_and(|replaced| {
+            of_segment.is_some()
+                || [PARTITION_METADATA, LEADER_EPOCHS, MANIFEST, COMPACTION].contains(&replaced)
+        }) {
             listing.leftovers.push(entry.path());
             continue;
         }
         let Some((base, suffix)) = of_segment else { continue };
         // `fs::metadata` follows symlinks, unlike `DirEntry::metadata`.
-        let len = || std::fs::metadata(entry.path()).map(|metadata| metadata.len()).map_err(io_at(entry.path()));
-        let mut lens = |set: fn(&mut FileLens, u64)| len().map(|len| set(listing.segments.entry(base).or_default(), len));
+        let len = || {
+            std::fs::metadata(entry.path())
+                .map(|metadata| metadata.len())
+                .map_err(io_at(entry.path()))
+        };
+        let mut lens = |set: fn(&mut FileLens, u64)| {
+            len().map(|len| set(listing.segments.entry(base).or_default(), len))
+        };
         match suffix {
             "log" => lens(|lens, len| lens.log = len)?,
             "index" => lens(|lens, len| (lens.index, lens.has_index) = (len, true))?,
@@ -127,7 +163,10 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
             _ => (),
         }
     }
-    listing.logless = listing.segments.extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists()).collect_map();
+    listing.logless = listing
+        .segments
+        .extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists())
+        .collect_map();
     Ok(listing)
 }
 
@@ -136,28 +175,36 @@ pub(in crate::log) fn files_of(kind: FileKind, dir: &Path) -> Result<Vec<Offset>
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(io_at(dir))? {
         let name = entry.map_err(io_at(dir))?.file_name();
-        found.extend(name.to_str().and_then(files::of_segment).filter(|(_, suffix)| *suffix == kind.suffix()).map(|(base, _)| base));
+        found.extend(
+            name.to_str()
+                .and_then(files::of_segment)
+                .filter(|(_, suffix)| *suffix == kind.suffix())
+                .map(|(base, _)| base),
+        );
     }
     Ok(found)
 }
 
 /// Returns the offset that a batch after a gap must stay below, in the segment at `base`.
 ///
-/// This is the next segment's base offset. If a compaction may have been interrupted, it is that of the first segment that cannot have been
-/// merged into this one. Returns `None` if no non-empty segment follows, or if the directory cannot be read. Changes no files.
+/// This is the next segment's base offset. If a compaction may have been interrupted, it is that of
+/// the first segment that cannot have been merged into this one. Returns `None` if no non-empty
+/// segment follows, or if the directory cannot be read. Changes no files.
 pub fn gaps_end(dir: &Path, base: Offset) -> Option<Offset> {
     read_listing(dir).ok()?.gaps_end(dir, base)
 }
 
-/// Durably removes the `.gapless` marker, which promises that the log has no gaps. With it, recovery after a power loss would truncate the
-/// log at a gap.
+/// Durably removes the `.gapless` marker, which promises that the log has no gaps. With it,
+/// recovery after a power loss would truncate the log at a gap.
 pub fn allow_gaps(dir: &Path) -> Result<(), LogError> {
-    files_of(FileKind::Gapless, dir)?.into_iter().try_for_each(|from| FileOp::Remove(FileKind::Gapless.path(dir, from)).apply())?;
+    files_of(FileKind::Gapless, dir)?
+        .into_iter()
+        .try_for_each(|from| FileOp::Remove(FileKind::Gapless.path(dir, from)).apply())?;
     sync_folder(dir).map_err(io_at(dir))
 }
 
-/// Returns whether a closed segment has both indexes. Timestamp lookups skip a segment with an empty time index, so that is valid only if
-/// its records have no timestamps.
+/// Returns whether a closed segment has both indexes. Timestamp lookups skip a segment with an
+/// empty time index, so that is valid only if its records have no timestamps.
 fn has_indexes(dir: &Path, base: Offset, lens: &FileLens) -> bool {
     let first = || first_header(&LogFile::open(&FileKind::Log.path(dir, base)).ok()?).ok()?;
     let is_timed = || lens.timeindex > 0 || first().is_some_and(|first| first.max_timestamp < 0);

@@ -6,14 +6,17 @@
 //! | [`Shutdown::ProcessDied`] | All completed writes | The batches after the last index entry, because the last append may be torn |
 //! | [`Shutdown::PowerLost`] | Records below the recovery point | Every batch of the later segments |
 //!
-//! A segment that contradicts the manifest stays in the log and is marked as damaged (`reconcile.rs`). For all other segments:
+//! A segment that contradicts the manifest stays in the log and is marked as damaged
+//! (`reconcile.rs`). For all other segments:
 //!
-//! - The log is truncated at the first invalid batch, unless that would lose the only copy of valid later batches
-//!   ([`RecoveryParams::irreplaceable_to`]).
-//! - A power loss can leave a segment short while a later one is complete. A replicated log is truncated there if the gap cannot come from
-//!   compaction ([`FileKind::Gapless`]). An unreplicated log keeps the later segments, because it could not fetch them again.
-//! - A segment without indexes is always scanned in full. Missing indexes are also the only sign of an interrupted compaction or an
-//!   incomplete transaction index, so a marker file ([`FileKind::Reindexing`]) preserves that fact until the rebuild is done.
+//! - The log is truncated at the first invalid batch, unless that would lose the only copy of valid
+//!   later batches ([`RecoveryParams::irreplaceable_to`]).
+//! - A power loss can leave a segment short while a later one is complete. A replicated log is
+//!   truncated there if the gap cannot come from compaction ([`FileKind::Gapless`]). An
+//!   unreplicated log keeps the later segments, because it could not fetch them again.
+//! - A segment without indexes is always scanned in full. Missing indexes are also the only sign of
+//!   an interrupted compaction or an incomplete transaction index, so a marker file
+//!   ([`FileKind::Reindexing`]) preserves that fact until the rebuild is done.
 //!
 //! The producer state comes from the newest snapshot and the batches after it.
 
@@ -47,7 +50,8 @@ use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
 use crate::types::{LeaderEpoch, Offset, TopicId, TopicPartition, WallMs};
 use crate::wire::records::{BatchHeader, BatchView, ControlType, RecordError, is_old_message};
 
-/// Higher offsets count as corrupt. No real log reaches this, and it leaves headroom against overflow.
+/// Higher offsets count as corrupt. No real log reaches this, and it leaves headroom against
+/// overflow.
 const OFFSET_MAX: i64 = 1 << 62;
 
 /// The inputs to recovery: how a log's last run ended, and its checkpoints.
@@ -59,13 +63,14 @@ pub struct RecoveryParams {
     pub recovery_point: Offset,
     /// The checkpointed log start offset, or 0 if there is none.
     pub log_start: Offset,
-    /// Records below this offset were intact when the last run ended, and no other replica has them. A crash cannot explain damage there.
-    /// If valid batches follow it, opening fails with [`LogError::Damaged`] instead of truncating.
+    /// Records below this offset were intact when the last run ended, and no other replica has
+    /// them. A crash cannot explain damage there. If valid batches follow it, opening fails with
+    /// [`LogError::Damaged`] instead of truncating.
     pub irreplaceable_to: Offset,
     /// Whether the partition has other replicas.
     pub is_replicated: bool,
-    /// The high watermark, if it is known and there was no power loss. A log that reaches it has lost nothing, so a `log_start` past its
-    /// end is wrong and is ignored.
+    /// The high watermark, if it is known and there was no power loss. A log that reaches it has
+    /// lost nothing, so a `log_start` past its end is wrong and is ignored.
     pub committed: Option<Offset>,
 }
 
@@ -116,14 +121,28 @@ impl Log {
         let restored = Vec::from_iter((is_corrupt && is_complete).then(|| dir.join(MANIFEST)));
         let manifest = stored.valid().filter(|manifest| manifest.topic_id == topic_id);
         // A checkpointed start beyond the committed offset is wrong, and is corrected below.
-        let deleted_to = Some(params.log_start).filter(|start| params.committed.is_none_or(|committed| *start <= committed));
-        let manifest =
-            manifest.map(|manifest| manifest.binding_after(params.shutdown, params.recovery_point, deleted_to.unwrap_or_default()));
+        let deleted_to = Some(params.log_start)
+            .filter(|start| params.committed.is_none_or(|committed| *start <= committed));
+        let manifest = manifest.map(|manifest| {
+            manifest.binding_after(
+                params.shutdown,
+                params.recovery_point,
+                deleted_to.unwrap_or_default(),
+            )
+        });
         let manifest = manifest.as_ref();
-        let params =
-            RecoveryParams { log_start: manifest.map_or(params.log_start, |manifest| manifest.start.max(params.log_start)), ..params };
+        let params = RecoveryParams {
+            log_start: manifest
+                .map_or(params.log_start, |manifest| manifest.start.max(params.log_start)),
+            ..params
+        };
         let listing = prepare_listing(&dir, manifest, params.shutdown)?;
-        if listing.segments.keys().chain([&params.log_start]).any(|offset| offset.get() > OFFSET_MAX) {
+        if listing
+            .segments
+            .keys()
+            .chain([&params.log_start])
+            .any(|offset| offset.get() > OFFSET_MAX)
+        {
             return Err(LogError::Malformed {
                 path: dir,
                 what: "a segment's base offset or the checkpointed log start offset is out of range",
@@ -131,13 +150,18 @@ impl Log {
         }
         write_partition_metadata(&dir, topic_id)?;
         let epochs = read_epochs(&dir)?;
-        let mut removal = if listing.has_compaction_file { RemovalState::read(&dir)? } else { RemovalState::default() };
+        let mut removal = if listing.has_compaction_file {
+            RemovalState::read(&dir)?
+        } else {
+            RemovalState::default()
+        };
         removal.has_stale_copy = listing.has_stale_copy;
         if config.topic.compact {
             // The checkpoint of the cleaner may be older than this file name.
             removal.assume_compacted_to(listing.gapless_from.unwrap_or_default());
         }
-        let mut segments: Vec<Segment> = listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
+        let mut segments: Vec<Segment> =
+            listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
         if segments.is_empty() {
             segments.push(Segment::empty(params.log_start, now));
         }
@@ -174,12 +198,17 @@ impl Log {
             last_flush: now,
             synced_state: None,
             bytes_since_snapshot: 0,
-            integrity: Integrity { dense_from: manifest.and_then(|manifest| manifest.dense_from), restored, ..Integrity::default() },
+            integrity: Integrity {
+                dense_from: manifest.and_then(|manifest| manifest.dense_from),
+                restored,
+                ..Integrity::default()
+            },
         };
         log.reconcile_lengths(manifest, params.shutdown).map_err(io_at(&*log.dir))?;
         log.recover_segments(params, &listing, manifest, now)?;
         manifest.into_iter().for_each(|manifest| log.reconcile_entries(manifest, now));
-        log.integrity.dense_from = Some(log.integrity.dense_from.map_or(log.end, |from| from.min(log.end)));
+        log.integrity.dense_from =
+            Some(log.integrity.dense_from.map_or(log.end, |from| from.min(log.end)));
         log.start = params.log_start.max(log.first_base());
         if log.end < log.start && params.committed.is_some_and(|committed| committed <= log.end) {
             log.start = log.first_base();
@@ -188,20 +217,26 @@ impl Log {
             return Ok(log);
         }
         log.recovery_point = params.recovery_point.min(log.end);
-        log.sealed_end = log.segments.get(log.segment_of(log.recovery_point)).map_or(Offset::ZERO, |segment| segment.base);
+        log.sealed_end = log
+            .segments
+            .get(log.segment_of(log.recovery_point))
+            .map_or(Offset::ZERO, |segment| segment.base);
         if params.shutdown == Shutdown::Clean && !log.has_closed_unsynced() {
             // A clean shutdown has also synced the active segment.
             log.recovery_point = log.end;
         }
         log.recover_epoch_cache(epochs, manifest, params.shutdown)?;
         log.recover_producers(listing.snapshots, now)?;
-        if log.snapshot_at.unwrap_or(log.first_base()) < log.active_base() && !log.producers.entries.is_empty() {
-            // A roll was interrupted before its snapshot, so deleting the previous segment would lose the producer state. On a full disk,
-            // the next roll writes one.
+        if log.snapshot_at.unwrap_or(log.first_base()) < log.active_base()
+            && !log.producers.entries.is_empty()
+        {
+            // A roll was interrupted before its snapshot, so deleting the previous segment would
+            // lose the producer state. On a full disk, the next roll writes one.
             let _ = log.take_snapshot();
         }
         if had_manifest {
-            // Rewrite the manifest, so that the next recovery does not trust the entries that were ignored after a power loss.
+            // Rewrite the manifest, so that the next recovery does not trust the entries that were
+            // ignored after a power loss.
             log.withdraw(|_| ())?;
         }
         log.integrity.is_manifest_stale = !had_manifest && log.end > Offset::ZERO;
@@ -222,7 +257,10 @@ impl Log {
             self.rebuild_epochs();
         }
         if let Some(manifest) = manifest {
-            self.reconcile_epochs(manifest, checkpointed.as_ref().filter(|_| shutdown != Shutdown::PowerLost));
+            self.reconcile_epochs(
+                manifest,
+                checkpointed.as_ref().filter(|_| shutdown != Shutdown::PowerLost),
+            );
         }
         self.integrity.epochs_from = manifest.map_or(end, |manifest| manifest.epochs_from.min(end));
         self.epochs.advance(start);
@@ -240,14 +278,18 @@ impl Log {
         even_if_full(write_file, &path, self.epochs.to_text().as_bytes()).map_err(io_at(path))
     }
 
-    /// Rebuilds the epoch cache from all batch headers. A power loss can leave its checkpoint empty, and trusted segments are not scanned.
-    /// With wrong epochs, a follower would truncate too much or too little.
+    /// Rebuilds the epoch cache from all batch headers. A power loss can leave its checkpoint
+    /// empty, and trusted segments are not scanned. With wrong epochs, a follower would truncate
+    /// too much or too little.
     fn rebuild_epochs(&mut self) {
         let mut epochs = Epochs::default();
         for segment in &self.segments {
             // Damage is ignored here, and is detected when the batch is read.
             for entry in segment.headers(0, &self.dir).into_iter().flatten().map_while(Result::ok) {
-                if let (Some(epoch), Some(base)) = (LeaderEpoch::new(entry.header.leader_epoch), Offset::new(entry.header.base_offset)) {
+                if let (Some(epoch), Some(base)) = (
+                    LeaderEpoch::new(entry.header.leader_epoch),
+                    Offset::new(entry.header.base_offset),
+                ) {
                     epochs.assign(epoch, base);
                 }
             }
@@ -255,7 +297,8 @@ impl Log {
         self.epochs = epochs;
     }
 
-    /// Scans and repairs each segment as far as the last shutdown requires, and sets the log end offset.
+    /// Scans and repairs each segment as far as the last shutdown requires, and sets the log end
+    /// offset.
     fn recover_segments(
         &mut self,
         params: RecoveryParams,
@@ -267,8 +310,9 @@ impl Log {
         let mut unlisted = None;
         let mut reindexing = listing.reindexing.clone();
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
-            if let Some(entry) =
-                manifest.and_then(|manifest| manifest.segments.get(&base)).filter(|_| self.segments[i].health.damage.is_some())
+            if let Some(entry) = manifest
+                .and_then(|manifest| manifest.segments.get(&base))
+                .filter(|_| self.segments[i].health.damage.is_some())
             {
                 self.end = entry.end;
                 i = i + 1;
@@ -281,26 +325,35 @@ impl Log {
             if !indexed || last && self.lacks_offset_index(base, listing) {
                 self.mark_reindexing(base, &mut reindexing);
             }
-            // An empty next segment may be left from a failed roll, after which appends continued in this one.
-            let before_empty = next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
+            // An empty next segment may be left from a failed roll, after which appends continued
+            // in this one.
+            let before_empty =
+                next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
             let synced = next.is_some_and(|next| next <= params.recovery_point);
             let from = match params.shutdown {
                 _ if !indexed => Some(ScanFrom::Start),
                 Shutdown::Clean => last.then_some(ScanFrom::LastEntry),
-                // Include the second-to-last segment: the process may have died between creating the next file and closing this one.
-                Shutdown::ProcessDied => (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry),
+                // Include the second-to-last segment: the process may have died between creating
+                // the next file and closing this one.
+                Shutdown::ProcessDied => {
+                    (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry)
+                }
                 Shutdown::PowerLost => (!synced).then_some(ScanFrom::Start),
             };
             let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
             if params.shutdown == Shutdown::PowerLost && !synced {
-                // The power loss may have undone a truncation while later epochs reached the checkpoint. The leader could not detect that.
+                // The power loss may have undone a truncation while later epochs reached the
+                // checkpoint. The leader could not detect that.
                 self.epochs.truncate(base);
             }
             if let Some(from) = from {
                 let gaps_end = listing.gaps_end(&self.dir, base);
-                let ScanResult { torn_at, has_unlisted_abort } = self.scan_segment(i, from, gaps_end).map_err(io_at(&*self.dir))?;
+                let ScanResult { torn_at, has_unlisted_abort } =
+                    self.scan_segment(i, from, gaps_end).map_err(io_at(&*self.dir))?;
                 if let Some(manifest) = manifest
-                    && self.reconcile_scan(i, file_len, manifest, params.shutdown).map_err(io_at(&*self.dir))?
+                    && self
+                        .reconcile_scan(i, file_len, manifest, params.shutdown)
+                        .map_err(io_at(&*self.dir))?
                 {
                     i += 1;
                     continue;
@@ -309,19 +362,24 @@ impl Log {
                 if let Some(position) = torn_at.filter(|_| self.end < params.irreplaceable_to) {
                     self.reject_damage(i, position, listing)?;
                 }
-                if torn_at.is_some() && next != Some(self.end) && self.end < params.committed.unwrap_or(params.recovery_point) {
+                if torn_at.is_some()
+                    && next != Some(self.end)
+                    && self.end < params.committed.unwrap_or(params.recovery_point)
+                {
                     self.quarantine_from(i, now);
                 }
                 if has_unlisted_abort {
                     unlisted = Some((unlisted.map_or(i, |(first, _)| first), i));
                 }
-                // Segments after a hole do not continue the log. Remove them before truncating this one, or the next recovery could take
-                // the hole for a compaction gap.
-                let lacks_records = next.is_some_and(|next| self.lost_records_before(next, params, listing));
+                // Segments after a hole do not continue the log. Remove them before truncating this
+                // one, or the next recovery could take the hole for a compaction gap.
+                let lacks_records =
+                    next.is_some_and(|next| self.lost_records_before(next, params, listing));
                 if (!last && torn_at.is_some()) || (lacks_records && params.is_replicated) {
                     self.drop_segments_after(i)?;
                 } else if lacks_records {
-                    // The partition may get more replicas later, and the gap must not cause a truncation then.
+                    // The partition may get more replicas later, and the gap must not cause a
+                    // truncation then.
                     allow_gaps(&self.dir)?;
                     self.gapless_from = None;
                 }
@@ -334,22 +392,35 @@ impl Log {
             }
             i += 1;
         }
-        unlisted.map_or(Ok(()), |(first, last)| self.rebuild_txn_indexes(first..=last)).map_err(io_at(&*self.dir))?;
-        reindexing.into_iter().try_for_each(|base| FileOp::Remove(FileKind::Reindexing.path(&self.dir, base)).apply())
+        unlisted
+            .map_or(Ok(()), |(first, last)| self.rebuild_txn_indexes(first..=last))
+            .map_err(io_at(&*self.dir))?;
+        reindexing
+            .into_iter()
+            .try_for_each(|base| FileOp::Remove(FileKind::Reindexing.path(&self.dir, base)).apply())
     }
 
-    /// Returns whether a power loss has dropped the end of the segment just scanned. `next` is the following segment's base offset.
+    /// Returns whether a power loss has dropped the end of the segment just scanned. `next` is the
+    /// following segment's base offset.
     fn lost_records_before(&self, next: Offset, params: RecoveryParams, listing: &Listing) -> bool {
-        let explained_to = self.end.max(params.recovery_point).max(params.log_start).max(listing.gapless_from.unwrap_or(next));
+        let explained_to = self
+            .end
+            .max(params.recovery_point)
+            .max(params.log_start)
+            .max(listing.gapless_from.unwrap_or(next));
         params.shutdown == Shutdown::PowerLost && explained_to < next
     }
 
-    /// Returns whether the active segment's offset index is missing although the segment is long enough to have entries.
+    /// Returns whether the active segment's offset index is missing although the segment is long
+    /// enough to have entries.
     fn lacks_offset_index(&self, base: Offset, listing: &Listing) -> bool {
-        listing.segments.get(&base).is_some_and(|lens| !lens.has_index && lens.log > u64::from(self.config.topic.index_interval_bytes))
+        listing.segments.get(&base).is_some_and(|lens| {
+            !lens.has_index && lens.log > u64::from(self.config.topic.index_interval_bytes)
+        })
     }
 
-    /// Creates a marker so that, if this recovery is interrupted, the next one distrusts the indexes from this segment on.
+    /// Creates a marker so that, if this recovery is interrupted, the next one distrusts the
+    /// indexes from this segment on.
     fn mark_reindexing(&self, base: Offset, markers: &mut BTreeSet<Offset>) {
         if markers.first().is_none_or(|from| base < *from) {
             // If this file cannot be created, no index can be either.
@@ -358,15 +429,18 @@ impl Log {
         }
     }
 
-    /// Fails if the invalid bytes at `position` of segment `i` are a message in an old format. Kafka can read those, so they must not be
-    /// truncated.
+    /// Fails if the invalid bytes at `position` of segment `i` are a message in an old format.
+    /// Kafka can read those, so they must not be truncated.
     fn reject_old_format(&self, i: usize, position: u64) -> Result<(), LogError> {
         let Some(segment) = self.segments.get(i) else { return Ok(()) };
         let path = FileKind::Log.path(&self.dir, segment.base);
-        match is_old_message(position, |at, into| segment.file(&self.dir)?.read_some_at(at, into)).map_err(io_at(&path))? {
+        match is_old_message(position, |at, into| segment.file(&self.dir)?.read_some_at(at, into))
+            .map_err(io_at(&path))?
+        {
             true => Err(LogError::Malformed {
                 path,
-                what: "the segment has records in the message format used before Kafka 0.11, which is not supported",
+                what: "the segment has records in the message format used before Kafka 0.11, which \
+                     is not supported",
             }),
             false => Ok(()),
         }
@@ -374,14 +448,20 @@ impl Log {
 
     /// Fails if truncating segment `i` at `position` would drop valid batches.
     fn reject_damage(&self, i: usize, position: u64, listing: &Listing) -> Result<(), LogError> {
-        let Some((segment, later)) = self.segments.get(i..).and_then(<[Segment]>::split_first) else { return Ok(()) };
+        let Some((segment, later)) = self.segments.get(i..).and_then(<[Segment]>::split_first)
+        else {
+            return Ok(());
+        };
         if later.first().is_some_and(|next| next.base == self.end) {
             return Ok(());
         }
         let path = FileKind::Log.path(&self.dir, segment.base);
         let batch_follows = || -> io::Result<bool> {
             let file = LogFile::open(&path)?;
-            let mut reader = BatchReader::new(&file, listing.segments.get(&segment.base).map_or(0, |lens| lens.log));
+            let mut reader = BatchReader::new(
+                &file,
+                listing.segments.get(&segment.base).map_or(0, |lens| lens.log),
+            );
             let mut after = position;
             while let Some(at) = reader.next_possible_batch(after)? {
                 if valid_batch_after(reader.batch_at(at)?, self.end).is_some() {
@@ -391,30 +471,43 @@ impl Log {
             }
             Ok(false)
         };
-        match later.iter().any(|next| next.bytes_len > 0) || batch_follows().map_err(io_at(&path))? {
+        match later.iter().any(|next| next.bytes_len > 0)
+            || batch_follows().map_err(io_at(&path))?
+        {
             true => Err(LogError::Damaged { path, position }),
             false => Ok(()),
         }
     }
 
-    /// Rebuilds the transaction indexes of these segments. Consumers would receive aborted records if an entry were missing.
+    /// Rebuilds the transaction indexes of these segments. Consumers would receive aborted records
+    /// if an entry were missing.
     fn rebuild_txn_indexes(&mut self, segments: RangeInclusive<usize>) -> io::Result<()> {
         let dir = Arc::clone(&self.dir);
         // Compaction may have removed the marker of a transaction that is open in an old snapshot.
         let first = self.segments.get(*segments.start()).filter(|_| !self.config.topic.compact);
         let known = first.map(|first| read_snapshot(&dir, first.base)).transpose()?.flatten();
-        let (mut producers, from) = known.map_or((Producers::default(), 0), |known| (known, *segments.start()));
-        for (i, segment) in self.segments.iter_mut().enumerate().take(segments.end() + 1).skip(from) {
-            let Replayed { aborted: found, is_partial, .. } = replay_segment(segment, &dir, Offset::ZERO, &mut producers)?;
+        let (mut producers, from) =
+            known.map_or((Producers::default(), 0), |known| (known, *segments.start()));
+        for (i, segment) in self.segments.iter_mut().enumerate().take(segments.end() + 1).skip(from)
+        {
+            let Replayed { aborted: found, is_partial, .. } =
+                replay_segment(segment, &dir, Offset::ZERO, &mut producers)?;
             if is_partial {
                 segment.health.suspect();
             } else if segments.contains(&i) {
-                // Prefer an existing entry. The replay gets the first offset wrong if the previous transaction's marker was damaged.
-                let found = found.into_iter().map(|found| Ok(segment.aborted_at(found.last, &dir)?.unwrap_or(found)));
+                // Prefer an existing entry. The replay gets the first offset wrong if the previous
+                // transaction's marker was damaged.
+                let found = found
+                    .into_iter()
+                    .map(|found| Ok(segment.aborted_at(found.last, &dir)?.unwrap_or(found)));
                 let found = found.collect::<io::Result<_>>()?;
                 let path = FileKind::TxnIndex.path(&dir, segment.base);
                 // Entries that are carried over stay subject to the old checksum.
-                if segment.aborted.count() == 0 { segment.aborted.clear(&path) } else { segment.aborted.truncate(0, &path) }?;
+                if segment.aborted.count() == 0 {
+                    segment.aborted.clear(&path)
+                } else {
+                    segment.aborted.truncate(0, &path)
+                }?;
                 segment.add_aborted(found, &dir)?;
                 sync_segment(&dir, segment.base)?;
             }
@@ -424,9 +517,15 @@ impl Log {
 
     /// Scans segment `i` and rebuilds its offset and time indexes.
     ///
-    /// The CRC does not cover a batch's base offset. A batch that skips ahead to `gaps_end`, or beyond the range of an index entry, counts
-    /// as damaged. Accepting it would delete the segments that it appears to cover.
-    fn scan_segment(&mut self, i: usize, from: ScanFrom, gaps_end: Option<Offset>) -> io::Result<ScanResult> {
+    /// The CRC does not cover a batch's base offset. A batch that skips ahead to `gaps_end`, or
+    /// beyond the range of an index entry, counts as damaged. Accepting it would delete the
+    /// segments that it appears to cover.
+    fn scan_segment(
+        &mut self,
+        i: usize,
+        from: ScanFrom,
+        gaps_end: Option<Offset>,
+    ) -> io::Result<ScanResult> {
         let dir = Arc::clone(&self.dir);
         let interval = self.config.topic.index_interval_bytes;
         let segment = self.segments.get_mut(i).expect("the index is in range");
@@ -444,32 +543,47 @@ impl Log {
             position = segment.last_indexed(&mut reader, &dir)?;
         }
         segment.reset(position, &dir, |expected| {
-            Ok(from == ScanFrom::LastEntry && confirms_max_timestamp(&mut reader, position, self.end, expected)?)
+            Ok(from == ScanFrom::LastEntry
+                && confirms_max_timestamp(&mut reader, position, self.end, expected)?)
         })?;
-        segment.first_timestamp = first_header(&file)?.map(|first| first.max_timestamp).filter(|first| *first >= 0);
-        segment.held_since = segment.first_timestamp.map(|first| WallMs(first).min(segment.created_at));
-        // A marker may belong to an empty transaction. After a partial scan, an unlisted one does not justify reading the whole segment.
+        segment.first_timestamp =
+            first_header(&file)?.map(|first| first.max_timestamp).filter(|first| *first >= 0);
+        segment.held_since =
+            segment.first_timestamp.map(|first| WallMs(first).min(segment.created_at));
+        // A marker may belong to an empty transaction. After a partial scan, an unlisted one does
+        // not justify reading the whole segment.
         let is_read_whole = position == 0;
         let mut has_unlisted_abort = false;
         while let Some(batch) = valid_batch_after(reader.batch_at(position)?, self.end) {
             let header = batch.header();
-            let skips_too_far =
-                || gaps_end.is_some_and(|end| header.last_offset() >= end.get()) || is_too_far(header, position, segment.base.get());
-            let is_dense = (is_read_whole || self.end > segment.base) && self.integrity.dense_from.is_some_and(|from| self.end >= from);
+            let skips_too_far = || {
+                gaps_end.is_some_and(|end| header.last_offset() >= end.get())
+                    || is_too_far(header, position, segment.base.get())
+            };
+            let is_dense = (is_read_whole || self.end > segment.base)
+                && self.integrity.dense_from.is_some_and(|from| self.end >= from);
             if header.base_offset > self.end.get() && (is_dense || skips_too_far()) {
                 break;
             }
-            if is_read_whole && marker_of(header, batch.bytes()).is_some_and(|marker| marker.control == ControlType::Abort) {
+            if is_read_whole
+                && marker_of(header, batch.bytes())
+                    .is_some_and(|marker| marker.control == ControlType::Abort)
+            {
                 has_unlisted_abort |= segment.aborted_at(header.base_offset, &dir)?.is_none();
             }
             segment.record_append(header, &dir, interval);
             position += header.total_len() as u64;
-            if let (Some(epoch), Some(base)) = (LeaderEpoch::new(header.leader_epoch), Offset::new(header.base_offset)) {
+            if let (Some(epoch), Some(base)) =
+                (LeaderEpoch::new(header.leader_epoch), Offset::new(header.base_offset))
+            {
                 self.epochs.assign(epoch, base);
             }
             self.end = Offset::new(header.last_offset()).unwrap_or(self.end).next();
         }
-        Ok(ScanResult { torn_at: Some(position).filter(|position| *position < file_len), has_unlisted_abort })
+        Ok(ScanResult {
+            torn_at: Some(position).filter(|position| *position < file_len),
+            has_unlisted_abort,
+        })
     }
 
     /// Truncates a scanned segment at `torn_at`, and writes its indexes if needed.
@@ -495,26 +609,36 @@ impl Log {
 
     /// Removes the segments after segment `i`.
     fn drop_segments_after(&mut self, i: usize) -> Result<(), LogError> {
-        // No records are missing if the next segment starts at the log end. The invalid bytes were preallocated space, left by an
-        // interrupted roll or caught by a file copy.
+        // No records are missing if the next segment starts at the log end. The invalid bytes were
+        // preallocated space, left by an interrupted roll or caught by a file copy.
         if self.segments.get(i + 1).is_some_and(|next| next.base == self.end) {
             return Ok(());
         }
         self.remove_from(i + 1)
     }
 
-    /// Removes the segments whose offsets segment `i` covers. An interrupted compaction leaves them behind.
+    /// Removes the segments whose offsets segment `i` covers. An interrupted compaction leaves them
+    /// behind.
     fn drop_covered_segments(&mut self, i: usize) -> Result<(), LogError> {
-        let covered = self.segments.iter().skip(i + 1).take_while(|next| next.base < self.end).count();
-        self.segments.drain(i + 1..i + 1 + covered).try_for_each(|segment| remove_segment(&self.dir, segment.base))
+        let covered =
+            self.segments.iter().skip(i + 1).take_while(|next| next.base < self.end).count();
+        self.segments
+            .drain(i + 1..i + 1 + covered)
+            .try_for_each(|segment| remove_segment(&self.dir, segment.base))
     }
 
-    /// Restores the producer state from the newest valid snapshot and the batches after it, including those below the log start offset.
-    fn recover_producers(&mut self, mut snapshots: Vec<Offset>, now: WallMs) -> Result<(), LogError> {
+    /// Restores the producer state from the newest valid snapshot and the batches after it,
+    /// including those below the log start offset.
+    fn recover_producers(
+        &mut self,
+        mut snapshots: Vec<Offset>,
+        now: WallMs,
+    ) -> Result<(), LogError> {
         snapshots.sort_unstable();
         while let Some(at) = snapshots.pop() {
             if (self.first_base()..=self.end).contains(&at)
-                && let Some(producers) = read_snapshot(&self.dir, at).map_err(io_at(FileKind::Snapshot.path(&self.dir, at)))?
+                && let Some(producers) = read_snapshot(&self.dir, at)
+                    .map_err(io_at(FileKind::Snapshot.path(&self.dir, at)))?
             {
                 self.producers = producers;
                 self.snapshot_at = Some(at);
@@ -525,7 +649,8 @@ impl Log {
             std::fs::remove_file(&path).map_err(io_at(path))?;
         }
         self.drop_snapshots(snapshots);
-        self.replay_producers(self.snapshot_at.unwrap_or(self.first_base())).map_err(io_at(&*self.dir))?;
+        self.replay_producers(self.snapshot_at.unwrap_or(self.first_base()))
+            .map_err(io_at(&*self.dir))?;
         self.producers.expire(now, self.config.producer_expiry_ms);
         Ok(())
     }
@@ -567,28 +692,44 @@ pub(in crate::log) fn read_snapshot(dir: &Path, at: Offset) -> std::io::Result<O
     snapshot::check_version(&bytes).map(|()| snapshot::from_bytes(&bytes))
 }
 
-/// Returns whether the batch at `position` is further from the segment's base offset than the 31 bits of an index entry allow.
+/// Returns whether the batch at `position` is further from the segment's base offset than the 31
+/// bits of an index entry allow.
 ///
-/// The first batch may be, if a follower has replicated such a long gap, unless a single flipped bit explains its offset.
+/// The first batch may be, if a follower has replicated such a long gap, unless a single flipped
+/// bit explains its offset.
 pub fn is_too_far(batch: &BatchHeader, position: u64, segment_base: i64) -> bool {
     let may_be_far = position == 0 && (batch.base_offset ^ segment_base).count_ones() > 1;
-    batch.last_offset().saturating_sub(segment_base) > i64::from(i32::MAX) && (!may_be_far || batch.last_offset() > OFFSET_MAX)
+    batch.last_offset().saturating_sub(segment_base) > i64::from(i32::MAX)
+        && (!may_be_far || batch.last_offset() > OFFSET_MAX)
 }
 
 /// Returns the batch if it is valid and can follow offset `end`.
-fn valid_batch_after(found: Result<BatchView<'_>, RecordError>, end: Offset) -> Option<BatchView<'_>> {
+fn valid_batch_after(
+    found: Result<BatchView<'_>, RecordError>,
+    end: Offset,
+) -> Option<BatchView<'_>> {
     let batch = found.ok()?;
     let header = batch.header();
     let follows = header.base_offset >= end.get() && header.base_offset <= header.last_offset();
     (follows && batch.check_crc().is_ok()).then_some(batch)
 }
 
-/// Verifies a time index entry: the valid batches from `position` on must reach one that matches `expected`, with no larger timestamp
-/// before it. `end` is the offset after the preceding batch.
-fn confirms_max_timestamp(reader: &mut BatchReader<'_>, mut position: u64, mut end: Offset, expected: MaxTimestamp) -> io::Result<bool> {
-    while let Some(header) = valid_batch_after(reader.batch_at(position)?, end).map(|batch| *batch.header()) {
-        if header.last_offset() >= expected.offset.get() || header.max_timestamp >= expected.timestamp {
-            return Ok((header.last_offset(), header.max_timestamp) == (expected.offset.get(), expected.timestamp));
+/// Verifies a time index entry: the valid batches from `position` on must reach one that matches
+/// `expected`, with no larger timestamp before it. `end` is the offset after the preceding batch.
+fn confirms_max_timestamp(
+    reader: &mut BatchReader<'_>,
+    mut position: u64,
+    mut end: Offset,
+    expected: MaxTimestamp,
+) -> io::Result<bool> {
+    while let Some(header) =
+        valid_batch_after(reader.batch_at(position)?, end).map(|batch| *batch.header())
+    {
+        if header.last_offset() >= expected.offset.get()
+            || header.max_timestamp >= expected.timestamp
+        {
+            return Ok((header.last_offset(), header.max_timestamp)
+                == (expected.offset.get(), expected.timestamp));
         }
         position += header.total_len() as u64;
         end = Offset::new(header.last_offset()).unwrap_or(end).next();
@@ -601,7 +742,8 @@ fn write_partition_metadata(dir: &Path, topic_id: TopicId) -> Result<(), LogErro
     let path = dir.join(PARTITION_METADATA);
     let text = format!("version: 0\ntopic_id: {topic_id}");
     let known = std::fs::read_to_string(&path).unwrap_or_default();
-    check_version(known.lines().next().and_then(|line| line.strip_prefix("version:")), 0).map_err(io_at(&path))?;
+    check_version(known.lines().next().and_then(|line| line.strip_prefix("version:")), 0)
+        .map_err(io_at(&path))?;
     if known == text {
         return Ok(());
     }
@@ -613,7 +755,8 @@ mod tests {
     use super::*;
     use crate::log::tests::{CLEAN, NOW, batch, config, epoch, open};
 
-    /// A short file simulates a read error. Either would kill a process that read the segment through a mapping.
+    /// A short file simulates a read error. Either would kill a process that read the segment
+    /// through a mapping.
     #[test]
     fn segment_that_cannot_be_read_is_an_error() {
         let dir = tempfile::tempdir().expect("a directory");

@@ -10,7 +10,8 @@ use crate::os::{FileSlice, LogFile, Uncached};
 use crate::types::Offset;
 use crate::wire::records::{BatchHeader, HEADER_LEN, RecordError};
 
-/// Iterates over the batch headers of a segment. It reads a page at a time, or only the header if batches are larger than a page.
+/// Iterates over the batch headers of a segment. It reads a page at a time, or only the header if
+/// batches are larger than a page.
 pub(in crate::log) struct BatchHeaders<'a> {
     segment: &'a Segment,
     file: Arc<LogFile>,
@@ -30,7 +31,11 @@ const LOADED_BYTES: usize = 64 << 10;
 
 impl Segment {
     /// Iterates over the batch headers from `position` on.
-    pub(in crate::log) fn headers<'a>(&'a self, position: u64, dir: &Path) -> io::Result<BatchHeaders<'a>> {
+    pub(in crate::log) fn headers<'a>(
+        &'a self,
+        position: u64,
+        dir: &Path,
+    ) -> io::Result<BatchHeaders<'a>> {
         Ok(BatchHeaders {
             segment: self,
             file: self.file_uncached(dir)?,
@@ -55,8 +60,13 @@ impl BatchHeaders<'_> {
     }
 
     /// Finds the first batch that contains `offset` or a later offset.
-    pub(super) fn first_reaching(mut self, offset: Offset) -> Result<Option<BatchLocation>, ReadError> {
-        let entry = self.find(|entry| !entry.as_ref().is_ok_and(|entry| entry.header.last_offset() < offset.get()));
+    pub(super) fn first_reaching(
+        mut self,
+        offset: Offset,
+    ) -> Result<Option<BatchLocation>, ReadError> {
+        let entry = self.find(|entry| {
+            !entry.as_ref().is_ok_and(|entry| entry.header.last_offset() < offset.get())
+        });
         Ok(entry.transpose()?.and_then(|entry| entry.location()))
     }
 
@@ -66,22 +76,41 @@ impl BatchHeaders<'_> {
     }
 
     fn header(&mut self) -> Result<BatchHeader, ReadError> {
-        let offset_in = |iter: &Self| iter.position.checked_sub(iter.chunk_at).and_then(|at| usize::try_from(at).ok());
-        let held = |iter: &Self| offset_in(iter).is_some_and(|at| at + HEADER_LEN <= iter.chunk.len());
+        let offset_in = |iter: &Self| {
+            iter.position.checked_sub(iter.chunk_at).and_then(|at| usize::try_from(at).ok())
+        };
+        let held =
+            |iter: &Self| offset_in(iter).is_some_and(|at| at + HEADER_LEN <= iter.chunk.len());
         if !held(self) {
             let left = usize::try_from(self.end - self.position).map_err(io::Error::other)?;
-            self.chunk.resize(left.min(if self.batch_bytes < CHUNK_BYTES as u64 { CHUNK_BYTES } else { HEADER_LEN }), 0);
+            self.chunk.resize(
+                left.min(if self.batch_bytes < CHUNK_BYTES as u64 {
+                    CHUNK_BYTES
+                } else {
+                    HEADER_LEN
+                }),
+                0,
+            );
             self.chunk_at = self.position;
             if self.source == ReadFrom::Disk {
                 self.file.read_at(self.position, &mut self.chunk)?;
             } else if !self.file.read_cached_at(self.position, &mut self.chunk)? {
                 let file = Arc::clone(&self.file);
                 let bytes_len = left.min(LOADED_BYTES);
-                return Err(ReadError::OnDisk(Uncached::Slice(FileSlice { file, position: self.position, bytes_len, lease: None })));
+                return Err(ReadError::OnDisk(Uncached::Slice(FileSlice {
+                    file,
+                    position: self.position,
+                    bytes_len,
+                    lease: None,
+                })));
             }
         }
         let at = offset_in(self).unwrap_or(0);
-        let damaged = |source| ReadError::Damaged { segment: self.segment.base, position: self.position, source };
+        let damaged = |source| ReadError::Damaged {
+            segment: self.segment.base,
+            position: self.position,
+            source,
+        };
         let header = BatchHeader::read(self.chunk.get(at..).unwrap_or(&[])).map_err(damaged)?;
         if self.position + header.total_len() as u64 > self.end {
             return Err(damaged(RecordError::Truncated));

@@ -6,8 +6,8 @@
 //! | `.timeindex` | largest timestamp so far i64, relative offset i32 |
 //! | `.txnindex` | version i16 = 0, producer id i64, first offset i64, last offset i64, last stable offset i64 |
 //!
-//! New entries are buffered and written about a page at a time. An index file may therefore lag behind its segment, but is never ahead of
-//! it.
+//! New entries are buffered and written about a page at a time. An index file may therefore lag
+//! behind its segment, but is never ahead of it.
 
 use std::cell::Cell;
 use std::fs::{File, OpenOptions};
@@ -20,7 +20,8 @@ use crate::log::integrity::check::checksum_term;
 use crate::log::{ReadError, ReadFrom};
 use crate::os::{MAPPINGS, ReadMap, ResourceBudget, Uncached, is_disk_failure};
 
-/// An index with entries of `N` bytes. The first `written` entries are in the file, and `tail` buffers the rest.
+/// An index with entries of `N` bytes. The first `written` entries are in the file, and `tail`
+/// buffers the rest.
 #[derive(Debug)]
 pub(in crate::log) struct IndexFile<const N: usize> {
     written: usize,
@@ -28,7 +29,8 @@ pub(in crate::log) struct IndexFile<const N: usize> {
     map: OnceLock<Arc<ReadMap>>,
     /// The last entry in the file, cached after the first read.
     last: Cell<Option<[u8; N]>>,
-    /// The expected [`checksum_of`] the file. Only the transaction index has one: the others can be checked against their segment.
+    /// The expected [`checksum_of`] the file. Only the transaction index has one: the others can be
+    /// checked against their segment.
     checksum: u64,
     /// Whether the file was found to match it.
     is_verified: Cell<bool>,
@@ -41,7 +43,8 @@ pub(in crate::log) type TimeIndex = IndexFile<12>;
 /// `.txnindex`
 pub(in crate::log) type TxnIndex = IndexFile<34>;
 
-/// Entries buffered before a write. This is one page of the offset index, and covers about 2 MiB of log by default.
+/// Entries buffered before a write. This is one page of the offset index, and covers about 2 MiB of
+/// log by default.
 const TAIL_ENTRIES: usize = 512;
 /// A transaction index with at most this many entries is verified again each time it is mapped.
 const REVERIFIED_ENTRIES_MAX: usize = 4096;
@@ -49,7 +52,10 @@ const REVERIFIED_ENTRIES_MAX: usize = 4096;
 /// Reads an index file. A missing or unreadable one has no entries.
 pub(in crate::log) fn read_entries<const N: usize>(path: &Path) -> io::Result<Vec<[u8; N]>> {
     match std::fs::read(path) {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory) || is_disk_failure(&error) => {
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory)
+                || is_disk_failure(&error) =>
+        {
             Ok(Vec::new())
         }
         read => Ok(read?.as_chunks().0.to_vec()),
@@ -58,7 +64,10 @@ pub(in crate::log) fn read_entries<const N: usize>(path: &Path) -> io::Result<Ve
 
 /// The additive checksum of index entries, of which the first has position `first`.
 pub(in crate::log) fn checksum_of<const N: usize>(first: usize, entries: &[[u8; N]]) -> u64 {
-    (first as u64..).zip(entries).map(|(i, entry)| checksum_term(i, crc_fast::crc32_iscsi(entry))).fold(0, u64::wrapping_add)
+    (first as u64..)
+        .zip(entries)
+        .map(|(i, entry)| checksum_term(i, crc_fast::crc32_iscsi(entry)))
+        .fold(0, u64::wrapping_add)
 }
 
 /// A view of all entries of an index, both written and buffered.
@@ -97,20 +106,35 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Sets the checksum of the first `count` entries. Later entries are taken as they are.
-    pub(in crate::log) fn expect_checksum(&mut self, count: usize, checksum: u64, path: impl FnOnce() -> PathBuf) -> io::Result<()> {
-        self.checksum = checksum.wrapping_add(if count < self.written { self.checksum_from(count, &path())? } else { 0 });
+    pub(in crate::log) fn expect_checksum(
+        &mut self,
+        count: usize,
+        checksum: u64,
+        path: impl FnOnce() -> PathBuf,
+    ) -> io::Result<()> {
+        self.checksum = checksum.wrapping_add(if count < self.written {
+            self.checksum_from(count, &path())?
+        } else {
+            0
+        });
         Ok(())
     }
 
     /// The checksum of the file's entries from the `first`th on.
     fn checksum_from(&self, first: usize, path: &Path) -> io::Result<u64> {
-        Ok(checksum_of(first, read_entries::<N>(path)?.get(first..self.written).unwrap_or_default()))
+        Ok(checksum_of(
+            first,
+            read_entries::<N>(path)?.get(first..self.written).unwrap_or_default(),
+        ))
     }
 
     /// Whether the file matches its checksum.
     pub(in crate::log) fn is_intact(&self, path: impl FnOnce() -> PathBuf) -> io::Result<bool> {
         if !self.is_verified.get() {
-            self.is_verified.set(self.checksum == if self.written == 0 { 0 } else { self.checksum_from(0, &path())? });
+            self.is_verified.set(
+                self.checksum
+                    == if self.written == 0 { 0 } else { self.checksum_from(0, &path())? },
+            );
         }
         Ok(self.is_verified.get())
     }
@@ -125,24 +149,39 @@ impl<const N: usize> IndexFile<N> {
         self.written
     }
 
-    /// Returns the entries, mapping the file if needed. The mapping is cached unless the process is low on mappings.
-    pub(in crate::log) fn entries(&self, path: impl FnOnce() -> PathBuf) -> io::Result<Entries<'_, N>> {
+    /// Returns the entries, mapping the file if needed. The mapping is cached unless the process is
+    /// low on mappings.
+    pub(in crate::log) fn entries(
+        &self,
+        path: impl FnOnce() -> PathBuf,
+    ) -> io::Result<Entries<'_, N>> {
         self.entries_within(&MAPPINGS, path)
     }
 
-    fn entries_within(&self, mappings: &ResourceBudget, path: impl FnOnce() -> PathBuf) -> io::Result<Entries<'_, N>> {
+    fn entries_within(
+        &self,
+        mappings: &ResourceBudget,
+        path: impl FnOnce() -> PathBuf,
+    ) -> io::Result<Entries<'_, N>> {
         if self.written == 0 || self.map.get().is_some() {
             return Ok(Entries { index: self, map: self.map.get().cloned() });
         }
-        let map = Arc::new(ReadMap::open(&path(), self.written.next_power_of_two().max(TAIL_ENTRIES * 64) * N)?);
+        let map = Arc::new(ReadMap::open(
+            &path(),
+            self.written.next_power_of_two().max(TAIL_ENTRIES * 64) * N,
+        )?);
         if !mappings.are_short() {
             self.map.get_or_init(|| Arc::clone(&map));
         }
         Ok(Entries { index: self, map: Some(map) })
     }
 
-    /// Returns the last entry. It avoids mapping the file, because retention calls it for every segment and appends for every active log.
-    pub(in crate::log) fn last(&self, path: impl FnOnce() -> PathBuf) -> io::Result<Option<[u8; N]>> {
+    /// Returns the last entry. It avoids mapping the file, because retention calls it for every
+    /// segment and appends for every active log.
+    pub(in crate::log) fn last(
+        &self,
+        path: impl FnOnce() -> PathBuf,
+    ) -> io::Result<Option<[u8; N]>> {
         if let Some(known) = self.tail.last().copied().or(self.last.get()) {
             return Ok(Some(known));
         }
@@ -153,15 +192,27 @@ impl<const N: usize> IndexFile<N> {
         Ok(Some(entry))
     }
 
-    /// Fails with [`ReadError::OnDisk`] if `source` forbids blocking and the index is not in the page cache.
-    pub(in crate::log) fn check_cached(&self, source: ReadFrom, path: impl Fn() -> PathBuf) -> Result<(), ReadError> {
-        if source == ReadFrom::Disk || self.entries(&path)?.map.as_ref().is_none_or(|map| map.is_in_memory(self.written * N)) {
+    /// Fails with [`ReadError::OnDisk`] if `source` forbids blocking and the index is not in the
+    /// page cache.
+    pub(in crate::log) fn check_cached(
+        &self,
+        source: ReadFrom,
+        path: impl Fn() -> PathBuf,
+    ) -> Result<(), ReadError> {
+        if source == ReadFrom::Disk
+            || self
+                .entries(&path)?
+                .map
+                .as_ref()
+                .is_none_or(|map| map.is_in_memory(self.written * N))
+        {
             return Ok(());
         }
         Err(ReadError::OnDisk(Uncached::File(path())))
     }
 
-    /// Adds an entry, and writes the buffer if it is full. A failed write is retried with the next entry.
+    /// Adds an entry, and writes the buffer if it is full. A failed write is retried with the next
+    /// entry.
     pub(in crate::log) fn push(&mut self, entry: [u8; N], path: impl FnOnce() -> PathBuf) {
         if self.buffer(entry) {
             let _ = self.write(&path());
@@ -207,7 +258,12 @@ impl<const N: usize> IndexFile<N> {
         if count < self.written {
             self.unmap();
             let dropped = if Self::HAS_CHECKSUM { self.checksum_from(count, path)? } else { 0 };
-            OpenOptions::new().write(true).create(true).truncate(false).open(path)?.set_len((count * N) as u64)?;
+            OpenOptions::new()
+                .write(true)
+                .create(true)
+                .truncate(false)
+                .open(path)?
+                .set_len((count * N) as u64)?;
             self.written = count;
             self.checksum = self.checksum.wrapping_sub(dropped);
             self.last.set(None);
@@ -223,7 +279,8 @@ impl<const N: usize> IndexFile<N> {
     }
 }
 
-/// The empty `Drop` keeps the index borrowed for as long as the mapping lives, so a mapped file cannot be truncated.
+/// The empty `Drop` keeps the index borrowed for as long as the mapping lives, so a mapped file
+/// cannot be truncated.
 impl<const N: usize> Drop for Entries<'_, N> {
     fn drop(&mut self) {}
 }
@@ -246,7 +303,11 @@ impl<const N: usize> Entries<'_, N> {
         let mut high = self.count();
         while low < high {
             let middle = low + (high - low) / 2;
-            if self.get(middle).as_ref().is_some_and(&predicate) { low = middle + 1 } else { high = middle }
+            if self.get(middle).as_ref().is_some_and(&predicate) {
+                low = middle + 1
+            } else {
+                high = middle
+            }
         }
         low
     }
@@ -299,7 +360,8 @@ impl TimeEntry {
     }
 }
 
-/// An aborted transaction. A `read_committed` consumer drops its producer's records from `first` to `last`.
+/// An aborted transaction. A `read_committed` consumer drops its producer's records from `first` to
+/// `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTxn {
     /// The producer id.
@@ -315,15 +377,27 @@ pub struct AbortedTxn {
 impl AbortedTxn {
     pub(in crate::log) fn to_bytes(self) -> [u8; 34] {
         let mut bytes = [0; 34];
-        for (at, field) in [(2, self.producer_id), (10, self.first), (18, self.last), (26, self.last_stable)] {
+        for (at, field) in
+            [(2, self.producer_id), (10, self.first), (18, self.last), (26, self.last_stable)]
+        {
             bytes[at..at + 8].copy_from_slice(&field.to_be_bytes());
         }
         bytes
     }
 
     pub(in crate::log) fn from_bytes(bytes: &[u8; 34]) -> AbortedTxn {
-        let field = |at: usize| bytes.get(at..at + 8).and_then(|field| field.try_into().ok()).map_or(-1, i64::from_be_bytes);
-        AbortedTxn { producer_id: field(2), first: field(10), last: field(18), last_stable: field(26) }
+        let field = |at: usize| {
+            bytes
+                .get(at..at + 8)
+                .and_then(|field| field.try_into().ok())
+                .map_or(-1, i64::from_be_bytes)
+        };
+        AbortedTxn {
+            producer_id: field(2),
+            first: field(10),
+            last: field(18),
+            last_stable: field(26),
+        }
     }
 }
 
@@ -338,7 +412,10 @@ mod tests {
         assert_eq!(OffsetEntry::from_bytes(&offset.to_bytes()), offset);
         let time = TimeEntry { timestamp: 0x0102_0304_0506_0708, relative: 0x090a_0b0c };
         assert_eq!(time.to_bytes(), [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
-        assert_eq!(TimeEntry::from_bytes(&TimeEntry { timestamp: -1, relative: 3 }.to_bytes()), TimeEntry { timestamp: -1, relative: 3 });
+        assert_eq!(
+            TimeEntry::from_bytes(&TimeEntry { timestamp: -1, relative: 3 }.to_bytes()),
+            TimeEntry { timestamp: -1, relative: 3 }
+        );
     }
 
     /// Opens an index whose file has `count` entries.
@@ -352,7 +429,8 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("0.index");
         let mut index = existing_index(&path, 3);
-        let last = |index: &OffsetIndex| index.last(|| path.clone()).expect("reads").map(|[i, ..]| i);
+        let last =
+            |index: &OffsetIndex| index.last(|| path.clone()).expect("reads").map(|[i, ..]| i);
         assert_eq!(last(&index), Some(2));
         index.buffer([3; 8]);
         assert_eq!(last(&index), Some(3));
@@ -372,7 +450,10 @@ mod tests {
         let path = dir.path().join("0.index");
         let index = existing_index(&path, 3);
         for (mappings, is_kept) in [(&NONE_LEFT, false), (&MAPPINGS, true)] {
-            assert_eq!(index.entries_within(mappings, || path.clone()).expect("maps").get(1), Some([1; 8]));
+            assert_eq!(
+                index.entries_within(mappings, || path.clone()).expect("maps").get(1),
+                Some([1; 8])
+            );
             assert_eq!(index.map.get().is_some(), is_kept);
         }
     }
@@ -386,9 +467,13 @@ mod tests {
             index.push(OffsetEntry { relative: i, position: i }.to_bytes(), || path.clone());
             if i % 777 == 0 {
                 let entries = index.entries(|| path.clone()).expect("maps");
-                let at = entries.partition_point(|entry| OffsetEntry::from_bytes(entry).relative < i / 2);
+                let at = entries
+                    .partition_point(|entry| OffsetEntry::from_bytes(entry).relative < i / 2);
                 assert_eq!(at, (i / 2) as usize);
-                assert_eq!(index.last(|| path.clone()).expect("reads"), Some(OffsetEntry { relative: i, position: i }.to_bytes()));
+                assert_eq!(
+                    index.last(|| path.clone()).expect("reads"),
+                    Some(OffsetEntry { relative: i, position: i }.to_bytes())
+                );
             }
         }
         index.truncate(70_001, &path).expect("truncates");
@@ -396,7 +481,13 @@ mod tests {
         index.write_exactly(&path).expect("writes");
         assert_eq!(std::fs::metadata(&path).expect("a file").len(), 70_002 * 8);
         assert_eq!(
-            index.entries(|| path.clone()).expect("maps").get(70_000).as_ref().map(OffsetEntry::from_bytes).map(|e| e.relative),
+            index
+                .entries(|| path.clone())
+                .expect("maps")
+                .get(70_000)
+                .as_ref()
+                .map(OffsetEntry::from_bytes)
+                .map(|e| e.relative),
             Some(70_000)
         );
     }

@@ -1,4 +1,5 @@
-//! One segment: its `.log` file and indexes, and the mapping from offsets and timestamps to file positions.
+//! One segment: its `.log` file and indexes, and the mapping from offsets and timestamps to file
+//! positions.
 
 mod headers;
 pub(super) mod index;
@@ -31,16 +32,19 @@ pub(in crate::log) enum FileKind {
     TimeIndex,
     TxnIndex,
     Snapshot,
-    /// An empty marker, specific to klog: recovery has started to rebuild the indexes from this segment on, so they may be incomplete.
+    /// An empty marker, specific to klog: recovery has started to rebuild the indexes from this
+    /// segment on, so they may be incomplete.
     Reindexing,
-    /// An empty marker, specific to klog: from this offset on, each segment ends where the next one starts. The first roll creates it,
-    /// compaction advances it and truncation moves it back. Without it, a gap may be anywhere.
+    /// An empty marker, specific to klog: from this offset on, each segment ends where the next one
+    /// starts. The first roll creates it, compaction advances it and truncation moves it back.
+    /// Without it, a gap may be anywhere.
     Gapless,
 }
 
 impl FileKind {
     /// The files that make up a segment. Producer snapshots have their own lifetime.
-    pub(in crate::log) const OF_SEGMENT: [FileKind; 4] = [FileKind::Log, FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex];
+    pub(in crate::log) const OF_SEGMENT: [FileKind; 4] =
+        [FileKind::Log, FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex];
 
     pub(in crate::log) fn suffix(self) -> &'static str {
         match self {
@@ -80,10 +84,11 @@ pub(in crate::log) struct Segment {
     pub(in crate::log) health: Health,
     /// The largest timestamp of the first batch. `segment.ms` counts from it.
     pub(in crate::log) first_timestamp: Option<i64>,
-    /// Since when the segment has had records, by the broker's clock and to about a second. After a restart it is estimated from the first
-    /// batch.
+    /// Since when the segment has had records, by the broker's clock and to about a second. After a
+    /// restart it is estimated from the first batch.
     pub(in crate::log) held_since: Option<WallMs>,
-    /// When this run created or opened the segment. `segment.ms` counts from it if the first batch has no timestamp.
+    /// When this run created or opened the segment. `segment.ms` counts from it if the first batch
+    /// has no timestamp.
     pub(in crate::log) created_at: WallMs,
     /// The segment's size at that time.
     pub(in crate::log) initial_bytes_len: u64,
@@ -98,7 +103,8 @@ pub(in crate::log) struct Segment {
     next_batch: Cell<Option<BatchLocation>>,
     /// The end position of the slices given to consumers, who may still be reading them.
     consumer_read_end: Cell<u64>,
-    /// The same for followers and other readers of uncommitted data, and the token that their slices hold.
+    /// The same for followers and other readers of uncommitted data, and the token that their
+    /// slices hold.
     leased: (Cell<u64>, Arc<()>),
 }
 
@@ -180,7 +186,10 @@ impl Segment {
 
     /// Creates an empty segment. Its files are created on first use.
     pub(in crate::log) fn empty(base: Offset, created_at: WallMs) -> Segment {
-        let segment = Segment { health: Health::verified(Some(0)), ..Segment::new(base, FileLens::default(), created_at) };
+        let segment = Segment {
+            health: Health::verified(Some(0)),
+            ..Segment::new(base, FileLens::default(), created_at)
+        };
         segment.max_timestamp.get_or_init(|| None);
         segment
     }
@@ -194,10 +203,14 @@ impl Segment {
         Ok(self.file.get_or_init(|| file))
     }
 
-    /// Like [`Segment::file`], but does not keep the file open if descriptors are running low. One request or recovery may visit every
-    /// segment.
+    /// Like [`Segment::file`], but does not keep the file open if descriptors are running low. One
+    /// request or recovery may visit every segment.
     fn file_uncached(&self, dir: &Path) -> io::Result<Arc<LogFile>> {
-        if self.file.get().is_none() && DESCRIPTORS.are_short() { self.open_file(dir) } else { self.file(dir).cloned() }
+        if self.file.get().is_none() && DESCRIPTORS.are_short() {
+            self.open_file(dir)
+        } else {
+            self.file(dir).cloned()
+        }
     }
 
     fn open_file(&self, dir: &Path) -> io::Result<Arc<LogFile>> {
@@ -205,7 +218,8 @@ impl Segment {
             return Ok(file);
         }
         let path = FileKind::Log.path(dir, self.base);
-        let file = if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_existing(&path) };
+        let file =
+            if self.bytes_len == 0 { LogFile::open(&path) } else { LogFile::open_existing(&path) };
         if self.health.damage.is_none() {
             match &file {
                 Ok(file) if file.is_shorter_than(self.bytes_len) => self.health.suspect(),
@@ -236,7 +250,8 @@ impl Segment {
 
     /// Returns whether [`Segment::release_resources`] would release anything.
     pub(in crate::log) fn holds_resources(&self) -> bool {
-        let is_mapped = self.offsets.is_mapped() || self.times.is_mapped() || self.aborted.is_mapped();
+        let is_mapped =
+            self.offsets.is_mapped() || self.times.is_mapped() || self.aborted.is_mapped();
         is_mapped || self.file.get().is_some() || !self.recent.is_empty()
     }
 
@@ -250,20 +265,27 @@ impl Segment {
         self.aborted.unmap();
     }
 
-    /// Stops using the offset and time indexes, whose files may be gone. Lookups then scan from the start. The largest timestamp must
-    /// already be cached.
+    /// Stops using the offset and time indexes, whose files may be gone. Lookups then scan from the
+    /// start. The largest timestamp must already be cached.
     pub(in crate::log) fn discard_indexes(&mut self) {
         (self.offsets, self.times) = (OffsetIndex::new(0), TimeIndex::new(0));
     }
 
     /// Updates the size and the indexes for a batch that was written to the end of the file.
-    pub(in crate::log) fn record_append(&mut self, batch: &BatchHeader, dir: &Path, index_interval_bytes: u32) {
+    pub(in crate::log) fn record_append(
+        &mut self,
+        batch: &BatchHeader,
+        dir: &Path,
+        index_interval_bytes: u32,
+    ) {
         let last = Offset::new(batch.last_offset()).expect("stored batches have valid offsets");
         let position = self.bytes_len;
         let first = self.bytes_len == 0;
         let known = self.max_timestamp(dir).ok().flatten();
         let mut max_timestamp = known;
-        if known.is_none_or(|known| batch.max_timestamp > known.timestamp) && batch.max_timestamp >= 0 {
+        if known.is_none_or(|known| batch.max_timestamp > known.timestamp)
+            && batch.max_timestamp >= 0
+        {
             max_timestamp = Some(MaxTimestamp { timestamp: batch.max_timestamp, offset: last });
             self.max_timestamp = OnceLock::from(max_timestamp);
         }
@@ -291,21 +313,27 @@ impl Segment {
         self.health.digest = self.health.digest.map(|digest| digest.wrapping_add(digest_of(batch)));
     }
 
-    /// Returns the position of the batch in the last index entry if that batch is valid, and otherwise 0.
-    pub(in crate::log) fn last_indexed(&self, reader: &mut BatchReader<'_>, dir: &Path) -> io::Result<u64> {
+    /// Returns the position of the batch in the last index entry if that batch is valid, and
+    /// otherwise 0.
+    pub(in crate::log) fn last_indexed(
+        &self,
+        reader: &mut BatchReader<'_>,
+        dir: &Path,
+    ) -> io::Result<u64> {
         let last = self.offsets.last(|| FileKind::Index.path(dir, self.base))?;
         let Some(entry) = last.as_ref().map(OffsetEntry::from_bytes) else { return Ok(0) };
         let position = u64::from(entry.position);
         let batch = reader.batch_at(position)?;
         let last = (self.base + crate::types::RecordCount::new(i64::from(entry.relative))).get();
-        let is_valid = batch.is_ok_and(|batch| batch.header().last_offset() == last && batch.check_crc().is_ok());
+        let is_valid = batch
+            .is_ok_and(|batch| batch.header().last_offset() == last && batch.check_crc().is_ok());
         Ok(if is_valid { position } else { 0 })
     }
 
     /// Discards the state after the first `position` bytes, before recovery scans the rest again.
     ///
-    /// The next time index entry is kept if `is_valid` confirms it. A shutdown adds that entry, so dropping it would rewrite the file on
-    /// every restart.
+    /// The next time index entry is kept if `is_valid` confirms it. A shutdown adds that entry, so
+    /// dropping it would rewrite the file on every restart.
     pub(in crate::log) fn reset(
         &mut self,
         position: u64,
@@ -316,14 +344,25 @@ impl Segment {
         let times = FileKind::TimeIndex.path(dir, self.base);
         let entries = self.offsets.entries(|| index.clone())?;
         // Keep the entry for the batch at `position` too, unless the scan starts at 0.
-        let keep =
-            if position == 0 { 0 } else { entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) <= position) };
-        let last = entries.before(keep).as_ref().map(|entry| OffsetEntry::from_bytes(entry).relative);
+        let keep = if position == 0 {
+            0
+        } else {
+            entries.partition_point(|entry| {
+                u64::from(OffsetEntry::from_bytes(entry).position) <= position
+            })
+        };
+        let last =
+            entries.before(keep).as_ref().map(|entry| OffsetEntry::from_bytes(entry).relative);
         let timed = self.times.entries(|| times.clone())?;
-        let keep_times = last.map_or(0, |last| timed.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last));
+        let keep_times = last.map_or(0, |last| {
+            timed.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last)
+        });
         let next = timed.get(keep_times).as_ref().map(TimeEntry::from_bytes);
         drop((entries, timed));
-        let next = next.map(|entry| MaxTimestamp { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
+        let next = next.map(|entry| MaxTimestamp {
+            timestamp: entry.timestamp,
+            offset: self.absolute(entry.relative),
+        });
         let keep_times = keep_times + usize::from(next.map_or(Ok(false), is_valid)?);
         self.offsets.truncate(keep, &index)?;
         self.times.truncate(keep_times, &times)?;
@@ -336,11 +375,13 @@ impl Segment {
         Ok(())
     }
 
-    /// Truncates the file at `position`, which must be a batch boundary. Call [`Segment::truncate_indexes`] afterwards.
+    /// Truncates the file at `position`, which must be a batch boundary. Call
+    /// [`Segment::truncate_indexes`] afterwards.
     ///
-    /// If a reader still holds a slice past `position`, the remaining bytes are copied to a new file, and the reader keeps the old one. The
-    /// copy blocks the partition. Consumers do not normally cause one, because only an unclean election truncates committed records. Bytes
-    /// that were sent and are still in a socket buffer may turn into zeros.
+    /// If a reader still holds a slice past `position`, the remaining bytes are copied to a new
+    /// file, and the reader keeps the old one. The copy blocks the partition. Consumers do not
+    /// normally cause one, because only an unclean election truncates committed records. Bytes that
+    /// were sent and are still in a socket buffer may turn into zeros.
     pub(in crate::log) fn truncate(&mut self, position: u64, dir: &Path) -> io::Result<()> {
         let file = Arc::clone(self.file(dir)?);
         // The segment and this function hold two of the references.
@@ -364,24 +405,35 @@ impl Segment {
         Ok(())
     }
 
-    /// Drops the index entries past the end of the file. Returns the offset after the last batch, if there is one.
+    /// Drops the index entries past the end of the file. Returns the offset after the last batch,
+    /// if there is one.
     pub(in crate::log) fn truncate_indexes(&mut self, dir: &Path) -> io::Result<Option<Offset>> {
         let position = self.bytes_len;
         let index = FileKind::Index.path(dir, self.base);
         let times = FileKind::TimeIndex.path(dir, self.base);
         let aborted = FileKind::TxnIndex.path(dir, self.base);
-        let keep =
-            self.offsets.entries(|| index.clone())?.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
+        let keep = self
+            .offsets
+            .entries(|| index.clone())?
+            .partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
         self.offsets.truncate(keep, &index)?;
         // Scan only from the last remaining entry, because this runs under the partition lock.
-        let end = self.headers(self.position_at_most(position, dir)?, dir)?.last().transpose().map_err(io::Error::other)?;
+        let end = self
+            .headers(self.position_at_most(position, dir)?, dir)?
+            .last()
+            .transpose()
+            .map_err(io::Error::other)?;
         let next = end.and_then(|batch| batch.location()).map(|last| last.last.next());
         let end = end.map_or(-1, |batch| batch.header.last_offset());
         let base = self.base.get();
-        let keep =
-            self.times.entries(|| times.clone())?.partition_point(|entry| base + i64::from(TimeEntry::from_bytes(entry).relative) <= end);
+        let keep = self.times.entries(|| times.clone())?.partition_point(|entry| {
+            base + i64::from(TimeEntry::from_bytes(entry).relative) <= end
+        });
         self.times.truncate(keep, &times)?;
-        let keep = self.aborted.entries(|| aborted.clone())?.partition_point(|entry| AbortedTxn::from_bytes(entry).last <= end);
+        let keep = self
+            .aborted
+            .entries(|| aborted.clone())?
+            .partition_point(|entry| AbortedTxn::from_bytes(entry).last <= end);
         self.aborted.truncate(keep, &aborted)?;
         self.rescan_max_timestamp(dir).map(|()| next)
     }
@@ -399,7 +451,8 @@ impl Segment {
             let entry = entry.map_err(io::Error::other)?;
             let timestamp = entry.header.max_timestamp;
             if timestamp >= 0 && max_timestamp.is_none_or(|known| timestamp > known.timestamp) {
-                max_timestamp = Offset::new(entry.header.last_offset()).map(|offset| MaxTimestamp { timestamp, offset });
+                max_timestamp = Offset::new(entry.header.last_offset())
+                    .map(|offset| MaxTimestamp { timestamp, offset });
             }
             since += entry.header.total_len() as u64;
         }
@@ -413,7 +466,10 @@ impl Segment {
     }
 
     fn offset_entry(&self, last: Offset, position: u64) -> Option<OffsetEntry> {
-        Some(OffsetEntry { relative: u32::try_from((last - self.base).get()).ok()?, position: u32::try_from(position).ok()? })
+        Some(OffsetEntry {
+            relative: u32::try_from((last - self.base).get()).ok()?,
+            position: u32::try_from(position).ok()?,
+        })
     }
 
     fn push_time(&mut self, max_timestamp: Option<MaxTimestamp>, dir: &Path) {
@@ -422,28 +478,46 @@ impl Segment {
         let path = || FileKind::TimeIndex.path(dir, base);
         let last = self.times.last(path).ok().flatten().as_ref().map(TimeEntry::from_bytes);
         let Ok(relative) = u32::try_from((max_timestamp.offset - self.base).get()) else { return };
-        if last.is_none_or(|last| last.timestamp < max_timestamp.timestamp && last.relative <= relative) {
-            self.times.push(TimeEntry { timestamp: max_timestamp.timestamp, relative }.to_bytes(), path);
+        if last.is_none_or(|last| {
+            last.timestamp < max_timestamp.timestamp && last.relative <= relative
+        }) {
+            self.times
+                .push(TimeEntry { timestamp: max_timestamp.timestamp, relative }.to_bytes(), path);
         }
     }
 
-    /// Returns whether a batch that ends at offset `last` needs a new segment, because an index is full or the relative offset would
-    /// overflow. `more` is the number of buffered batches that are not indexed yet.
-    pub(in crate::log) fn is_full_for(&self, last: Offset, more: usize, index_bytes_max: u32) -> bool {
+    /// Returns whether a batch that ends at offset `last` needs a new segment, because an index is
+    /// full or the relative offset would overflow. `more` is the number of buffered batches that
+    /// are not indexed yet.
+    pub(in crate::log) fn is_full_for(
+        &self,
+        last: Offset,
+        more: usize,
+        index_bytes_max: u32,
+    ) -> bool {
         let capacity = index_bytes_max as usize;
         let offsets = self.offsets.count() + more;
         let times = self.times.count() + more;
-        (last - self.base).get() > i64::from(i32::MAX) || offsets * 8 + 7 >= capacity || times * 12 + 11 >= capacity
+        (last - self.base).get() > i64::from(i32::MAX)
+            || offsets * 8 + 7 >= capacity
+            || times * 12 + 11 >= capacity
     }
 
-    /// Returns the largest timestamp. If it is not cached, it is read from the last time index entry.
+    /// Returns the largest timestamp. If it is not cached, it is read from the last time index
+    /// entry.
     pub(in crate::log) fn max_timestamp(&self, dir: &Path) -> io::Result<Option<MaxTimestamp>> {
         if let Some(max_timestamp) = self.max_timestamp.get() {
             return Ok(*max_timestamp);
         }
-        let last = self.times.last(|| FileKind::TimeIndex.path(dir, self.base)).inspect_err(|error| self.health.suspect_after(error))?;
+        let last = self
+            .times
+            .last(|| FileKind::TimeIndex.path(dir, self.base))
+            .inspect_err(|error| self.health.suspect_after(error))?;
         let last = last.as_ref().map(TimeEntry::from_bytes).filter(|entry| entry.timestamp >= 0);
-        let max_timestamp = last.map(|entry| MaxTimestamp { timestamp: entry.timestamp, offset: self.absolute(entry.relative) });
+        let max_timestamp = last.map(|entry| MaxTimestamp {
+            timestamp: entry.timestamp,
+            offset: self.absolute(entry.relative),
+        });
         Ok(*self.max_timestamp.get_or_init(|| max_timestamp))
     }
 
@@ -462,9 +536,14 @@ impl Segment {
     }
 
     /// Looks up the aborted transaction whose marker is at that offset.
-    pub(in crate::log) fn aborted_at(&self, marker: i64, dir: &Path) -> io::Result<Option<AbortedTxn>> {
+    pub(in crate::log) fn aborted_at(
+        &self,
+        marker: i64,
+        dir: &Path,
+    ) -> io::Result<Option<AbortedTxn>> {
         let entries = self.aborted.entries(|| FileKind::TxnIndex.path(dir, self.base))?;
-        let found = entries.get(entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < marker));
+        let found = entries
+            .get(entries.partition_point(|entry| AbortedTxn::from_bytes(entry).last < marker));
         Ok(found.as_ref().map(AbortedTxn::from_bytes).filter(|found| found.last == marker))
     }
 
@@ -474,25 +553,42 @@ impl Segment {
         if from <= self.base {
             return self.aborted.clear(&path);
         }
-        let keep = self.aborted.entries(|| path.clone())?.partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
+        let keep = self
+            .aborted
+            .entries(|| path.clone())?
+            .partition_point(|entry| AbortedTxn::from_bytes(entry).last < from.get());
         self.aborted.truncate(keep, &path)
     }
 
     /// Adds entries to the transaction index and writes it.
-    pub(in crate::log) fn add_aborted(&mut self, found: Vec<AbortedTxn>, dir: &Path) -> io::Result<()> {
+    pub(in crate::log) fn add_aborted(
+        &mut self,
+        found: Vec<AbortedTxn>,
+        dir: &Path,
+    ) -> io::Result<()> {
         let path = FileKind::TxnIndex.path(dir, self.base);
-        found.into_iter().for_each(|aborted| self.aborted.push(aborted.to_bytes(), || path.clone()));
+        found
+            .into_iter()
+            .for_each(|aborted| self.aborted.push(aborted.to_bytes(), || path.clone()));
         self.aborted.write(&path)
     }
 
     /// Returns whether all records are older than `time`, in milliseconds since the Unix epoch.
     ///
-    /// Retention deletes the segment on this result, so the batches after the last index entry are checked too.
-    pub(in crate::log) fn is_older_than(&self, time: i64, file_lag_ms: i64, dir: &Path) -> io::Result<bool> {
+    /// Retention deletes the segment on this result, so the batches after the last index entry are
+    /// checked too.
+    pub(in crate::log) fn is_older_than(
+        &self,
+        time: i64,
+        file_lag_ms: i64,
+        dir: &Path,
+    ) -> io::Result<bool> {
         if let Some(damage) = &self.health.damage {
             let modified = || self.modified_at(file_lag_ms, dir).unwrap_or(self.created_at);
-            let newest =
-                self.cached_max_timestamp().map_or_else(|| modified().max(self.created_at).0, |max_timestamp| max_timestamp.timestamp);
+            let newest = self.cached_max_timestamp().map_or_else(
+                || modified().max(self.created_at).0,
+                |max_timestamp| max_timestamp.timestamp,
+            );
             // The timestamp may have come from the damaged index.
             return Ok(newest < time && damage.flaw.file() != FileKind::TimeIndex);
         }
@@ -503,8 +599,8 @@ impl Segment {
         Ok(last.map_while(Result::ok).all(|entry| entry.header.max_timestamp < time))
     }
 
-    /// Returns the timestamp that retention uses: the largest record timestamp, or else the file's modification time (Kafka's
-    /// `LogSegment.largestTimestamp`).
+    /// Returns the timestamp that retention uses: the largest record timestamp, or else the file's
+    /// modification time (Kafka's `LogSegment.largestTimestamp`).
     pub(in crate::log) fn newest_time(&self, file_lag_ms: i64, dir: &Path) -> io::Result<i64> {
         Ok(match self.max_timestamp(dir)? {
             Some(max_timestamp) => max_timestamp.timestamp,
@@ -513,7 +609,8 @@ impl Segment {
     }
 
     fn modified_at(&self, file_lag_ms: i64, dir: &Path) -> io::Result<WallMs> {
-        let modified = WallMs::from(std::fs::metadata(FileKind::Log.path(dir, self.base))?.modified()?);
+        let modified =
+            WallMs::from(std::fs::metadata(FileKind::Log.path(dir, self.base))?.modified()?);
         Ok(WallMs(modified.0.saturating_add(file_lag_ms)))
     }
 
@@ -521,18 +618,25 @@ impl Segment {
     pub(in crate::log) fn oldest_time(&self, dir: &Path) -> io::Result<i64> {
         let first = match self.first_timestamp {
             Some(first) => Some(first),
-            None => self.headers(0, dir)?.next().transpose().map_err(io::Error::other)?.map(|entry| entry.header.max_timestamp),
+            None => self
+                .headers(0, dir)?
+                .next()
+                .transpose()
+                .map_err(io::Error::other)?
+                .map(|entry| entry.header.max_timestamp),
         };
         Ok(first.filter(|first| *first >= 0).unwrap_or(self.created_at.0))
     }
 
-    /// Completes the indexes of a closed segment: adds the final time index entry, writes all entries and trims the files.
+    /// Completes the indexes of a closed segment: adds the final time index entry, writes all
+    /// entries and trims the files.
     pub(in crate::log) fn seal(&mut self, dir: &Path) -> io::Result<()> {
         self.index_max_timestamp(dir)?;
         self.write_indexes(dir, true)
     }
 
-    /// Ends the time index with the largest timestamp. Apache Kafka takes a cleanly closed segment's age from that entry.
+    /// Ends the time index with the largest timestamp. Apache Kafka takes a cleanly closed
+    /// segment's age from that entry.
     pub(in crate::log) fn index_max_timestamp(&mut self, dir: &Path) -> io::Result<()> {
         let max_timestamp = self.max_timestamp(dir)?;
         self.push_time(max_timestamp, dir);
@@ -541,8 +645,8 @@ impl Segment {
 
     /// Writes the buffered index entries, and with `exactly` also trims the files.
     ///
-    /// The time index is written first. Recovery scans from the last offset index entry, and trusts the time index for everything before
-    /// it.
+    /// The time index is written first. Recovery scans from the last offset index entry, and trusts
+    /// the time index for everything before it.
     pub(in crate::log) fn write_indexes(&mut self, dir: &Path, exactly: bool) -> io::Result<()> {
         let index = FileKind::Index.path(dir, self.base);
         let times = FileKind::TimeIndex.path(dir, self.base);
@@ -561,8 +665,12 @@ impl Segment {
     pub(in crate::log) fn position_before(&self, offset: Offset, dir: &Path) -> io::Result<u64> {
         let Ok(relative) = u32::try_from((offset - self.base).get()) else { return Ok(0) };
         let entries = self.offsets.entries(|| FileKind::Index.path(dir, self.base))?;
-        let after = entries.partition_point(|entry| OffsetEntry::from_bytes(entry).relative <= relative);
-        let position = entries.before(after).as_ref().map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position));
+        let after =
+            entries.partition_point(|entry| OffsetEntry::from_bytes(entry).relative <= relative);
+        let position = entries
+            .before(after)
+            .as_ref()
+            .map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position));
         // A corrupt entry must not make the segment appear to end before `offset`.
         Ok(if position < self.bytes_len { position } else { 0 })
     }
@@ -570,27 +678,49 @@ impl Segment {
     /// Returns the position of the last indexed batch that starts at or before `position`.
     pub(in crate::log) fn position_at_most(&self, position: u64, dir: &Path) -> io::Result<u64> {
         let entries = self.offsets.entries(|| FileKind::Index.path(dir, self.base))?;
-        let after = entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) <= position);
-        Ok(entries.before(after).as_ref().map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position)))
+        let after = entries.partition_point(|entry| {
+            u64::from(OffsetEntry::from_bytes(entry).position) <= position
+        });
+        Ok(entries
+            .before(after)
+            .as_ref()
+            .map_or(0, |entry| u64::from(OffsetEntry::from_bytes(entry).position)))
     }
 
-    /// Returns a close upper bound for the offsets before `position`, or `None` if the index has no later entry.
-    pub(in crate::log) fn offset_after(&self, position: u64, dir: &Path) -> io::Result<Option<Offset>> {
+    /// Returns a close upper bound for the offsets before `position`, or `None` if the index has no
+    /// later entry.
+    pub(in crate::log) fn offset_after(
+        &self,
+        position: u64,
+        dir: &Path,
+    ) -> io::Result<Option<Offset>> {
         let entries = self.offsets.entries(|| FileKind::Index.path(dir, self.base))?;
-        let after = entries.partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
-        Ok(entries.get(after).as_ref().map(|entry| self.absolute(OffsetEntry::from_bytes(entry).relative)))
+        let after = entries
+            .partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
+        Ok(entries
+            .get(after)
+            .as_ref()
+            .map(|entry| self.absolute(OffsetEntry::from_bytes(entry).relative)))
     }
 
     /// Returns the position from which to scan for a timestamp of at least `at`.
-    pub(in crate::log) fn position_before_time(&self, at: WallMs, dir: &Path, source: ReadFrom) -> Result<u64, ReadError> {
+    pub(in crate::log) fn position_before_time(
+        &self,
+        at: WallMs,
+        dir: &Path,
+        source: ReadFrom,
+    ) -> Result<u64, ReadError> {
         self.times.check_cached(source, || FileKind::TimeIndex.path(dir, self.base))?;
         self.offsets.check_cached(source, || FileKind::Index.path(dir, self.base))?;
         let entries = self.times.entries(|| FileKind::TimeIndex.path(dir, self.base))?;
         let after = entries.partition_point(|entry| TimeEntry::from_bytes(entry).timestamp < at.0);
-        let Some(entry) = entries.before(after).as_ref().map(TimeEntry::from_bytes) else { return Ok(0) };
+        let Some(entry) = entries.before(after).as_ref().map(TimeEntry::from_bytes) else {
+            return Ok(0);
+        };
         let offset = self.absolute(entry.relative);
         if self.health.is_unverified() {
-            let position = self.find(offset, dir, source)?.map_or(self.bytes_len, |found| found.position);
+            let position =
+                self.find(offset, dir, source)?.map_or(self.bytes_len, |found| found.position);
             let batch = self.headers(position, dir)?.read_from(source).next().transpose()?;
             if batch.is_none_or(|batch| batch.header.max_timestamp != entry.timestamp) {
                 self.health.suspect();
@@ -601,28 +731,49 @@ impl Segment {
     }
 
     /// Finds the first batch that contains `offset` or a later offset.
-    pub(in crate::log) fn find(&self, offset: Offset, dir: &Path, source: ReadFrom) -> Result<Option<BatchLocation>, ReadError> {
+    pub(in crate::log) fn find(
+        &self,
+        offset: Offset,
+        dir: &Path,
+        source: ReadFrom,
+    ) -> Result<Option<BatchLocation>, ReadError> {
         if let Some(damage) = &self.health.damage {
-            let run = damage.run_at(offset.max(self.base)).ok_or_else(|| self.read_error(&damage.flaw))?;
-            let headers = self.headers(run.bytes.start, dir)?.read_from(source).up_to(run.bytes.end);
+            let run = damage
+                .run_at(offset.max(self.base))
+                .ok_or_else(|| self.read_error(&damage.flaw))?;
+            let headers =
+                self.headers(run.bytes.start, dir)?.read_from(source).up_to(run.bytes.end);
             return headers.first_reaching(offset);
         }
         if self.has_recent_at(offset) {
-            return Ok(self.recent.get(self.recent.partition_point(|found| found.last < offset)).copied());
+            return Ok(self
+                .recent
+                .get(self.recent.partition_point(|found| found.last < offset))
+                .copied());
         }
-        if let Some(next_batch) = self.next_batch.get().filter(|found| found.base <= offset && offset <= found.last) {
+        if let Some(next_batch) =
+            self.next_batch.get().filter(|found| found.base <= offset && offset <= found.last)
+        {
             return Ok(Some(next_batch));
         }
         self.offsets.check_cached(source, || FileKind::Index.path(dir, self.base))?;
         let begin = self.position_before(offset, dir)?;
         match self.find_from(begin, offset, dir, source)? {
             // A valid index entry never points past the offset, so scan from the start.
-            Some(found) if begin > 0 && found.position == begin && offset < found.base => self.find_from(0, offset, dir, source),
+            Some(found) if begin > 0 && found.position == begin && offset < found.base => {
+                self.find_from(0, offset, dir, source)
+            }
             found => Ok(found),
         }
     }
 
-    fn find_from(&self, position: u64, offset: Offset, dir: &Path, source: ReadFrom) -> Result<Option<BatchLocation>, ReadError> {
+    fn find_from(
+        &self,
+        position: u64,
+        offset: Offset,
+        dir: &Path,
+        source: ReadFrom,
+    ) -> Result<Option<BatchLocation>, ReadError> {
         self.headers(position, dir)?.read_from(source).first_reaching(offset)
     }
 
@@ -636,13 +787,22 @@ impl Segment {
         self.tracked_slice(&self.consumer_read_end, from..to, dir)
     }
 
-    /// Returns a byte range that may hold uncommitted records. A truncation into it copies the file only while the slice is alive.
+    /// Returns a byte range that may hold uncommitted records. A truncation into it copies the file
+    /// only while the slice is alive.
     pub(in crate::log) fn lease(&self, from: u64, to: u64, dir: &Path) -> io::Result<FileSlice> {
         let (leased, lease) = &self.leased;
-        Ok(FileSlice { lease: Some(Arc::clone(lease)), ..self.tracked_slice(leased, from..to, dir)? })
+        Ok(FileSlice {
+            lease: Some(Arc::clone(lease)),
+            ..self.tracked_slice(leased, from..to, dir)?
+        })
     }
 
-    fn tracked_slice(&self, read_end: &Cell<u64>, Range { start: from, end: to }: Range<u64>, dir: &Path) -> io::Result<FileSlice> {
+    fn tracked_slice(
+        &self,
+        read_end: &Cell<u64>,
+        Range { start: from, end: to }: Range<u64>,
+        dir: &Path,
+    ) -> io::Result<FileSlice> {
         assert!(to <= self.bytes_len, "only complete batches are read");
         let bytes_len = usize::try_from(to - from).map_err(io::Error::other)?;
         read_end.set(read_end.get().max(to));
@@ -652,14 +812,20 @@ impl Segment {
 
 /// Returns whether a job that has `open_count` segments open may open another.
 pub(in crate::log) fn may_open_another(open_count: usize) -> bool {
-    open_count < if DESCRIPTORS.are_short() { SEGMENTS_OPEN_WHILE_SHORT_MAX } else { SEGMENTS_OPEN_AT_ONCE_MAX }
+    open_count
+        < if DESCRIPTORS.are_short() {
+            SEGMENTS_OPEN_WHILE_SHORT_MAX
+        } else {
+            SEGMENTS_OPEN_AT_ONCE_MAX
+        }
 }
 
 /// Replaces the file at `path` with a copy of the first `bytes_len` bytes of `file`.
 fn copy_prefix(file: &LogFile, bytes_len: u64, path: &Path) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
-    let copied = copy_bytes(file, bytes_len, Path::new(&temporary)).and_then(|()| std::fs::rename(&temporary, path));
+    let copied = copy_bytes(file, bytes_len, Path::new(&temporary))
+        .and_then(|()| std::fs::rename(&temporary, path));
     if copied.is_err() {
         // The disk may be full, so do not leave a partial copy.
         let _ = std::fs::remove_file(&temporary);

@@ -27,14 +27,19 @@ impl<'a> BatchReader<'a> {
         BatchReader { file, bytes_len, chunk: Vec::new(), chunk_at: 0 }
     }
 
-    /// Parses the batch at `position` without checking its CRC. The outer error is an I/O error, and the inner one an invalid batch.
-    pub(in crate::log) fn batch_at(&mut self, position: u64) -> io::Result<Result<BatchView<'_>, RecordError>> {
+    /// Parses the batch at `position` without checking its CRC. The outer error is an I/O error,
+    /// and the inner one an invalid batch.
+    pub(in crate::log) fn batch_at(
+        &mut self,
+        position: u64,
+    ) -> io::Result<Result<BatchView<'_>, RecordError>> {
         let header = BatchHeader::read(self.bytes_at(position, HEADER_LEN)?);
         let bytes_len = header.map_or(HEADER_LEN, |header| header.total_len());
         Ok(BatchView::first(self.bytes_at(position, bytes_len)?))
     }
 
-    /// Returns the next position after `position` at which a batch could start, judging only by the magic byte.
+    /// Returns the next position after `position` at which a batch could start, judging only by the
+    /// magic byte.
     pub(in crate::log) fn next_possible_batch(&mut self, position: u64) -> io::Result<Option<u64>> {
         let mut from = position + 1;
         loop {
@@ -49,7 +54,8 @@ impl<'a> BatchReader<'a> {
 
     /// Returns at least `bytes_len` bytes from `position`, or fewer if the file ends before that.
     fn bytes_at(&mut self, position: u64, bytes_len: usize) -> io::Result<&[u8]> {
-        let left = usize::try_from(self.bytes_len.saturating_sub(position)).map_err(io::Error::other)?;
+        let left =
+            usize::try_from(self.bytes_len.saturating_sub(position)).map_err(io::Error::other)?;
         let at = position.checked_sub(self.chunk_at).and_then(|at| usize::try_from(at).ok());
         let buffered = at.and_then(|at| self.chunk.len().checked_sub(at));
         // A corrupt length field must not cause a read of the rest of the file.

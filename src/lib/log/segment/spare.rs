@@ -1,6 +1,7 @@
 //! Preallocates the next segment of a log that fills a segment within seconds.
 //!
-//! A background job allocates the space in a file called the spare, which the next roll renames. Appends then never wait for an allocation.
+//! A background job allocates the space in a file called the spare, which the next roll renames.
+//! Appends then never wait for an allocation.
 
 use std::fs;
 use std::io;
@@ -26,7 +27,8 @@ const SLACK_PARTS: u64 = 64;
 #[derive(Debug)]
 pub(in crate::log) enum Spare {
     Absent,
-    /// The file must be deleted. After a power loss, it may be a segment whose rename was lost, and hold batches.
+    /// The file must be deleted. After a power loss, it may be a segment whose rename was lost, and
+    /// hold batches.
     Stale,
     /// The file exists and holds no batches.
     Created {
@@ -35,7 +37,8 @@ pub(in crate::log) enum Spare {
     },
 }
 
-/// Allocates the disk space for a log's next segment. Run it without any lock, because it blocks on the disk.
+/// Allocates the disk space for a log's next segment. Run it without any lock, because it blocks on
+/// the disk.
 #[derive(Debug)]
 pub struct SpareJob {
     file: LogFile,
@@ -58,15 +61,19 @@ impl Drop for SpareJob {
 }
 
 impl Log {
-    /// Returns a job that preallocates the next segment, if that will be needed within seconds. Call it after appends.
+    /// Returns a job that preallocates the next segment, if that will be needed within seconds.
+    /// Call it after appends.
     pub fn spare_job(&mut self, now: WallMs) -> Option<SpareJob> {
         // Most bursts end long before a segment is full.
-        let is_sustained = || self.active().bytes_len >= u64::from(self.config.topic.segment_bytes) / 4 || self.filled_fast_before(now);
+        let is_sustained = || {
+            self.active().bytes_len >= u64::from(self.config.topic.segment_bytes) / 4
+                || self.filled_fast_before(now)
+        };
         if !matches!(self.spare, Spare::Absent) || !self.fills_fast(now) || !is_sustained() {
             return None;
         }
-        // If the file cannot be created, `Stale` keeps every append from retrying. It is created here because the directory may belong to a
-        // recreated topic by the time the job runs.
+        // If the file cannot be created, `Stale` keeps every append from retrying. It is created
+        // here because the directory may belong to a recreated topic by the time the job runs.
         self.spare = Spare::Stale;
         let file = LogFile::open(&self.dir.join(SPARE)).ok()?;
         let is_ready = Arc::default();
@@ -79,11 +86,15 @@ impl Log {
         self.is_fast(self.active(), now) || self.filled_fast_before(now)
     }
 
-    /// Returns the expected size range of a full segment, which is one that the next batch does not fit into.
+    /// Returns the expected size range of a full segment, which is one that the next batch does not
+    /// fit into.
     pub(in crate::log) fn full_len(&self) -> FullLen {
         let topic = &self.config.topic;
         let bytes_max = u64::from(topic.segment_bytes);
-        FullLen { bytes_min: bytes_max - u64::from(topic.max_message_bytes).min(bytes_max / SLACK_PARTS), bytes_max }
+        FullLen {
+            bytes_min: bytes_max - u64::from(topic.max_message_bytes).min(bytes_max / SLACK_PARTS),
+            bytes_max,
+        }
     }
 
     pub(in crate::log) fn spare_is_ready(&self) -> bool {
@@ -103,7 +114,8 @@ impl Log {
         matches!(self.spare, Spare::Created { .. }) && self.has_new_appends && self.fills_fast(now)
     }
 
-    /// Renames the spare for deletion and returns its new path. If that fails, the next call tries again.
+    /// Renames the spare for deletion and returns its new path. If that fails, the next call tries
+    /// again.
     pub(in crate::log) fn discard_spare(&mut self) -> Option<PathBuf> {
         if matches!(self.spare, Spare::Absent) {
             return None;
@@ -120,6 +132,8 @@ impl Log {
     fn is_fast(&self, segment: &Segment, now: WallMs) -> bool {
         let grown = segment.bytes_len.saturating_sub(segment.initial_bytes_len).cast_signed();
         let age_ms = now.0.saturating_sub(segment.created_at.0);
-        grown >= FAST_BYTES_MIN && age_ms.saturating_mul(self.config.topic.segment_bytes.into()) <= FAST_SEGMENT_MS.saturating_mul(grown)
+        grown >= FAST_BYTES_MIN
+            && age_ms.saturating_mul(self.config.topic.segment_bytes.into())
+                <= FAST_SEGMENT_MS.saturating_mul(grown)
     }
 }

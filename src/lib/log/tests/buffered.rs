@@ -12,9 +12,17 @@ fn sizes() -> impl Iterator<Item = usize> {
 }
 
 fn files(dir: &Path) -> Vec<(String, Vec<u8>)> {
-    let entries = std::fs::read_dir(dir.join("t-0")).expect("a directory").map(|entry| entry.expect("an entry"));
-    let mut files: Vec<_> =
-        entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), std::fs::read(entry.path()).expect("reads"))).collect();
+    let entries = std::fs::read_dir(dir.join("t-0"))
+        .expect("a directory")
+        .map(|entry| entry.expect("an entry"));
+    let mut files: Vec<_> = entries
+        .map(|entry| {
+            (
+                entry.file_name().to_string_lossy().into_owned(),
+                std::fs::read(entry.path()).expect("reads"),
+            )
+        })
+        .collect();
     files.sort();
     files
 }
@@ -30,7 +38,12 @@ fn buffered_and_unbuffered_appends_produce_the_same_files() {
     let mut waiting = 0;
     for (round, bytes_len) in sizes().take(900).enumerate() {
         let producer = ProducerStamp { id: 7, epoch: 0, base_sequence: round as i32 };
-        let batch = stamped(&[&vec![b'x'; bytes_len]], 1000 + round as i64 % 37, producer, Attributes::default());
+        let batch = stamped(
+            &[&vec![b'x'; bytes_len]],
+            1000 + round as i64 % 37,
+            producer,
+            Attributes::default(),
+        );
         let leader = epoch(round as i32 / 100);
         // A retry must also be recognized while the original is still buffered.
         for _ in 0..1 + round % 2 {

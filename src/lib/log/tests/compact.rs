@@ -16,7 +16,12 @@ pub(super) fn small(dir: &Path, policy: &str) -> Log {
 }
 
 pub(super) fn small_config(policy: &str) -> Arc<LogConfig> {
-    let set = [("cleanup.policy", policy), ("min.cleanable.dirty.ratio", "0"), ("index.interval.bytes", "100"), ("retention.ms", "1000")];
+    let set = [
+        ("cleanup.policy", policy),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("index.interval.bytes", "100"),
+        ("retention.ms", "1000"),
+    ];
     let mut config = LogConfig::clone(&config(&set));
     config.topic.segment_bytes = SEGMENT_BYTES;
     Arc::new(config)
@@ -54,7 +59,8 @@ fn compaction_needs_free_space_for_only_one_segment() {
     }
     compact(&mut log, |log| {
         let files = std::fs::read_dir(log.dir().join("compacting")).expect("exists");
-        let bytes: u64 = files.map(|file| file.and_then(|file| file.metadata()).expect("a file").len()).sum();
+        let bytes: u64 =
+            files.map(|file| file.and_then(|file| file.metadata()).expect("a file").len()).sum();
         assert!(bytes < 2 * u64::from(SEGMENT_BYTES), "{bytes}");
     });
     assert_eq!(read_all(&log, Offset::ZERO, usize::MAX).len(), 11);
@@ -66,7 +72,10 @@ fn compaction_needs_free_space_for_only_one_segment() {
 fn swap_does_not_free_the_old_files() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = overwritten(dir.path());
-    let old: Vec<_> = log.segments[..3].iter().map(|old| Arc::downgrade(old.file(log.dir()).expect("opens"))).collect();
+    let old: Vec<_> = log.segments[..3]
+        .iter()
+        .map(|old| Arc::downgrade(old.file(log.dir()).expect("opens")))
+        .collect();
     compact(&mut log, |_| assert!(old.iter().all(|old| old.upgrade().is_some())));
     assert!(old.iter().all(|old| old.upgrade().is_none()));
 }
@@ -102,7 +111,8 @@ fn nothing_is_compacted_while_a_segment_is_missing() {
     }
 }
 
-/// The time index may not have reached the disk, and an empty one would hide its segment from lookups.
+/// The time index may not have reached the disk, and an empty one would hide its segment from
+/// lookups.
 #[test]
 fn compacted_records_are_found_by_time_after_a_power_cut() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -118,8 +128,12 @@ fn compacted_records_are_found_by_time_after_a_power_cut() {
     for suffix in ["index", "timeindex"] {
         std::fs::write(dir.path().join(format!("t-0/{:020}.{suffix}", 0)), b"").expect("empties");
     }
-    let log = open(dir.path(), &small_config("compact"), RecoveryParams { recovery_point: end, ..POWER });
-    let found = log.offset_for_time(WallMs(NOW.0 + 1), end, ReadFrom::Disk).expect("reads").expect("exists");
+    let log =
+        open(dir.path(), &small_config("compact"), RecoveryParams { recovery_point: end, ..POWER });
+    let found = log
+        .offset_for_time(WallMs(NOW.0 + 1), end, ReadFrom::Disk)
+        .expect("reads")
+        .expect("exists");
     assert_eq!(found.offset, offset(1));
 }
 
@@ -151,7 +165,10 @@ fn last_of_keys(log: &Log) -> BTreeMap<Vec<u8>, (i64, Vec<u8>)> {
                 continue;
             }
             for record in batch.records().map(|record| record.expect("a record")) {
-                found.insert(record.key.expect("a key").to_vec(), (batch.offset_of(&record), record.value.expect("a value").to_vec()));
+                found.insert(
+                    record.key.expect("a key").to_vec(),
+                    (batch.offset_of(&record), record.value.expect("a value").to_vec()),
+                );
             }
         }
     }
@@ -168,8 +185,18 @@ pub(super) fn three_to_be_merged(dir: &Path) -> Log {
     let producer = ProducerStamp { id: 5, epoch: 0, base_sequence: 0 };
     let aborted = stamped(&[b"aborted"], NOW.0, producer, Attributes::default().transactional());
     log.append_as_leader(&aborted, epoch(0), NOW).expect("appends");
-    let marker = control_batch(ControlType::Abort, 0, ProducerStamp { base_sequence: -1, ..producer }, NOW.0);
-    log.append_as_leader(&ValidBatch::trusted(Bytes::from(marker)).expect("a batch"), epoch(0), NOW).expect("ends");
+    let marker = control_batch(
+        ControlType::Abort,
+        0,
+        ProducerStamp { base_sequence: -1, ..producer },
+        NOW.0,
+    );
+    log.append_as_leader(
+        &ValidBatch::trusted(Bytes::from(marker)).expect("a batch"),
+        epoch(0),
+        NOW,
+    )
+    .expect("ends");
     put(&mut log, 0, b"stays", NOW.0);
     log.roll(NOW).expect("rolls");
     put(&mut log, 2, b"overwritten behind it", NOW.0);
@@ -217,24 +244,37 @@ fn crash_during_a_swap_loses_nothing() {
 
             steps_count = crash_during_swap(log, taken);
             // Recovery does not scan flushed segments.
-            let log = open(dir.path(), &small_config("compact"), RecoveryParams { recovery_point: end, ..opened });
+            let log = open(
+                dir.path(),
+                &small_config("compact"),
+                RecoveryParams { recovery_point: end, ..opened },
+            );
             assert_eq!(
                 (log.end(), last_of_keys(&log), aborted_txns(&log)),
                 (end, records, aborted),
                 "{opened:?}, {taken} of {steps_count}"
             );
             for (segment, next) in log.segments.iter().zip(&log.segments[1..]) {
-                let last = segment.headers(0, log.dir()).expect("opens").last().map(|entry| entry.expect("a batch").header.last_offset());
-                assert!(last.is_none_or(|last| last < next.base.get()), "{opened:?}, {taken} of {steps_count}: old segments stay");
+                let last = segment
+                    .headers(0, log.dir())
+                    .expect("opens")
+                    .last()
+                    .map(|entry| entry.expect("a batch").header.last_offset());
+                assert!(
+                    last.is_none_or(|last| last < next.base.get()),
+                    "{opened:?}, {taken} of {steps_count}: old segments stay"
+                );
             }
-            let found = log.offset_for_time(NOW, end, ReadFrom::Disk).expect("reads").expect("exists");
+            let found =
+                log.offset_for_time(NOW, end, ReadFrom::Disk).expect("reads").expect("exists");
             assert!(found.offset <= offset(1), "{opened:?}, {taken} of {steps_count}: {found:?}");
         }
         assert_eq!(steps_count, 14, "three segments become one");
     }
 }
 
-/// Otherwise their records would appear twice. A directory in place of an index interrupts the first recovery.
+/// Otherwise their records would appear twice. A directory in place of an index interrupts the
+/// first recovery.
 #[test]
 fn replaced_segments_are_removed_after_an_interrupted_recovery() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -242,18 +282,28 @@ fn replaced_segments_are_removed_after_an_interrupted_recovery() {
     let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
     job.run(|output| {
         log.prepare_swap(output)?;
-        output.steps(log.dir()).into_iter().take(4).try_for_each(|step| step.apply()).map(|()| false)
+        output
+            .steps(log.dir())
+            .into_iter()
+            .take(4)
+            .try_for_each(|step| step.apply())
+            .map(|()| false)
     })
     .expect("runs");
     let synced = RecoveryParams { recovery_point: log.end(), ..DIED };
     let obstacle = log.dir().join(format!("{:020}.index", 2));
     drop(log);
     std::fs::remove_file(&obstacle).and_then(|()| std::fs::create_dir(&obstacle)).expect("creates");
-    try_open(dir.path(), &small_config("compact"), synced).expect_err("the second segment cannot be removed");
+    try_open(dir.path(), &small_config("compact"), synced)
+        .expect_err("the second segment cannot be removed");
     std::fs::remove_dir(obstacle.with_extension("index.deleted")).expect("removes");
     let log = open(dir.path(), &small_config("compact"), synced);
-    // The new segment has no records from the one at offset 5, which therefore stays until the next compaction.
-    assert_eq!(log.segments.iter().map(|segment| segment.base.get()).collect::<Vec<_>>(), [0, 5, 6, 7]);
+    // The new segment has no records from the one at offset 5, which therefore stays until the next
+    // compaction.
+    assert_eq!(
+        log.segments.iter().map(|segment| segment.base.get()).collect::<Vec<_>>(),
+        [0, 5, 6, 7]
+    );
 }
 
 /// The next run must not mistake the old first segment for the merged one and overwrite that.
@@ -262,13 +312,15 @@ fn failed_swap_step_loses_nothing() {
     for failing in 0..14 {
         let dir = tempfile::tempdir().expect("a directory");
         let mut log = three_to_be_merged(dir.path());
-        let all = |log: &Log| (last_of_keys(log), log.aborted(Offset::ZERO, log.end()).expect("reads"));
+        let all =
+            |log: &Log| (last_of_keys(log), log.aborted(Offset::ZERO, log.end()).expect("reads"));
         let end = log.end();
         let before = all(&log);
         let job = log.compact_job(NOW, end).expect("a job").expect("is due");
         let failed = job.run(|output| {
             // A rename fails if its source is missing, and a removal fails on a directory.
-            let (FileOp::Rename { from: path, .. } | FileOp::Remove(path)) = output.steps(log.dir()).swap_remove(failing);
+            let (FileOp::Rename { from: path, .. } | FileOp::Remove(path)) =
+                output.steps(log.dir()).swap_remove(failing);
             let aside = dir.path().join("aside");
             let is_old = path.parent() == Some(log.dir());
             let was_there = std::fs::rename(&path, &aside).is_ok();
@@ -286,7 +338,11 @@ fn failed_swap_step_loses_nothing() {
         assert_eq!(all(&log), before, "step {failing}");
         drop(log);
         assert_eq!(
-            all(&open(dir.path(), &small_config("compact"), RecoveryParams { recovery_point: end, ..DIED })),
+            all(&open(
+                dir.path(),
+                &small_config("compact"),
+                RecoveryParams { recovery_point: end, ..DIED }
+            )),
             before,
             "step {failing}"
         );
@@ -324,15 +380,25 @@ fn timestamp_lookup_skips_compacted_records() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = small(dir.path(), "compact");
     // All records have the same key, so only the last is kept.
-    let batch =
-        stamped(&[b"a", b"b", b"c"], NOW.0, ProducerStamp::NONE, Attributes::default().with_timestamp_type(TimestampType::LogAppendTime));
+    let batch = stamped(
+        &[b"a", b"b", b"c"],
+        NOW.0,
+        ProducerStamp::NONE,
+        Attributes::default().with_timestamp_type(TimestampType::LogAppendTime),
+    );
     log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
     log.roll(NOW).expect("rolls");
     compact(&mut log, |_| ());
-    assert_eq!(log.offset_for_time(NOW, log.end(), ReadFrom::Disk).expect("looks up").map(|found| found.offset), Some(offset(2)));
+    assert_eq!(
+        log.offset_for_time(NOW, log.end(), ReadFrom::Disk)
+            .expect("looks up")
+            .map(|found| found.offset),
+        Some(offset(2))
+    );
 }
 
-/// A producer's last batch is kept empty, and its header still has the timestamp of the removed records.
+/// A producer's last batch is kept empty, and its header still has the timestamp of the removed
+/// records.
 #[test]
 fn max_timestamp_lookup_skips_compacted_records() {
     for is_in_first_segment in [true, false] {
@@ -343,14 +409,29 @@ fn max_timestamp_lookup_skips_compacted_records() {
             log.roll(NOW).expect("rolls");
             put(&mut log, 2, &[0; 1200], NOW.0 - 9);
         }
-        let batch = stamped(&[b"a"], NOW.0, ProducerStamp { id: 7, epoch: 0, base_sequence: 0 }, Attributes::default());
+        let batch = stamped(
+            &[b"a"],
+            NOW.0,
+            ProducerStamp { id: 7, epoch: 0, base_sequence: 0 },
+            Attributes::default(),
+        );
         log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
         let max_timestamp = log.end();
-        log.append_as_leader(&stamped(&[b"b"], NOW.0 - 1, ProducerStamp::NONE, Attributes::default()), epoch(0), NOW).expect("appends");
+        log.append_as_leader(
+            &stamped(&[b"b"], NOW.0 - 1, ProducerStamp::NONE, Attributes::default()),
+            epoch(0),
+            NOW,
+        )
+        .expect("appends");
         log.roll(NOW).expect("rolls");
         put(&mut log, 3, b"", NOW.0 - 5);
         compact(&mut log, |_| ());
-        assert_eq!(log.offset_of_max_time(log.end(), ReadFrom::Disk).expect("looks up").map(|found| found.offset), Some(max_timestamp));
+        assert_eq!(
+            log.offset_of_max_time(log.end(), ReadFrom::Disk)
+                .expect("looks up")
+                .map(|found| found.offset),
+            Some(max_timestamp)
+        );
     }
 }
 
@@ -384,12 +465,24 @@ fn replica_is_truncated_at_a_power_loss_gap_but_not_at_a_compaction_gap() {
             std::fs::remove_file(first.with_extension("gapless")).expect("exists");
         }
         if how.starts_with("cut") {
-            std::fs::File::options().write(true).open(&first).and_then(|file| file.set_len(half)).expect("truncates");
+            std::fs::File::options()
+                .write(true)
+                .open(&first)
+                .and_then(|file| file.set_len(half))
+                .expect("truncates");
         }
         assert_eq!(std::fs::metadata(&first).expect("exists").len(), half);
-        assert_eq!(open(dir.path(), &small_config("delete"), opened).end(), offset(end), "{how} {opened:?}");
+        assert_eq!(
+            open(dir.path(), &small_config("delete"), opened).end(),
+            offset(end),
+            "{how} {opened:?}"
+        );
         if opened.shutdown == Shutdown::PowerLost && !opened.is_replicated {
-            assert_eq!(open(dir.path(), &small_config("delete"), replica).end(), offset(end), "a gap that was kept stays");
+            assert_eq!(
+                open(dir.path(), &small_config("delete"), replica).end(),
+                offset(end),
+                "a gap that was kept stays"
+            );
         }
     }
 }
@@ -405,7 +498,11 @@ fn overwritten(dir: &Path) -> Log {
 }
 
 fn gapless_markers(log: &Log) -> Vec<i64> {
-    files_of(FileKind::Gapless, log.dir()).expect("is listed").into_iter().map(Offset::get).collect()
+    files_of(FileKind::Gapless, log.dir())
+        .expect("is listed")
+        .into_iter()
+        .map(Offset::get)
+        .collect()
 }
 
 /// An operator who enables `compact` by mistake can revert it in time.
@@ -432,7 +529,8 @@ fn running_job_does_not_touch_a_recreated_topic() {
     assert_eq!((gapless_markers(&next), snapshot.exists()), (vec![0], true));
 }
 
-/// Otherwise recovery after a power loss would take a hole in the refetched records for a compaction gap.
+/// Otherwise recovery after a power loss would take a hole in the refetched records for a
+/// compaction gap.
 #[test]
 fn truncation_moves_the_gapless_marker_back() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -457,7 +555,13 @@ fn compaction_reach_survives_a_crash_and_includes_markers() {
     assert_eq!(log.compaction_reach(Offset::ZERO), offset(3));
     put(&mut log, 1, b"value", NOW.0);
     assert_eq!(log.compaction_reach(log.end()), offset(3));
-    let end = EndTxn { producer_id: 7, producer_epoch: 0, commits: true, coordinator_epoch: 0, epoch_is_raised: false };
+    let end = EndTxn {
+        producer_id: 7,
+        producer_epoch: 0,
+        commits: true,
+        coordinator_epoch: 0,
+        epoch_is_raised: false,
+    };
     log.append_as_leader(&ValidBatch::marker(&end, NOW), epoch(0), NOW).expect("appends");
     assert_eq!(log.compaction_reach(log.end()), offset(5));
 }

@@ -65,7 +65,8 @@ struct Run {
 impl Run {
     fn new() -> Run {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut config = LogConfig::clone(&config(&[("index.interval.bytes", "500"), ("retention.ms", "-1")]));
+        let mut config =
+            LogConfig::clone(&config(&[("index.interval.bytes", "500"), ("retention.ms", "-1")]));
         config.topic.segment_bytes = 300_000;
         let config = Arc::new(config);
         let log = Some(open(dir.path(), &config, CLEAN));
@@ -98,8 +99,14 @@ impl Run {
         self.log().truncate_to(offset(at), NOW).expect("truncates");
         let model = &mut self.model;
         let whole = |base: &i64, len: i64| base + len <= at;
-        let ends: Vec<i64> = model.batches.iter().skip(1).map(|(base, _, _)| *base).chain([model.end]).collect();
-        let keep = model.batches.iter().zip(&ends).take_while(|((base, _, _), end)| whole(base, **end - base)).count();
+        let ends: Vec<i64> =
+            model.batches.iter().skip(1).map(|(base, _, _)| *base).chain([model.end]).collect();
+        let keep = model
+            .batches
+            .iter()
+            .zip(&ends)
+            .take_while(|((base, _, _), end)| whole(base, **end - base))
+            .count();
         model.end = keep.checked_sub(1).and_then(|i| ends.get(i)).copied().unwrap_or(0);
         model.batches.truncate(keep);
         let end = model.end;
@@ -110,12 +117,17 @@ impl Run {
 
     fn reopen(&mut self, shutdown: Shutdown, torn: usize) {
         let log = self.log.take().expect("open");
-        let opened = RecoveryParams { recovery_point: self.flushed, log_start: log.start(), ..RecoveryParams::after(shutdown) };
+        let opened = RecoveryParams {
+            recovery_point: self.flushed,
+            log_start: log.start(),
+            ..RecoveryParams::after(shutdown)
+        };
         if shutdown == Shutdown::Clean {
             log.close(NOW).expect("closes");
             self.flushed = offset(self.model.end);
         } else {
-            let last = log.segments.last().map(|segment| (segment.base, segment.bytes_len)).expect("one");
+            let last =
+                log.segments.last().map(|segment| (segment.base, segment.bytes_len)).expect("one");
             drop(log);
             let path = self.dir.path().join(format!("t-0/{:020}.log", last.0.get()));
             if torn > 0 && path.exists() {
@@ -136,7 +148,8 @@ impl Run {
         let log = self.log.as_ref().expect("open");
         let model = &self.model;
         assert_eq!((log.start().get(), log.end().get()), (model.start, model.end));
-        let at = model.batches.partition_point(|(base, _, _)| *base <= model.start).saturating_sub(1);
+        let at =
+            model.batches.partition_point(|(base, _, _)| *base <= model.start).saturating_sub(1);
         let from = if model.start == model.end { model.batches.len() } else { at };
         let want = &model.batches[from..];
         assert!(read_all(log, log.start(), 10_000) == want, "the log reads as it was written");
@@ -145,24 +158,39 @@ impl Run {
         let known = model.epochs.last_key_value().map(|(epoch, _)| *epoch);
         if log.start() < log.end() {
             assert_eq!(log.latest_epoch().map(LeaderEpoch::get), known);
-            assert_eq!(log.epoch_at(log.start()).map(LeaderEpoch::get), want.first().map(|(_, epoch, _)| *epoch));
+            assert_eq!(
+                log.epoch_at(log.start()).map(LeaderEpoch::get),
+                want.first().map(|(_, epoch, _)| *epoch)
+            );
         }
         // Timestamps increase with offsets here, so each timestamp identifies one offset.
         for (base, _, _) in want.iter().step_by(7) {
-            let found = log.offset_for_time(WallMs(NOW.0 + base), log.end(), ReadFrom::Disk).expect("reads").expect("exists");
+            let found = log
+                .offset_for_time(WallMs(NOW.0 + base), log.end(), ReadFrom::Disk)
+                .expect("reads")
+                .expect("exists");
             assert_eq!(found.offset.get(), *base.max(&model.start));
         }
     }
 
     fn step(&mut self, step: &Step) {
-        let share = |run: &Run, at: f64| run.model.start + ((run.model.end - run.model.start) as f64 * at) as i64;
+        let share = |run: &Run, at: f64| {
+            run.model.start + ((run.model.end - run.model.start) as f64 * at) as i64
+        };
         match step {
             Step::Append { batches, bytes } => (0..*batches).for_each(|i| self.append(*bytes, i)),
             Step::Epoch => self.model.epoch += 1,
             Step::Truncate { at } => {
                 let at = share(self, *at);
-                // Truncate only if a complete readable batch remains. Other tests cover the producers and epochs of an emptied log.
-                let ends = self.model.batches.iter().skip(1).map(|(base, _, _)| *base).chain([self.model.end]);
+                // Truncate only if a complete readable batch remains. Other tests cover the
+                // producers and epochs of an emptied log.
+                let ends = self
+                    .model
+                    .batches
+                    .iter()
+                    .skip(1)
+                    .map(|(base, _, _)| *base)
+                    .chain([self.model.end]);
                 let mut whole = self.model.batches.iter().zip(ends);
                 if whole.any(|((base, _, _), end)| *base >= self.model.start && end <= at) {
                     self.truncate(at);
@@ -232,7 +260,10 @@ fn retention_takes_old_segments_by_size_and_by_time() {
 #[test]
 fn compaction_keeps_the_last_of_each_key_over_restarts() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut config = LogConfig::clone(&config(&[("cleanup.policy", "compact"), ("index.interval.bytes", "300")]));
+    let mut config = LogConfig::clone(&config(&[
+        ("cleanup.policy", "compact"),
+        ("index.interval.bytes", "300"),
+    ]));
     config.topic.segment_bytes = 20_000;
     let config = Arc::new(config);
     let mut log = open(dir.path(), &config, CLEAN);
@@ -249,7 +280,9 @@ fn compaction_keeps_the_last_of_each_key_over_restarts() {
         log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
         if i == 1500 {
             let job = log.compact_job(NOW, log.end()).expect("a job").expect("is due");
-            log.append_as_leader(&batch, epoch(0), NOW).map(|_| ()).expect("appends beside the job");
+            log.append_as_leader(&batch, epoch(0), NOW)
+                .map(|_| ())
+                .expect("appends beside the job");
             last.iter_mut().for_each(|(_, (at, _))| *at += 0);
             log.truncate_to(offset(2 * 1501), NOW).expect("truncates");
             job.run(|output| log.compacted(output)).expect("runs");
@@ -273,7 +306,10 @@ fn compaction_keeps_the_last_of_each_key_over_restarts() {
                 let decompressed = view.expect("a batch").unpack(1 << 20).expect("decompresses");
                 for record in decompressed.records().map(|record| record.expect("a record")) {
                     let value = record.value.expect("a value").to_vec();
-                    found.insert(record.key.expect("a key").to_vec(), (decompressed.offset_of(&record), value));
+                    found.insert(
+                        record.key.expect("a key").to_vec(),
+                        (decompressed.offset_of(&record), value),
+                    );
                 }
                 at = offset(decompressed.header().last_offset()).next();
             }

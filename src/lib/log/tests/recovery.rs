@@ -3,8 +3,11 @@
 use super::*;
 
 fn snapshots(dir: &Path) -> Vec<i64> {
-    let files = std::fs::read_dir(dir.join("t-0")).expect("exists").map(|entry| entry.expect("an entry").file_name());
-    let mut found: Vec<i64> = files.filter_map(|name| name.to_str()?.strip_suffix(".snapshot")?.parse().ok()).collect();
+    let files = std::fs::read_dir(dir.join("t-0"))
+        .expect("exists")
+        .map(|entry| entry.expect("an entry").file_name());
+    let mut found: Vec<i64> =
+        files.filter_map(|name| name.to_str()?.strip_suffix(".snapshot")?.parse().ok()).collect();
     found.sort_unstable();
     found
 }
@@ -19,7 +22,8 @@ fn log_recovers_after_a_failed_roll() {
         // Make the roll's snapshot fail, as on a full disk.
         let obstacle = dir.path().join("t-0").join(format!("{:020}.snapshot.tmp", 1));
         std::fs::create_dir(&obstacle).expect("creates");
-        log.append_as_leader(&batch(&[&[2; 600_000]], NOW.0), epoch(0), NOW).expect_err("the disk is full");
+        log.append_as_leader(&batch(&[&[2; 600_000]], NOW.0), epoch(0), NOW)
+            .expect_err("the disk is full");
         std::fs::remove_dir(&obstacle).expect("removes");
         for _ in 0..3 {
             log.append_as_leader(&batch(&[b"small"], NOW.0), epoch(0), NOW).expect("appends");
@@ -38,11 +42,16 @@ fn log_recovers_after_a_failed_roll() {
                 std::fs::write(&stale, b"").expect("writes");
             }
             let mut log = open(dir.path(), &config, opened);
-            assert_eq!((log.end(), read_all(&log, Offset::ZERO, usize::MAX)), (end, all.clone()), "{opened:?} {leaves_it}");
+            assert_eq!(
+                (log.end(), read_all(&log, Offset::ZERO, usize::MAX)),
+                (end, all.clone()),
+                "{opened:?} {leaves_it}"
+            );
             log.close(NOW).expect("closes");
             // Appends still work.
             log = open(dir.path(), &config, CLEAN);
-            let appended = log.append_as_leader(&batch(&[b"next"], NOW.0), epoch(0), NOW).expect("appends");
+            let appended =
+                log.append_as_leader(&batch(&[b"next"], NOW.0), epoch(0), NOW).expect("appends");
             assert_eq!(appended.first, end);
             log.truncate_to(end, NOW).expect("truncates");
             log.close(NOW).expect("closes");
@@ -50,7 +59,8 @@ fn log_recovers_after_a_failed_roll() {
     }
 }
 
-/// Later segments must be removed before the torn one is truncated. Otherwise the next recovery would see a compaction gap.
+/// Later segments must be removed before the torn one is truncated. Otherwise the next recovery
+/// would see a compaction gap.
 #[test]
 fn interrupted_recovery_leaves_no_hole() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -61,7 +71,8 @@ fn interrupted_recovery_leaves_no_hole() {
     }
     assert_eq!(log.segments_count(), 3);
     drop(log);
-    let file = |base: i64, suffix: &str| dir.path().join("t-0").join(format!("{base:020}.{suffix}"));
+    let file =
+        |base: i64, suffix: &str| dir.path().join("t-0").join(format!("{base:020}.{suffix}"));
     let mut bytes = std::fs::read(file(0, "log")).expect("reads");
     bytes[400_000] ^= 1;
     std::fs::write(file(0, "log"), bytes).expect("writes");
@@ -108,7 +119,11 @@ fn superseded_snapshots_are_deleted() {
     assert_eq!((log.segments_count(), snapshots(dir.path())), (2, vec![3, 5]));
     drop(log);
     // An earlier run may have left more.
-    std::fs::copy(dir.path().join(format!("t-0/{:020}.snapshot", 3)), dir.path().join(format!("t-0/{:020}.snapshot", 2))).expect("copies");
+    std::fs::copy(
+        dir.path().join(format!("t-0/{:020}.snapshot", 3)),
+        dir.path().join(format!("t-0/{:020}.snapshot", 2)),
+    )
+    .expect("copies");
     drop(open(dir.path(), &config, DIED));
     assert_eq!(snapshots(dir.path()), [3, 5]);
 }
@@ -116,11 +131,14 @@ fn superseded_snapshots_are_deleted() {
 #[test]
 fn closed_segments_are_synced_without_the_active_one() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut log = open(dir.path(), &config(&[("segment.bytes", "1048576"), ("flush.ms", "1000")]), CLEAN);
+    let mut log =
+        open(dir.path(), &config(&[("segment.bytes", "1048576"), ("flush.ms", "1000")]), CLEAN);
     for _ in 0..7 {
         log.append_as_leader(&batch(&[&[1; 300_000]], NOW.0), epoch(0), NOW).expect("appends");
     }
-    assert!(log.housekeeping(NOW, log.end(), false).expect("housekeeping succeeds").flush_to.is_none());
+    assert!(
+        log.housekeeping(NOW, log.end(), false).expect("housekeeping succeeds").flush_to.is_none()
+    );
     let flushed = log.closed_flush_job().expect("succeeds").expect("two are closed").run();
     log.flushed(flushed, WallMs(NOW.0 + 900)).expect("succeeds");
     assert_eq!(log.recovery_point(), offset(6));
@@ -128,7 +146,8 @@ fn closed_segments_are_synced_without_the_active_one() {
     assert!(log.flush_due(WallMs(NOW.0 + 1000)), "flush.ms has passed for the active segment");
 }
 
-/// Some file systems persist a rename before the file's data, and recovery does not scan trusted segments.
+/// Some file systems persist a rename before the file's data, and recovery does not scan trusted
+/// segments.
 #[test]
 fn lost_epoch_checkpoint_is_rebuilt_from_the_batches() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -157,15 +176,23 @@ fn busy_log_closes_the_files_of_flushed_segments() {
     for _ in 0..3 {
         log.append_as_leader(&batch(&[&[1; 600_000]], NOW.0), epoch(0), NOW).expect("appends");
     }
-    let files: Vec<_> = log.segments.iter().map(|segment| Arc::downgrade(segment.file(log.dir()).expect("opens"))).collect();
+    let files: Vec<_> = log
+        .segments
+        .iter()
+        .map(|segment| Arc::downgrade(segment.file(log.dir()).expect("opens")))
+        .collect();
     let flushed = log.closed_flush_job().expect("succeeds").expect("two are closed").run();
     log.flushed(flushed, NOW).expect("succeeds");
     log.housekeeping(NOW, log.end(), false).expect("housekeeping succeeds");
-    assert_eq!(files.iter().map(|file| file.upgrade().is_some()).collect::<Vec<_>>(), [false, false, true]);
+    assert_eq!(
+        files.iter().map(|file| file.upgrade().is_some()).collect::<Vec<_>>(),
+        [false, false, true]
+    );
     assert_eq!(read_all(&log, Offset::ZERO, usize::MAX).len(), 3);
 }
 
-/// If the next segment survives a power loss, this one's length must too. Missing records would look like a compaction gap.
+/// If the next segment survives a power loss, this one's length must too. Missing records would
+/// look like a compaction gap.
 #[test]
 fn roll_finalizes_the_length_before_it_creates_the_next_segment() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -36,10 +36,25 @@ impl Replica {
                 builder.set_attributes(Attributes::default().transactional());
             }
             let value = vec![i as u8; rng.usize(..90)];
-            builder.append(NOW.0 + i64::from(i), Some(&[rng.u8(..20)]), (rng.u8(..5) > 0).then_some(&value[..]), &[]).expect("fits");
-            let end = EndTxn { producer_id: 5, producer_epoch: 0, commits: rng.bool(), coordinator_epoch: 0, epoch_is_raised: false };
+            builder
+                .append(
+                    NOW.0 + i64::from(i),
+                    Some(&[rng.u8(..20)]),
+                    (rng.u8(..5) > 0).then_some(&value[..]),
+                    &[],
+                )
+                .expect("fits");
+            let end = EndTxn {
+                producer_id: 5,
+                producer_epoch: 0,
+                commits: rng.bool(),
+                coordinator_epoch: 0,
+                epoch_is_raised: false,
+            };
             let records = ValidBatch::trusted(builder.finish().into()).expect("a batch");
-            for batch in [records].into_iter().chain((i % 6 == 5).then(|| ValidBatch::marker(&end, NOW))) {
+            for batch in
+                [records].into_iter().chain((i % 6 == 5).then(|| ValidBatch::marker(&end, NOW)))
+            {
                 replica.log.append_as_leader(&batch, epoch(i / 20), NOW).expect("appends");
             }
         }
@@ -55,8 +70,13 @@ impl Replica {
         self
     }
 
-    /// Shuts down according to `params`, calls `while_stopped` with the partition directory, and reopens the log.
-    fn restart(self, params: RecoveryParams, while_stopped: impl FnOnce(&Path)) -> Result<Replica, LogError> {
+    /// Shuts down according to `params`, calls `while_stopped` with the partition directory, and
+    /// reopens the log.
+    fn restart(
+        self,
+        params: RecoveryParams,
+        while_stopped: impl FnOnce(&Path),
+    ) -> Result<Replica, LogError> {
         let (Replica { log, data }, is_clean) = (self, params.shutdown == Shutdown::Clean);
         let config = Arc::clone(log.config());
         if is_clean {
@@ -71,8 +91,11 @@ impl Replica {
 
     /// Restarts with a changed byte in the batch at that offset.
     fn with_bad_batch(self, at: i64) -> Replica {
-        let slice = self.log.read(offset(at), 1, self.log.end(), true).expect("reads").expect("exists");
-        let mut replica = self.restart(CLEAN, |_| slice.file.write_at(slice.position + 30, b"?").expect("writes")).expect("opens");
+        let slice =
+            self.log.read(offset(at), 1, self.log.end(), true).expect("reads").expect("exists");
+        let mut replica = self
+            .restart(CLEAN, |_| slice.file.write_at(slice.position + 30, b"?").expect("writes"))
+            .expect("opens");
         scrub(&mut replica.log);
         replica
     }
@@ -81,7 +104,11 @@ impl Replica {
 /// Scrubs every segment, and those that are suspect then.
 pub(crate) fn scrub(log: &mut Log) {
     let mut from = Offset::ZERO;
-    while let Some(mut job) = log.scrub_job(from).inspect(|job| from = job.base().next()).or_else(|| log.urgent_scrub_job()) {
+    while let Some(mut job) = log
+        .scrub_job(from)
+        .inspect(|job| from = job.base().next())
+        .or_else(|| log.urgent_scrub_job())
+    {
         while !job.is_done() {
             job.step(4 << 20);
         }
@@ -91,7 +118,9 @@ pub(crate) fn scrub(log: &mut Log) {
 
 fn source(peer: &Log) -> RepairSource<'_> {
     RepairSource::new(|from| match peer.read_for_repair(from, 500, ReadFrom::Disk) {
-        Ok(slice) => PeerRead::Verified(slice.map(|slice| slice.to_vec().expect("reads")).unwrap_or_default().into()),
+        Ok(slice) => PeerRead::Verified(
+            slice.map(|slice| slice.to_vec().expect("reads")).unwrap_or_default().into(),
+        ),
         Err(_) => PeerRead::Verified(Bytes::new()),
     })
 }
@@ -113,14 +142,24 @@ fn consume(log: &Log) -> (Records, Offset) {
     while let Ok(Some(slice)) = log.read(at, 300, log.end(), true)
         && let Ok(aborted) = log.aborted_in(&slice, at, log.end())
     {
-        for batch in split_batches(&slice.to_vec().expect("reads")).map(|batch| batch.expect("a batch")) {
+        for batch in
+            split_batches(&slice.to_vec().expect("reads")).map(|batch| batch.expect("a batch"))
+        {
             let header = batch.header();
-            let is_aborted =
-                aborted.iter().any(|txn| txn.producer_id == header.producer_id && (txn.first..txn.last).contains(&header.base_offset));
+            let is_aborted = aborted.iter().any(|txn| {
+                txn.producer_id == header.producer_id
+                    && (txn.first..txn.last).contains(&header.base_offset)
+            });
             let decompressed = batch.unpack(usize::MAX).expect("decompresses");
-            for record in decompressed.records().filter(|_| !is_aborted && !header.attributes.is_control()).map(|it| it.expect("a record"))
+            for record in decompressed
+                .records()
+                .filter(|_| !is_aborted && !header.attributes.is_control())
+                .map(|it| it.expect("a record"))
             {
-                records.insert(decompressed.offset_of(&record), (record.key.expect("a key")[0], record.value.map(<[u8]>::to_vec)));
+                records.insert(
+                    decompressed.offset_of(&record),
+                    (record.key.expect("a key")[0], record.value.map(<[u8]>::to_vec)),
+                );
             }
             at = offset(header.last_offset()).next();
         }
@@ -132,7 +171,8 @@ fn consume(log: &Log) -> (Records, Offset) {
 fn table(log: &Log) -> BTreeMap<u8, (i64, Vec<u8>)> {
     let (records, end) = consume(log);
     assert_eq!(end, log.end());
-    let last: BTreeMap<_, _> = records.into_iter().map(|(at, (key, value))| (key, (at, value))).collect();
+    let last: BTreeMap<_, _> =
+        records.into_iter().map(|(at, (key, value))| (key, (at, value))).collect();
     last.into_iter().filter_map(|(key, (at, value))| Some((key, (at, value?)))).collect()
 }
 
@@ -143,16 +183,20 @@ fn stored(log: &Log) -> Vec<(i64, i32, Vec<u8>)> {
 /// `KLOG_DAMAGE_SEEDS` sets how many seeds run.
 #[test]
 fn any_damage_to_any_file_is_repaired() {
-    let seeds_count = std::env::var("KLOG_DAMAGE_SEEDS").map_or(300, |count| count.parse().expect("a number"));
-    let failed: Vec<u64> =
-        (0..seeds_count).filter(|seed| std::panic::catch_unwind(|| damage_and_repair(*seed)).is_err()).take(12).collect();
+    let seeds_count =
+        std::env::var("KLOG_DAMAGE_SEEDS").map_or(300, |count| count.parse().expect("a number"));
+    let failed: Vec<u64> = (0..seeds_count)
+        .filter(|seed| std::panic::catch_unwind(|| damage_and_repair(*seed)).is_err())
+        .take(12)
+        .collect();
     assert_eq!(failed, [0; 0], "failed seeds");
 }
 
 fn damage_and_repair(seed: u64) {
     let mut rng = fastrand::Rng::with_seed(seed);
     let (policy, passes_max) = if rng.bool() { ("compact", 2) } else { ("delete", 0) };
-    let [mut own, peer] = [(); 2].map(|()| Replica::filled(policy, seed).compacted(rng.u8(..=passes_max)));
+    let [mut own, peer] =
+        [(); 2].map(|()| Replica::filled(policy, seed).compacted(rng.u8(..=passes_max)));
     own.log.save_manifest();
     let (before, _) = consume(&own.log);
     let shutdown = rng.choice([None, Some(CLEAN), Some(CLEAN), Some(DIED)]).flatten();
@@ -174,33 +218,58 @@ fn damage_and_repair(seed: u64) {
         Some(params) => match own.restart(params, damage) {
             Ok(restarted) => own = restarted,
             // A changed version field cannot be distinguished from a newer format.
-            Err(error) => return assert!(error.to_string().contains("newer version"), "{what}: {error}"),
+            Err(error) => {
+                return assert!(error.to_string().contains("newer version"), "{what}: {error}");
+            }
         },
     }
     if shutdown.is_some() {
         let (served, end) = consume(&own.log);
-        let is_served = |at: i64| at < end.get().min(own.log.first_unstable(own.log.end()).map_or(i64::MAX, Offset::get));
-        // Only a scrub sees that a batch has moved within an offset gap, so the offsets are left out.
-        let values = |records: &Records| records.iter().filter(|(at, _)| is_served(**at)).map(|(_, it)| it.clone()).collect::<Vec<_>>();
+        let is_served = |at: i64| {
+            at < end.get().min(own.log.first_unstable(own.log.end()).map_or(i64::MAX, Offset::get))
+        };
+        // Only a scrub sees that a batch has moved within an offset gap, so the offsets are left
+        // out.
+        let values = |records: &Records| {
+            records
+                .iter()
+                .filter(|(at, _)| is_served(**at))
+                .map(|(_, it)| it.clone())
+                .collect::<Vec<_>>()
+        };
         assert!(values(&served) == values(&before), "{what}: served wrong records");
     }
     scrub(&mut own.log);
     if shutdown.is_some_and(|params| params.shutdown == Shutdown::Clean) {
         assert_eq!(own.log.end(), peer.log.end(), "{what}");
-        assert!(own.log.damage().is_empty() || audited != Some(Vec::new()), "{what}: the audit missed {:?}", own.log.damage());
+        assert!(
+            own.log.damage().is_empty() || audited != Some(Vec::new()),
+            "{what}: the audit missed {:?}",
+            own.log.damage()
+        );
     }
     repair(&mut own.log, &mut [source(&peer.log)]).expect(&what);
     copy(&peer.log, &mut own.log);
     let mut own = match own.restart(CLEAN, |_| ()) {
         Ok(own) => own,
-        Err(error) => return assert!(error.to_string().contains("newer version"), "{what}: {error}"),
+        Err(error) => {
+            return assert!(error.to_string().contains("newer version"), "{what}: {error}");
+        }
     };
     scrub(&mut own.log);
     assert_eq!(own.log.damage(), [], "{what}");
     assert!(table(&own.log) == table(&peer.log), "{what}: the keys differ");
-    assert_eq!((&own.log.epochs, own.log.first_unstable(own.log.end())), (&peer.log.epochs, None), "{what}");
+    assert_eq!(
+        (&own.log.epochs, own.log.first_unstable(own.log.end())),
+        (&peer.log.epochs, None),
+        "{what}"
+    );
     assert!(own.log.producers().eq(peer.log.producers()), "{what}: the producers differ");
-    assert!(policy == "compact" || (stored(&own.log) == stored(&peer.log) && consume(&own.log).0 == before), "{what}: the records differ");
+    assert!(
+        policy == "compact"
+            || (stored(&own.log) == stored(&peer.log) && consume(&own.log).0 == before),
+        "{what}: the records differ"
+    );
 }
 
 #[test]
@@ -209,7 +278,11 @@ fn two_replicas_damaged_in_one_segment_repair_each_other() {
         let [mut a, mut b] = [3, 5].map(|at| Replica::filled(policy, 1).with_bad_batch(at));
         repair(&mut a.log, &mut [source(&b.log)]).expect("b has offset 3");
         repair(&mut b.log, &mut [source(&a.log)]).expect("a has offset 5");
-        assert!([&a, &b].iter().all(|replica| stored(&replica.log) == stored(&Replica::filled(policy, 1).log)));
+        assert!(
+            [&a, &b]
+                .iter()
+                .all(|replica| stored(&replica.log) == stored(&Replica::filled(policy, 1).log))
+        );
         assert_eq!(files_in(&a.log.dir().join("quarantine")).len(), 1);
     }
 }
@@ -219,12 +292,15 @@ fn without_a_good_copy_only_the_damaged_batch_is_unreadable() {
     let [mut own, peer] = [3, 3].map(|at| Replica::filled("delete", 1).with_bad_batch(at));
     let segment = FileKind::Log.path(own.log.dir(), Offset::ZERO);
     let before = fs::read(&segment).expect("reads");
-    assert!(matches!(repair(&mut own.log, &mut [source(&peer.log)]), Err(RepairError::NoCopy(at)) if at == offset(3)));
+    assert!(
+        matches!(repair(&mut own.log, &mut [source(&peer.log)]), Err(RepairError::NoCopy(at)) if at == offset(3))
+    );
     for params in [POWER, DIED, CLEAN] {
         own = own.restart(params, |_| ()).expect("opens");
         scrub(&mut own.log);
         assert_eq!(own.log.damage()[0].offsets, Some(offset(3)..offset(4)));
-        let is_readable = |at: &i64| matches!(own.log.read(offset(*at), 1, own.log.end(), true), Ok(Some(_)));
+        let is_readable =
+            |at: &i64| matches!(own.log.read(offset(*at), 1, own.log.end(), true), Ok(Some(_)));
         assert_eq!((0..70).filter(|at| !is_readable(at)).collect::<Vec<_>>(), [3]);
         assert_eq!(fs::read(&segment).expect("reads"), before);
     }
@@ -239,18 +315,25 @@ fn diverged_peer_and_an_unverified_gap_are_no_good_copy() {
     let released = |skipped: i64| {
         let log = &good.log;
         RepairSource::new(move |from| {
-            let slice = log.read(if from.get() == skipped { from.next() } else { from }, 1, log.end(), true).expect("reads");
+            let slice = log
+                .read(if from.get() == skipped { from.next() } else { from }, 1, log.end(), true)
+                .expect("reads");
             PeerRead::Unverified(slice.expect("exists").to_vec().expect("reads").into())
         })
     };
-    assert!(matches!(repair(&mut own.log, &mut [source(&diverged.log), released(40)]), Err(RepairError::NoCopy(_))));
+    assert!(matches!(
+        repair(&mut own.log, &mut [source(&diverged.log), released(40)]),
+        Err(RepairError::NoCopy(_))
+    ));
     repair(&mut own.log, &mut [source(&diverged.log), released(-1)]).expect("repairs");
     assert_eq!(stored(&own.log), stored(&good.log));
 }
 
 #[test]
 fn crash_at_any_step_of_a_repair_loses_nothing() {
-    for (policy, passes_count, params) in [("delete", 0, DIED), ("delete", 0, POWER), ("compact", 2, DIED), ("compact", 2, POWER)] {
+    for (policy, passes_count, params) in
+        [("delete", 0, DIED), ("delete", 0, POWER), ("compact", 2, DIED), ("compact", 2, POWER)]
+    {
         let peer = Replica::filled(policy, 1).compacted(passes_count);
         for taken in 0.. {
             let mut own = Replica::filled(policy, 1).with_bad_batch(25);
@@ -258,9 +341,15 @@ fn crash_at_any_step_of_a_repair_loses_nothing() {
             let output = job.run(&mut [source(&peer.log)]).expect("fetches");
             own.log.prepare_repair_swap(&output, NOW).expect("prepares");
             output.steps().into_iter().take(taken).for_each(|step| step.apply().expect("renames"));
-            let mut own = own.restart(RecoveryParams { is_replicated: true, ..params }, |_| ()).expect("opens");
+            let mut own = own
+                .restart(RecoveryParams { is_replicated: true, ..params }, |_| ())
+                .expect("opens");
             repair(&mut own.log, &mut [source(&peer.log)]).expect("repairs");
-            assert_eq!((own.log.end(), table(&own.log)), (peer.log.end(), table(&peer.log)), "{policy}, {taken} steps");
+            assert_eq!(
+                (own.log.end(), table(&own.log)),
+                (peer.log.end(), table(&peer.log)),
+                "{policy}, {taken} steps"
+            );
             if taken == output.steps().len() {
                 break;
             }
@@ -272,7 +361,9 @@ fn crash_at_any_step_of_a_repair_loses_nothing() {
 fn crash_after_any_change_is_not_damage() {
     let changes: [fn(&mut Log); 6] = [
         |log| log.roll(NOW).expect("rolls"),
-        |log| assert!(log.retain(WallMs(NOW.0 + 1040), log.end(), true).expect("deletes").is_some()),
+        |log| {
+            assert!(log.retain(WallMs(NOW.0 + 1040), log.end(), true).expect("deletes").is_some())
+        },
         |log| _ = log.truncate_to(offset(25), NOW).expect("truncates"),
         |log| _ = log.truncate_fully_and_start_at(offset(500), NOW).expect("truncates"),
         |log| compact(log, |_| ()),
@@ -283,7 +374,8 @@ fn crash_after_any_change_is_not_damage() {
     ];
     for (i, change) in changes.into_iter().enumerate() {
         for params in [DIED, POWER, RecoveryParams { recovery_point: offset(70), ..POWER }] {
-            let mut own = Replica::filled("compact,delete", 1).restart(CLEAN, |_| ()).expect("opens");
+            let mut own =
+                Replica::filled("compact,delete", 1).restart(CLEAN, |_| ()).expect("opens");
             change(&mut own.log);
             let before = stored(&own.log);
             let mut own = own.restart(params, |_| ()).expect("opens");
@@ -311,7 +403,10 @@ fn damaged_segment_can_be_truncated_anywhere() {
         assert_eq!(own.log.end(), offset(to));
         copy(&peer.log, &mut own.log);
         repair(&mut own.log, &mut [source(&peer.log)]).expect("repairs");
-        assert!((stored(&own.log), consume(&own.log)) == (stored(&peer.log), consume(&peer.log)), "{to}");
+        assert!(
+            (stored(&own.log), consume(&own.log)) == (stored(&peer.log), consume(&peer.log)),
+            "{to}"
+        );
     }
 }
 
@@ -337,7 +432,9 @@ fn files_that_are_truncated_while_mapped_are_repaired() {
         (0..600).for_each(|_| put(&mut log, 0, b"value", NOW.0));
         (data, log)
     });
-    let first = |log: &Log| log.read(offset(9), 1, log.end(), true).expect("reads").map(|slice| slice.position);
+    let first = |log: &Log| {
+        log.read(offset(9), 1, log.end(), true).expect("reads").map(|slice| slice.position)
+    };
     let position = first(&own);
     fs::write(FileKind::Index.path(own.dir(), Offset::ZERO), "").expect("truncates");
     assert_eq!(first(&own), position);
@@ -352,8 +449,11 @@ fn files_that_are_truncated_while_mapped_are_repaired() {
 fn missing_middle_segment_is_found_without_a_manifest() {
     let [own, peer] = [(); 2].map(|()| Replica::filled("delete", 1));
     let lost = own.log.segments[1].base;
-    let remove =
-        |dir: &Path| [dir.join(MANIFEST), FileKind::Log.path(dir, lost)].iter().for_each(|it| fs::remove_file(it).expect("removes"));
+    let remove = |dir: &Path| {
+        [dir.join(MANIFEST), FileKind::Log.path(dir, lost)]
+            .iter()
+            .for_each(|it| fs::remove_file(it).expect("removes"))
+    };
     let mut own = own.restart(CLEAN, remove).expect("opens");
     assert!(consume(&own.log).1 <= lost);
     repair(&mut own.log, &mut [source(&peer.log)]).expect("repairs");
@@ -374,8 +474,19 @@ fn damaged_time_index_makes_no_segment_expire() {
 #[test]
 fn damaged_commit_marker_does_not_abort_its_transaction() {
     let end = |log: &mut Log, base_sequence, commits| {
-        let records = stamped(&[b"v"], NOW.0, ProducerStamp { id: 5, epoch: 0, base_sequence }, Attributes::default().transactional());
-        let marker = EndTxn { producer_id: 5, producer_epoch: 0, commits, coordinator_epoch: 0, epoch_is_raised: false };
+        let records = stamped(
+            &[b"v"],
+            NOW.0,
+            ProducerStamp { id: 5, epoch: 0, base_sequence },
+            Attributes::default().transactional(),
+        );
+        let marker = EndTxn {
+            producer_id: 5,
+            producer_epoch: 0,
+            commits,
+            coordinator_epoch: 0,
+            epoch_is_raised: false,
+        };
         for batch in [records, ValidBatch::marker(&marker, NOW), batch(&[b"plain"], NOW.0)] {
             log.append_as_leader(&batch, epoch(0), NOW).expect("appends");
         }
@@ -384,7 +495,9 @@ fn damaged_commit_marker_does_not_abort_its_transaction() {
     [&mut own, &mut peer].into_iter().for_each(|replica| end(&mut replica.log, 0, true));
     own.log.save_manifest();
     let marker = own.log.read(offset(1), 1, own.log.end(), true).expect("reads").expect("exists");
-    let mut own = own.restart(DIED, |_| marker.file.write_at(marker.position + 30, b"?").expect("writes")).expect("opens");
+    let mut own = own
+        .restart(DIED, |_| marker.file.write_at(marker.position + 30, b"?").expect("writes"))
+        .expect("opens");
     scrub(&mut own.log);
     [&mut own, &mut peer].into_iter().for_each(|replica| end(&mut replica.log, 1, false));
     assert!(own.log.aborted(offset(0), offset(1)).is_err());
@@ -396,8 +509,12 @@ fn damaged_commit_marker_does_not_abort_its_transaction() {
 fn compacted_log_waits_for_an_upgraded_in_sync_replica() {
     let mut own = Replica::filled("compact", 1).with_bad_batch(3);
     let stale = Replica::filled("compact", 1);
-    let mut attempt =
-        |read: PeerRead| repair(&mut own.log, &mut [RepairSource::new(move |_| read.clone()), source(&stale.log).in_sync(false)]);
+    let mut attempt = |read: PeerRead| {
+        repair(
+            &mut own.log,
+            &mut [RepairSource::new(move |_| read.clone()), source(&stale.log).in_sync(false)],
+        )
+    };
     assert!(matches!(attempt(PeerRead::Unavailable), Err(RepairError::NoCopy(_))));
     assert!(matches!(attempt(PeerRead::Unverified(Bytes::new())), Err(RepairError::OutdatedPeers)));
     attempt(PeerRead::Verified(Bytes::new())).expect("only the stale replica has it");

@@ -13,7 +13,8 @@ const A_MINUTE_LATER: WallMs = WallMs(NOW.0 + 60_000);
 /// Builds a log that has instantly filled 70 MB of its 80 MB segment.
 fn fast() -> (TempDir, Log) {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut log = open(dir.path(), &config(&[("segment.bytes", &SEGMENT_BYTES.to_string())]), CLEAN);
+    let mut log =
+        open(dir.path(), &config(&[("segment.bytes", &SEGMENT_BYTES.to_string())]), CLEAN);
     append_megabytes(&mut log, 70);
     (dir, log)
 }
@@ -31,7 +32,8 @@ fn append_small(log: &mut Log, now: WallMs) {
 
 /// Returns the preallocated bytes after the active segment's last batch.
 fn tail(log: &Log) -> u64 {
-    log.active().file(&log.dir).and_then(|file| file.bytes_len()).expect("a file") - log.active().bytes_len
+    log.active().file(&log.dir).and_then(|file| file.bytes_len()).expect("a file")
+        - log.active().bytes_len
 }
 
 fn has_spare(dir: &TempDir) -> bool {
@@ -40,7 +42,12 @@ fn has_spare(dir: &TempDir) -> bool {
 }
 
 fn run_housekeeping(log: &mut Log, now: WallMs) {
-    log.housekeeping(now, log.end(), false).expect("housekeeping succeeds").removal.as_ref().map_or(Ok(()), Removal::run).expect("removes");
+    log.housekeeping(now, log.end(), false)
+        .expect("housekeeping succeeds")
+        .removal
+        .as_ref()
+        .map_or(Ok(()), Removal::run)
+        .expect("removes");
 }
 
 fn reopen(dir: &TempDir, log: Log, opened: RecoveryParams) -> Log {
@@ -85,7 +92,11 @@ fn next_segment_is_preallocated_and_has_no_tail_when_full() {
     assert_eq!(log.segments_count(), 3);
     for opened in [DIED, POWER] {
         log = reopen(&dir, log, opened);
-        assert_eq!(read_all(&log, Offset::ZERO, 8 << 20).len(), 159, "preallocated space holds no records");
+        assert_eq!(
+            read_all(&log, Offset::ZERO, 8 << 20).len(),
+            159,
+            "preallocated space holds no records"
+        );
     }
 }
 

@@ -16,9 +16,13 @@ fn log_of_three_segments(dir: &Path) -> Log {
 
 /// Returns the base offsets of the batches in a directory's segments.
 fn batch_offsets(dir: &Path) -> Vec<i64> {
-    let mut paths: Vec<_> = std::fs::read_dir(dir).expect("lists").map(|entry| entry.expect("an entry").path()).collect();
+    let mut paths: Vec<_> = std::fs::read_dir(dir)
+        .expect("lists")
+        .map(|entry| entry.expect("an entry").path())
+        .collect();
     paths.sort();
-    let bytes: Vec<u8> = paths.iter().flat_map(|path| std::fs::read(path).expect("reads")).collect();
+    let bytes: Vec<u8> =
+        paths.iter().flat_map(|path| std::fs::read(path).expect("reads")).collect();
     split_batches(&bytes).map(|view| view.expect("a batch").header().base_offset).collect()
 }
 
@@ -30,7 +34,11 @@ fn copy_has_exactly_the_truncated_batches_and_outlasts_later_appends() {
         let copy = log.copy_tail(offset(from)).expect("copies");
         log.truncate_to(offset(from), NOW).expect("truncates");
         log.append_as_leader(&batch(&[b"later"], NOW.0), epoch(1), NOW).expect("appends");
-        assert_eq!(batch_offsets(&copy), Vec::from_iter((from / 2 * 2..18).step_by(2)), "from {from}");
+        assert_eq!(
+            batch_offsets(&copy),
+            Vec::from_iter((from / 2 * 2..18).step_by(2)),
+            "from {from}"
+        );
     }
 }
 

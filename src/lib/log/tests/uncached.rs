@@ -14,12 +14,16 @@ fn evict(path: &Path) -> bool {
     let file = Arc::new(LogFile::open(path).expect("opens"));
     let mut byte = [0];
     let can_tell = |last| !file.read_cached_at(last, &mut byte).expect("reads");
-    let is_gone = !FileSlice { file: Arc::clone(&file), position: 0, bytes_len: 1, lease: None }.is_in_memory();
+    let is_gone = !FileSlice { file: Arc::clone(&file), position: 0, bytes_len: 1, lease: None }
+        .is_in_memory();
     // Some file systems never report that a read would block.
-    is_gone && (path.extension() != Some("log".as_ref()) || file.bytes_len().ok().map(|len| len - 1).is_some_and(can_tell))
+    is_gone
+        && (path.extension() != Some("log".as_ref())
+            || file.bytes_len().ok().map(|len| len - 1).is_some_and(can_tell))
 }
 
-/// Returns a reopened log with `batches_count` batches of `value`, so that no batch positions are cached.
+/// Returns a reopened log with `batches_count` batches of `value`, so that no batch positions are
+/// cached.
 fn reopened(dir: &Path, batches_count: i64, value: &[u8]) -> Log {
     let mut log = open(dir, &config(&[]), CLEAN);
     for i in 0..batches_count {
@@ -36,7 +40,8 @@ fn scrubbed(dir: &Path, batches_count: i64, value: &[u8]) -> Log {
     log
 }
 
-/// Evicts each kind of file in turn, and checks that the lookup reports the missing data and finds `want` after loading it.
+/// Evicts each kind of file in turn, and checks that the lookup reports the missing data and finds
+/// `want` after loading it.
 fn check(kinds: &[FileKind], want: i64, look_up: impl Fn(&Log) -> Result<i64, ReadError>) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut log = reopened(dir.path(), 1000, &[1; 5000]);
@@ -71,18 +76,24 @@ fn from_memory(offsets: std::ops::Range<Offset>, bytes_max: usize) -> ReadBounds
 #[test]
 fn offset_lookup_does_not_block_on_the_disk() {
     check(&[FileKind::Index, FileKind::Log], 300, |log| {
-        let Batches { slice, .. } = log.read_within(from_memory(offset(300)..log.end(), 1 << 20))?;
-        Ok(BatchView::first(&slice.expect("exists").to_vec()?).expect("a batch").header().base_offset)
+        let Batches { slice, .. } =
+            log.read_within(from_memory(offset(300)..log.end(), 1 << 20))?;
+        Ok(BatchView::first(&slice.expect("exists").to_vec()?)
+            .expect("a batch")
+            .header()
+            .base_offset)
     });
 }
 
-/// A read that stopped short of the high watermark would cost another fetch for the last few records.
+/// A read that stopped short of the high watermark would cost another fetch for the last few
+/// records.
 #[test]
 fn long_read_reaches_its_upper_offset_in_uncached_data() {
     let dir = tempfile::tempdir().expect("a directory");
     let log = scrubbed(dir.path(), 8000, &[1; 1000]);
     for upper in (5000..5005).map(offset) {
-        let whole = log.read(Offset::ZERO, usize::MAX, upper, true).expect("reads").expect("exists");
+        let whole =
+            log.read(Offset::ZERO, usize::MAX, upper, true).expect("reads").expect("exists");
         evict(&FileKind::Log.path(&log.dir, Offset::ZERO));
         let Batches { slice, has_more, .. } = loop {
             match log.read_within(from_memory(Offset::ZERO..upper, usize::MAX)) {
@@ -97,7 +108,11 @@ fn long_read_reaches_its_upper_offset_in_uncached_data() {
 #[test]
 fn timestamp_lookup_does_not_block_on_the_disk() {
     check(&[FileKind::TimeIndex, FileKind::Index, FileKind::Log], 300, |log| {
-        Ok(log.offset_for_time(WallMs(NOW.0 + 300), log.end(), ReadFrom::Memory)?.expect("exists").offset.get())
+        Ok(log
+            .offset_for_time(WallMs(NOW.0 + 300), log.end(), ReadFrom::Memory)?
+            .expect("exists")
+            .offset
+            .get())
     });
 }
 
@@ -115,7 +130,9 @@ fn long_read_does_not_load_its_end_first() {
             return println!("skipped: this system cannot evict pages or report them as missing");
         }
         match log.read_within(from_memory(Offset::ZERO..log.end(), BYTES_MAX)) {
-            Err(ReadError::OnDisk(Uncached::Slice(slice))) if slice.position >= ON_DISK => panic!("it asks for {slice:?}"),
+            Err(ReadError::OnDisk(Uncached::Slice(slice))) if slice.position >= ON_DISK => {
+                panic!("it asks for {slice:?}")
+            }
             Err(ReadError::OnDisk(missing)) => missing.load().expect("loads"),
             read => break read.expect("reads"),
         }
@@ -124,7 +141,12 @@ fn long_read_does_not_load_its_end_first() {
     assert!(slice.file.is_uncached_at(slice.bytes_len as u64));
     assert!(has_more);
     assert!((BYTES_MAX - 8192..=BYTES_MAX).contains(&slice.bytes_len), "{slice:?}");
-    let next = split_batches(&slice.to_vec().expect("reads")).map(|batch| batch.expect("is valid").header().last_offset() + 1).last();
-    let following = log.read(offset(next.expect("a batch")), 1, log.end(), true).expect("reads").expect("exists");
+    let next = split_batches(&slice.to_vec().expect("reads"))
+        .map(|batch| batch.expect("is valid").header().last_offset() + 1)
+        .last();
+    let following = log
+        .read(offset(next.expect("a batch")), 1, log.end(), true)
+        .expect("reads")
+        .expect("exists");
     assert_eq!(following.position, slice.bytes_len as u64);
 }

@@ -14,7 +14,9 @@ pub(crate) fn each(mut visit: impl FnMut(&str, &Path)) {
     let mut taken = 0;
     let mut steps_count = 0;
     while taken <= steps_count {
-        show(&format!("{taken} steps of a swap"), &mut |dir| steps_count = crash_during_swap(three_to_be_merged(dir), taken));
+        show(&format!("{taken} steps of a swap"), &mut |dir| {
+            steps_count = crash_during_swap(three_to_be_merged(dir), taken)
+        });
         taken += 1;
     }
     show("a compacted abort below the log start", &mut |dir| {
@@ -29,5 +31,7 @@ pub(crate) fn each(mut visit: impl FnMut(&str, &Path)) {
         drop(log);
         std::fs::write(dir.join(format!("t-0/{:020}.timeindex", 0)), b"").expect("empties");
     });
-    show("a gap beyond the index range", &mut |dir| put(&mut with_long_gap(small(dir, "compact")), 0, b"value", NOW.0));
+    show("a gap beyond the index range", &mut |dir| {
+        put(&mut with_long_gap(small(dir, "compact")), 0, b"value", NOW.0)
+    });
 }

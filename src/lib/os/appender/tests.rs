@@ -1,5 +1,5 @@
-//! Tests of appends through a mapped window and with `pwrite`, and of padding, prefault jobs and tail removal. `appender.rs` defines these
-//! terms.
+//! Tests of appends through a mapped window and with `pwrite`, and of padding, prefault jobs and
+//! tail removal. `appender.rs` defines these terms.
 
 use super::*;
 
@@ -47,7 +47,9 @@ fn scarce_mappings_prevent_only_a_first_window() {
     static NONE_LEFT: ResourceBudget = ResourceBudget::new(|| 0);
     let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let [mut early, mut late] = dirs.each_ref().map(appender);
-    let append = |appender: &mut Appender| (0..100).for_each(|_| appender.append(&[&[7; 10_000]]).expect("appends"));
+    let append = |appender: &mut Appender| {
+        (0..100).for_each(|_| appender.append(&[&[7; 10_000]]).expect("appends"))
+    };
     append(&mut early);
     for appender in [&mut early, &mut late] {
         appender.budgets[0] = &NONE_LEFT;
@@ -82,7 +84,10 @@ fn prefault_job_does_nothing_after_the_tail_is_cut() {
     appender.cut_tail().expect("truncates");
     assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
     assert!(!appender.has_window());
-    assert_eq!(content(appender.file(), appender.end()), vec![7; usize::try_from(appender.end()).expect("small")]);
+    assert_eq!(
+        content(appender.file(), appender.end()),
+        vec![7; usize::try_from(appender.end()).expect("small")]
+    );
 }
 
 #[test]
@@ -93,10 +98,15 @@ fn late_prefault_job_overwrites_nothing() {
         let mut appender = appender(&dir);
         let job = busy(&mut appender);
         for _ in 0..1000 {
-            appender.append(if large { &[&[7; PWRITE_BYTES_MIN]] } else { &[&[7; 10_000]] }).expect("appends");
+            appender
+                .append(if large { &[&[7; PWRITE_BYTES_MIN]] } else { &[&[7; 10_000]] })
+                .expect("appends");
         }
         job.run();
-        assert_eq!(content(appender.file(), appender.end()), vec![7; usize::try_from(appender.end()).expect("small")]);
+        assert_eq!(
+            content(appender.file(), appender.end()),
+            vec![7; usize::try_from(appender.end()).expect("small")]
+        );
     }
 }
 
@@ -108,7 +118,8 @@ fn concurrent_prefault_jobs_overwrite_nothing() {
     let mut want = Vec::new();
     std::thread::scope(|scope| {
         for round in 0u32..4000 {
-            let len = [20_000, 9_000, 60_000, 12_345, if round % 200 == 3 { 200_000 } else { 1 }][(round % 5) as usize];
+            let len = [20_000, 9_000, 60_000, 12_345, if round % 200 == 3 { 200_000 } else { 1 }]
+                [(round % 5) as usize];
             let part = vec![round as u8 | 1; len];
             appender.append(&[&part[..7.min(len)], &part[7.min(len)..]]).expect("appends");
             want.extend_from_slice(&part);
@@ -183,7 +194,10 @@ fn full_file_has_no_tail() {
         }
     }
     assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
-    assert_eq!(content(appender.file(), appender.end()), vec![7; usize::try_from(appender.end()).expect("small")]);
+    assert_eq!(
+        content(appender.file(), appender.end()),
+        vec![7; usize::try_from(appender.end()).expect("small")]
+    );
 }
 
 #[test]
@@ -208,7 +222,11 @@ fn fully_allocated_file_frees_its_unused_space() {
     appender.append(&[&[7; 1000]]).expect("appends");
     let much = crate::os::disk_space(dir.path()).expect("a disk").bytes_usable / 4;
     assert!(!appender.file().allocate_whole(1000, FullLen { bytes_min: much, bytes_max: much }));
-    assert_eq!(appender.file().bytes_len().expect("a length"), 1000, "too large a share of the disk");
+    assert_eq!(
+        appender.file().bytes_len().expect("a length"),
+        1000,
+        "too large a share of the disk"
+    );
     appender.reserve_whole(FullLen { bytes_min: 39_000_000, bytes_max: 40_000_000 });
     assert_eq!(appender.file().bytes_len().expect("a length"), 39_000_000);
     for _ in 0..100 {
@@ -247,11 +265,19 @@ fn writes_are_padded_while_a_file_is_busy_and_far_from_full() {
             appender.append_reserved(&[&part[..16], &part[16..]]).expect("appends");
             want.extend_from_slice(&part);
             let file_len = appender.file().bytes_len().expect("a length");
-            assert!(file_len == appender.end() || (began >= UNPADDED_BYTES && file_len == appender.end().next_multiple_of(FOLIO_BYTES)));
+            assert!(
+                file_len == appender.end()
+                    || (began >= UNPADDED_BYTES
+                        && file_len == appender.end().next_multiple_of(FOLIO_BYTES))
+            );
             padded_count += u32::from(file_len > appender.end());
         }
         assert!(padded_count > 0, "{bytes_len}");
-        assert_eq!(appender.file().bytes_len().expect("a length"), appender.end(), "a full file has no tail");
+        assert_eq!(
+            appender.file().bytes_len().expect("a length"),
+            appender.end(),
+            "a full file has no tail"
+        );
         assert!(content(appender.file(), appender.end()) == want, "no byte differs");
     }
 }

@@ -1,4 +1,5 @@
-//! The calls that only Linux has and that make klog faster or more exact. `portable.rs` does without them.
+//! The calls that only Linux has and that make klog faster or more exact. `portable.rs` does
+//! without them.
 #![allow(unsafe_code)]
 
 use std::fs::File;
@@ -14,18 +15,26 @@ use std::time::Duration;
 use memmap2::{Advice, MmapMut};
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, PosixFadviseAdvice, fallocate, posix_fadvise, posix_fallocate};
-use nix::libc::{_SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint, sync_file_range, syscall, sysconf};
+use nix::libc::{
+    _SC_PAGESIZE, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE, c_long, c_uint,
+    sync_file_range, syscall, sysconf,
+};
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::SignalFd;
-use nix::sys::socket::{Backlog, MsgFlags, Shutdown, SockaddrStorage, bind, getsockopt, listen, setsockopt, shutdown, sockopt};
-use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs};
+use nix::sys::socket::{
+    Backlog, MsgFlags, Shutdown, SockaddrStorage, bind, getsockopt, listen, setsockopt, shutdown,
+    sockopt,
+};
+use nix::sys::statfs::{
+    BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs,
+};
 use nix::sys::utsname::uname;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{ReadWriteFlags, preadv2, pwritev2, retry_on_intr};
 use rustix::net::connect_unspec;
 use rustix::process::{
-    PTracer, Pid, PidfdFlags, PidfdGetfdFlags, Resource, Signal, getpid, getppid, pidfd_getfd, pidfd_open, pidfd_send_signal,
-    set_parent_process_death_signal, set_ptracer,
+    PTracer, Pid, PidfdFlags, PidfdGetfdFlags, Resource, Signal, getpid, getppid, pidfd_getfd,
+    pidfd_open, pidfd_send_signal, set_parent_process_death_signal, set_ptracer,
 };
 
 use super::{FileLength, lower_limit};
@@ -40,7 +49,8 @@ pub const MORE_FOLLOWS: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_MOR
 const COPIES_ON_WRITE: [FsType; 3] = [BTRFS_SUPER_MAGIC, FsType(0xca45_1a4e), FsType(0x2fc1_2fc1)];
 /// `nix` does not define this for every C library.
 const XFS: FsType = FsType(0x5846_5342);
-/// The system call number of `cachestat` on all architectures that use the common table. `libc` does not define it for all of them.
+/// The system call number of `cachestat` on all architectures that use the common table. `libc`
+/// does not define it for all of them.
 const CACHESTAT: c_long = 451;
 
 /// The result of `cachestat`, in pages.
@@ -52,18 +62,21 @@ struct CacheStat {
     others: [u64; 4],
 }
 
-/// Returns whether the file system may be copy-on-write. Preallocation then reserves no space, so appends use no mapping.
+/// Returns whether the file system may be copy-on-write. Preallocation then reserves no space, so
+/// appends use no mapping.
 pub fn is_copied_on_write(file: &File) -> bool {
     fstatfs(file).is_ok_and(|stat| copies_on_write(stat.filesystem_type(), stat.files()))
 }
 
-/// Returns whether the file system uses large folios for large writes. No system call reports that, so it goes by the kernel version.
+/// Returns whether the file system uses large folios for large writes. No system call reports that,
+/// so it goes by the kernel version.
 pub fn has_large_folios(file: &File) -> bool {
     let (Ok(stat), Ok(system)) = (fstatfs(file), uname()) else { return false };
     takes_large_folios(stat.filesystem_type(), &system.release().to_string_lossy())
 }
 
-/// Overlayfs hides the type of the underlying file system but reports its inode limit, which is 0 for btrfs.
+/// Overlayfs hides the type of the underlying file system but reports its inode limit, which is 0
+/// for btrfs.
 fn copies_on_write(kind: FsType, inodes_max: u64) -> bool {
     COPIES_ON_WRITE.contains(&kind) || (kind == OVERLAYFS_SUPER_MAGIC && inodes_max == 0)
 }
@@ -75,7 +88,9 @@ fn takes_large_folios(kind: FsType, release: &str) -> bool {
         EXT4_SUPER_MAGIC | OVERLAYFS_SUPER_MAGIC => [6, 16],
         _ => return false,
     };
-    let version = release.split(|letter: char| !letter.is_ascii_digit()).map_while(|number| number.parse::<u32>().ok());
+    let version = release
+        .split(|letter: char| !letter.is_ascii_digit())
+        .map_while(|number| number.parse::<u32>().ok());
     since.into_iter().le(version)
 }
 
@@ -100,23 +115,34 @@ pub fn prefault(map: &MmapMut, from: usize) {
 
 /// Advises the kernel to drop a range from the page cache.
 pub fn evict(file: &File, range: Range<u64>) {
-    if let (Ok(from), Ok(len @ 1..)) = (signed(range.start), signed(range.end.saturating_sub(range.start))) {
+    if let (Ok(from), Ok(len @ 1..)) =
+        (signed(range.start), signed(range.end.saturating_sub(range.start)))
+    {
         let _ = posix_fadvise(file, from, len, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
     }
 }
 
-/// Reads from the page cache only. Fails with `AGAIN` if the read would block, and with another error if the system cannot tell.
+/// Reads from the page cache only. Fails with `AGAIN` if the read would block, and with another
+/// error if the system cannot tell.
 pub fn read_cached(file: &File, position: u64, into: &mut [u8]) -> rustix::io::Result<usize> {
     preadv2(file, &mut [IoSliceMut::new(into)], position, ReadWriteFlags::NOWAIT)
 }
 
-/// Returns whether all pages from byte `first` to byte `last` are in the page cache, or `None` if the kernel cannot tell.
+/// Returns whether all pages from byte `first` to byte `last` are in the page cache, or `None` if
+/// the kernel cannot tell.
 pub fn is_cached(file: &File, first: u64, last: u64) -> Option<bool> {
     let range = [first, last + 1 - first];
     let mut counts = CacheStat::default();
-    // SAFETY: the pointers refer to two and five 64-bit integers, as `cachestat` expects, and the descriptor is open.
-    let (done, page_bytes) = unsafe { (syscall(CACHESTAT, file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0), sysconf(_SC_PAGESIZE)) };
-    let page_bytes = u64::try_from(page_bytes).ok().filter(|page_bytes| done == 0 && *page_bytes > 0)?;
+    // SAFETY: the pointers refer to two and five 64-bit integers, as `cachestat` expects, and the
+    // descriptor is open.
+    let (done, page_bytes) = unsafe {
+        (
+            syscall(CACHESTAT, file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0),
+            sysconf(_SC_PAGESIZE),
+        )
+    };
+    let page_bytes =
+        u64::try_from(page_bytes).ok().filter(|page_bytes| done == 0 && *page_bytes > 0)?;
     Some(counts.cached > last / page_bytes - first / page_bytes)
 }
 
@@ -136,7 +162,8 @@ fn sync_range(file: &File, from: u64, bytes_len: u64, how: c_uint) -> io::Result
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Makes the files in the directory `path` durable. Linux syncs the whole file system, which is faster than syncing thousands of files.
+/// Makes the files in the directory `path` durable. Linux syncs the whole file system, which is
+/// faster than syncing thousands of files.
 pub fn sync_all(path: &Path) -> io::Result<()> {
     match nix::unistd::syncfs(File::open(path)?).map_err(io::Error::from) {
         Err(error) if is_unsupported(&error) => nix::unistd::sync(),
@@ -145,8 +172,14 @@ pub fn sync_all(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Sends up to `bytes_len` bytes of a file without copying them, and returns how many. Fails if the file system cannot do that.
-pub fn send_uncopied(socket: BorrowedFd<'_>, file: &File, position: u64, bytes_len: usize) -> io::Result<usize> {
+/// Sends up to `bytes_len` bytes of a file without copying them, and returns how many. Fails if the
+/// file system cannot do that.
+pub fn send_uncopied(
+    socket: BorrowedFd<'_>,
+    file: &File,
+    position: u64,
+    bytes_len: usize,
+) -> io::Result<usize> {
     Ok(nix::sys::sendfile::sendfile64(socket, file, Some(&mut signed(position)?), bytes_len)?)
 }
 
@@ -154,12 +187,14 @@ fn signed(n: u64) -> io::Result<i64> {
     i64::try_from(n).map_err(io::Error::other)
 }
 
-/// Makes a socket hold back partial packets, or sends them and ends that. Fails if the system cannot do so.
+/// Makes a socket hold back partial packets, or sends them and ends that. Fails if the system
+/// cannot do so.
 pub fn set_corked(socket: &impl AsFd, is_corked: bool) -> io::Result<()> {
     Ok(setsockopt(socket, sockopt::TcpCork, &is_corked)?)
 }
 
-/// Makes the kernel close a connection whose sent data stays unacknowledged for this long, if the system can do so.
+/// Makes the kernel close a connection whose sent data stays unacknowledged for this long, if the
+/// system can do so.
 pub fn set_unacknowledged_timeout(socket: &impl AsFd, timeout_ms: u32) -> nix::Result<()> {
     setsockopt(socket, sockopt::TcpUserTimeout, &timeout_ms)
 }
@@ -169,8 +204,9 @@ pub fn is_listening(socket: &impl AsFd) -> nix::Result<bool> {
     getsockopt(socket, sockopt::AcceptConn)
 }
 
-/// Makes a listener refuse connections while it keeps its port, so that clients cannot reach another program there. A port that the system
-/// chose is released anyway, and so is every port on systems other than Linux.
+/// Makes a listener refuse connections while it keeps its port, so that clients cannot reach
+/// another program there. A port that the system chose is released anyway, and so is every port on
+/// systems other than Linux.
 pub fn stop_listening(listener: &impl AsFd) -> io::Result<()> {
     setsockopt(listener, sockopt::ReuseAddr, &false)?;
     Ok(shutdown(listener.as_fd().as_raw_fd(), Shutdown::Both)?)
@@ -188,10 +224,12 @@ pub fn listen_again(listener: &impl AsFd, address: SocketAddr) -> io::Result<()>
     }
 }
 
-/// Makes accepted connections use Reno congestion control, which does not pace and which every kernel allows.
+/// Makes accepted connections use Reno congestion control, which does not pace and which every
+/// kernel allows.
 ///
-/// Compared with BBR, this saves a third of the CPU for 1 MiB responses over loopback. It must be set on the listener: switching a
-/// connection that started with BBR made it slower. Fails if the system does not allow the choice.
+/// Compared with BBR, this saves a third of the CPU for 1 MiB responses over loopback. It must be
+/// set on the listener: switching a connection that started with BBR made it slower. Fails if the
+/// system does not allow the choice.
 pub fn accept_unpaced(listener: &impl AsFd) -> io::Result<()> {
     Ok(setsockopt(listener, sockopt::TcpCongestion, &"reno".into())?)
 }
@@ -204,15 +242,26 @@ pub fn packets_sent(socket: &impl AsFd) -> u32 {
     const WORDS: u32 = 40;
     let mut info = [0u32; WORDS as usize];
     let mut bytes_len = 4 * WORDS;
-    // SAFETY: the call writes at most `bytes_len` bytes, which `info` has; the descriptor is borrowed, hence open.
-    let done = unsafe { getsockopt(socket.as_fd().as_raw_fd(), IPPROTO_TCP, TCP_INFO, info.as_mut_ptr().cast(), &raw mut bytes_len) };
+    // SAFETY: the call writes at most `bytes_len` bytes, which `info` has; the descriptor is
+    // borrowed, hence open.
+    let done = unsafe {
+        getsockopt(
+            socket.as_fd().as_raw_fd(),
+            IPPROTO_TCP,
+            TCP_INFO,
+            info.as_mut_ptr().cast(),
+            &raw mut bytes_len,
+        )
+    };
     assert_eq!(done, 0, "{}", io::Error::last_os_error());
     info[WORDS as usize - 1]
 }
 
-/// Writes to a pipe or socket without blocking, and without setting `O_NONBLOCK`, which other processes would share.
+/// Writes to a pipe or socket without blocking, and without setting `O_NONBLOCK`, which other
+/// processes would share.
 ///
-/// Fails with `AGAIN` if it is full. Anonymous pipes support this since Linux 6.4. Otherwise it fails with `OPNOTSUPP` or `NOSYS`.
+/// Fails with `AGAIN` if it is full. Anonymous pipes support this since Linux 6.4. Otherwise it
+/// fails with `OPNOTSUPP` or `NOSYS`.
 pub fn write_without_blocking(file: &File, bytes: &[u8]) -> rustix::io::Result<usize> {
     pwritev2(file, &[IoSlice::new(bytes)], u64::MAX, ReadWriteFlags::NOWAIT)
 }
@@ -222,23 +271,30 @@ pub fn grow_pipe(pipe: &File, bytes_len: usize) {
     let _ = rustix::pipe::fcntl_setpipe_size(pipe, bytes_len);
 }
 
-/// Waits until one of `files` is readable or at its end, and returns the lowest such index. Returns `None` after the timeout.
-pub fn wait_readable(files: &[BorrowedFd<'_>], timeout: Option<Duration>) -> rustix::io::Result<Option<usize>> {
+/// Waits until one of `files` is readable or at its end, and returns the lowest such index. Returns
+/// `None` after the timeout.
+pub fn wait_readable(
+    files: &[BorrowedFd<'_>],
+    timeout: Option<Duration>,
+) -> rustix::io::Result<Option<usize>> {
     let mut polled: Vec<_> = files.iter().map(|file| PollFd::new(file, PollFlags::IN)).collect();
     poll(&mut polled, timeout.and_then(|timeout| Timespec::try_from(timeout).ok()).as_ref())?;
     Ok(polled.iter().position(|file| !file.revents().is_empty()))
 }
 
-/// Waits until `file` is readable. Fails with `Interrupted` once one of the blocked `signals` is pending, which it stays.
+/// Waits until `file` is readable. Fails with `Interrupted` once one of the blocked `signals` is
+/// pending, which it stays.
 pub fn wait_readable_unless(file: BorrowedFd<'_>, signals: &SigSet) -> io::Result<()> {
     let signals = SignalFd::new(signals)?;
     let ready = retry_on_intr(|| wait_readable(&[signals.as_fd(), file], None))?;
     if ready == Some(0) { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
 }
 
-/// Opens a handle that refers to one process even if its pid is reused, and that becomes readable when the process exits.
+/// Opens a handle that refers to one process even if its pid is reused, and that becomes readable
+/// when the process exits.
 ///
-/// Fails with `SRCH` if there is no such process. Any other error means that handles are unavailable, as in gVisor.
+/// Fails with `SRCH` if there is no such process. Any other error means that handles are
+/// unavailable, as in gVisor.
 pub fn open_process(pid: Pid) -> rustix::io::Result<OwnedFd> {
     pidfd_open(pid, PidfdFlags::empty())
 }
@@ -253,24 +309,28 @@ pub fn borrow_descriptor(handle: &OwnedFd, descriptor: RawFd) -> io::Result<Owne
     Ok(pidfd_getfd(handle, descriptor, PidfdGetfdFlags::empty())?)
 }
 
-/// Lets this user's other processes use [`borrow_descriptor`] on this one. Under the Yama security module, only its ancestors can
-/// by default.
+/// Lets this user's other processes use [`borrow_descriptor`] on this one. Under the Yama security
+/// module, only its ancestors can by default.
 pub fn lend_descriptors() {
     // A kernel without Yama rejects the call and does not need it.
     let _ = set_ptracer(PTracer::Any);
 }
 
-/// Makes the kernel send SIGTERM to the child when the thread that spawns it ends, even if the parent is killed. It does nothing on
-/// systems other than Linux.
+/// Makes the kernel send SIGTERM to the child when the thread that spawns it ends, even if the
+/// parent is killed. It does nothing on systems other than Linux.
 pub fn end_with_us(command: &mut Command) {
     let parent = getpid();
     let set_death_signal = move || {
         set_parent_process_death_signal(Some(Signal::TERM))?;
         // If the parent died before the call above, the signal will never come.
-        if getppid() == Some(parent) { Ok(()) } else { Err(io::Error::from(io::ErrorKind::NotFound)) }
+        if getppid() == Some(parent) {
+            Ok(())
+        } else {
+            Err(io::Error::from(io::ErrorKind::NotFound))
+        }
     };
-    // SAFETY: the closure runs between fork and exec, when another thread may have held any lock. It only makes two system calls, and
-    // neither allocates nor locks.
+    // SAFETY: the closure runs between fork and exec, when another thread may have held any lock.
+    // It only makes two system calls, and neither allocates nor locks.
     unsafe {
         command.pre_exec(set_death_signal);
     }

@@ -17,7 +17,8 @@ use rustix::event::PollFlags;
 
 use super::{MemoryUse, ProcessState};
 
-/// Whether `SO_REUSEADDR` lets one socket listen on a specific address and another on the wildcard address, with the same port.
+/// Whether `SO_REUSEADDR` lets one socket listen on a specific address and another on the wildcard
+/// address, with the same port.
 pub const ALLOWS_OVERLAPPING_LISTENERS: bool = false;
 /// The longest queue of connections that a listener may have.
 pub const BACKLOG_MAX: Backlog = Backlog::MAXALLOWABLE;
@@ -36,31 +37,38 @@ pub const SPAWN_DETACHED: PosixSpawnFlags = PosixSpawnFlags::from_bits_retain(0x
 const STATUS_UNIT: u64 = 1024;
 /// The kernel's flag for an exiting thread (`include/linux/sched.h`).
 const PF_EXITING: u32 = 4;
-/// The initial buffer size for `cmdline` and `environ`. Each must be read with a single call to be consistent.
+/// The initial buffer size for `cmdline` and `environ`. Each must be read with a single call to be
+/// consistent.
 const READ_BUFFER_BYTES: usize = 16 << 10;
-/// How many times to retry an empty read. Wrappers such as `env` and `nice` call `execve` several times in a row.
+/// How many times to retry an empty read. Wrappers such as `env` and `nice` call `execve` several
+/// times in a row.
 const EMPTY_READS_MAX: u32 = 4;
 /// How long to wait for an `execve` to complete.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Returns the id of the current boot. While it is unchanged, the page cache has survived unless the file system was remounted.
+/// Returns the id of the current boot. While it is unchanged, the page cache has survived unless
+/// the file system was remounted.
 pub fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string(BOOT_ID_SOURCE)?.trim().to_owned())
 }
 
-/// Returns a number that changes each time the file system on `device` (`st_dev`) is mounted, but not for bind mounts. Unmounting a volume
-/// discards its page cache.
+/// Returns a number that changes each time the file system on `device` (`st_dev`) is mounted, but
+/// not for bind mounts. Unmounting a volume discards its page cache.
 ///
-/// The number is the inode of the file system's directory in `/sys/fs`. Returns `None` if it has none.
+/// The number is the inode of the file system's directory in `/sys/fs`. Returns `None` if it has
+/// none.
 pub fn mount_id(device: u64) -> Option<u64> {
     mount_id_in(Path::new("/sys"), device)
 }
 
 fn mount_id_in(sys: &Path, device: u64) -> Option<u64> {
-    let block = fs::read_link(sys.join(format!("dev/block/{}:{}", major(device), minor(device)))).ok()?;
+    let block =
+        fs::read_link(sys.join(format!("dev/block/{}:{}", major(device), minor(device)))).ok()?;
     let name = block.file_name()?;
-    ["ext4", "xfs", "f2fs"].into_iter().find_map(|kind| Some(fs::metadata(sys.join("fs").join(kind).join(name)).ok()?.ino()))
+    ["ext4", "xfs", "f2fs"]
+        .into_iter()
+        .find_map(|kind| Some(fs::metadata(sys.join("fs").join(kind).join(name)).ok()?.ino()))
 }
 
 /// Returns the mount points of this process, which in a container include its volumes.
@@ -84,9 +92,12 @@ pub fn descriptors_count() -> Option<usize> {
     fs::read_dir("/proc/self/fd").ok().map(Iterator::count)
 }
 
-/// Returns the descriptors that a process spawned with [`SPAWN_DETACHED`] may inherit unless they are closed explicitly.
+/// Returns the descriptors that a process spawned with [`SPAWN_DETACHED`] may inherit unless they
+/// are closed explicitly.
 pub fn inheritable_descriptors() -> io::Result<Vec<RawFd>> {
-    Ok(fs::read_dir("/proc/self/fd")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect())
+    Ok(fs::read_dir("/proc/self/fd")?
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+        .collect())
 }
 
 /// Returns how many memory mappings a process may have.
@@ -101,17 +112,23 @@ pub fn ram_bytes() -> Option<u64> {
 
 /// Returns the memory limit of this process's container or service, in bytes.
 pub fn container_memory_limit() -> Option<u64> {
-    limit_of_groups(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup"))
+    limit_of_groups(
+        &fs::read_to_string("/proc/self/cgroup").unwrap_or_default(),
+        Path::new("/sys/fs/cgroup"),
+    )
 }
 
-/// Returns the lowest memory limit of `groups` and their ancestors. `groups` has lines of `NUMBER:CONTROLLERS:PATH`, see cgroups(7). A
-/// container may see the host's path there while its own group is the root of `mounted`.
+/// Returns the lowest memory limit of `groups` and their ancestors. `groups` has lines of
+/// `NUMBER:CONTROLLERS:PATH`, see cgroups(7). A container may see the host's path there while its
+/// own group is the root of `mounted`.
 fn limit_of_groups(groups: &str, mounted: &Path) -> Option<u64> {
     let files = groups.lines().filter_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
         let (top, name) = match controllers {
             "" => (mounted.to_path_buf(), "memory.max"),
-            _ if controllers.split(',').any(|controller| controller == "memory") => (mounted.join(controllers), "memory.limit_in_bytes"),
+            _ if controllers.split(',').any(|controller| controller == "memory") => {
+                (mounted.join(controllers), "memory.limit_in_bytes")
+            }
             _ => return None,
         };
         Some(Path::new(path).ancestors().map(move |group| top.join(group).join(name)))
@@ -122,7 +139,9 @@ fn limit_of_groups(groups: &str, mounted: &Path) -> Option<u64> {
 
 /// Returns the memory use of a process, or of this one if `pid` is `None`.
 pub fn memory_use(pid: Option<i32>) -> io::Result<MemoryUse> {
-    let status = fs::read(pid.map_or_else(|| "/proc/self/status".to_owned(), |pid| format!("/proc/{pid}/status")))?;
+    let status = fs::read(
+        pid.map_or_else(|| "/proc/self/status".to_owned(), |pid| format!("/proc/{pid}/status")),
+    )?;
     let status = String::from_utf8_lossy(&status);
     let bytes = |key| first_word_after(&status, key)?.parse::<u64>().ok()?.checked_mul(STATUS_UNIT);
     Ok(MemoryUse { resident_bytes: bytes("VmRSS:"), private_bytes: bytes("RssAnon:") })
@@ -145,20 +164,23 @@ pub fn all_threads_stopped(pid: i32) -> bool {
     threads.flatten().all(|thread| {
         let line = read_lossy(thread.path().join("stat"));
         // A thread that has exited counts as stopped.
-        line.and_then(|line| parse_stat(&line)).is_none_or(|(state, _)| state != ProcessState::Running)
+        line.and_then(|line| parse_stat(&line))
+            .is_none_or(|(state, _)| state != ProcessState::Running)
     })
 }
 
-/// Returns the state and start time of a process, even of one that has exited and is not yet reaped. It reads the main thread's `stat`.
+/// Returns the state and start time of a process, even of one that has exited and is not yet
+/// reaped. It reads the main thread's `stat`.
 ///
-/// `/proc/PID/stat` is not used because QEMU, which runs containers of other architectures, fakes that file for the process itself. Its
-/// start time then differs from what other processes see.
+/// `/proc/PID/stat` is not used because QEMU, which runs containers of other architectures, fakes
+/// that file for the process itself. Its start time then differs from what other processes see.
 pub fn process_state(pid: i32) -> Option<(ProcessState, u64)> {
     parse_stat(&read_lossy(format!("/proc/{pid}/task/{pid}/stat"))?)
 }
 
 fn parse_stat(text: &str) -> Option<(ProcessState, u64)> {
-    // The name is in parentheses and may itself contain parentheses and spaces, so count fields from the last `)`.
+    // The name is in parentheses and may itself contain parentheses and spaces, so count fields
+    // from the last `)`.
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_whitespace();
     let state = fields.next()?;
@@ -166,8 +188,9 @@ fn parse_stat(text: &str) -> Option<(ProcessState, u64)> {
     let flags: u32 = fields.nth(5)?.parse().ok()?;
     let threads: u32 = fields.nth(10)?.parse().ok()?;
     let process_state = match state {
-        // The line describes the main thread. The other threads of a killed process exit in any order. Until the last one has, the process
-        // holds its files and ports and cannot be reaped.
+        // The line describes the main thread. The other threads of a killed process exit in any
+        // order. Until the last one has, the process holds its files and ports and cannot be
+        // reaped.
         "Z" if threads > 1 => ProcessState::Ending,
         "Z" | "X" | "x" => ProcessState::Gone,
         _ if flags & PF_EXITING != 0 => ProcessState::Ending,
@@ -181,27 +204,40 @@ fn parse_stat(text: &str) -> Option<(ProcessState, u64)> {
 /// Returns the arguments of a process, including its name.
 pub fn command_line(pid: i32) -> Vec<String> {
     let bytes = read_proc_file(pid, "cmdline");
-    let args = bytes.split(|byte| *byte == 0).map(|word| String::from_utf8_lossy(word).into_owned());
+    let args =
+        bytes.split(|byte| *byte == 0).map(|word| String::from_utf8_lossy(word).into_owned());
     let mut args: Vec<String> = args.collect();
     // Each argument ends with a NUL, so the last element is empty.
     args.pop();
     args
 }
 
-/// Returns the initial environment of a process as `NAME=VALUE` entries. It is empty if access is denied.
+/// Returns the initial environment of a process as `NAME=VALUE` entries. It is empty if access is
+/// denied.
 pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
-    read_proc_file(pid, "environ").split(|byte| *byte == 0).map(<[u8]>::to_vec).collect::<Vec<_>>().into_iter()
+    read_proc_file(pid, "environ")
+        .split(|byte| *byte == 0)
+        .map(<[u8]>::to_vec)
+        .collect::<Vec<_>>()
+        .into_iter()
 }
 
-/// Reads `cmdline` or `environ`. Both are empty during `execve`, and a descriptor opened before it reads EOF, so empty reads are retried.
+/// Reads `cmdline` or `environ`. Both are empty during `execve`, and a descriptor opened before it
+/// reads EOF, so empty reads are retried.
 fn read_proc_file(pid: i32, name: &str) -> Vec<u8> {
     let deadline = Instant::now() + EXEC_TIMEOUT;
     let mut bytes = vec![0; READ_BUFFER_BYTES];
     let mut empty_count = 0;
     loop {
-        let Ok(len) = fs::File::open(format!("/proc/{pid}/{name}")).and_then(|mut file| file.read(&mut bytes)) else { return Vec::new() };
+        let Ok(len) = fs::File::open(format!("/proc/{pid}/{name}"))
+            .and_then(|mut file| file.read(&mut bytes))
+        else {
+            return Vec::new();
+        };
         match len {
-            0 if is_in_exec(pid) && Instant::now() < deadline => std::thread::park_timeout(POLL_INTERVAL),
+            0 if is_in_exec(pid) && Instant::now() < deadline => {
+                std::thread::park_timeout(POLL_INTERVAL)
+            }
             // An `execve` may have completed just after the read.
             0 if empty_count < EMPTY_READS_MAX => empty_count += 1,
             _ if len == bytes.len() => bytes.resize(2 * len, 0),
@@ -210,9 +246,11 @@ fn read_proc_file(pid: i32, name: &str) -> Vec<u8> {
     }
 }
 
-/// Whether the process is inside `execve`: it has memory (`vsize`, field 23 of `stat`) but no code yet (`startcode`, field 26).
+/// Whether the process is inside `execve`: it has memory (`vsize`, field 23 of `stat`) but no code
+/// yet (`startcode`, field 26).
 ///
-/// The kernel sets `startcode` after the environment. gVisor reports 0 for every process, which the check of our own pid detects.
+/// The kernel sets `startcode` after the environment. gVisor reports 0 for every process, which the
+/// check of our own pid detects.
 fn is_in_exec(pid: i32) -> bool {
     let lacks_code = |pid: i32| {
         let text = read_lossy(format!("/proc/{pid}/task/{pid}/stat")).unwrap_or_default();
@@ -222,7 +260,8 @@ fn is_in_exec(pid: i32) -> bool {
     lacks_code(pid) && !lacks_code(std::process::id().cast_signed())
 }
 
-/// Reads a file that contains a process name. The kernel truncates the name to 15 bytes, possibly inside a UTF-8 sequence.
+/// Reads a file that contains a process name. The kernel truncates the name to 15 bytes, possibly
+/// inside a UTF-8 sequence.
 fn read_lossy(path: impl AsRef<Path>) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
 }
@@ -238,7 +277,10 @@ fn first_word_after<'a>(text: &'a str, key: &str) -> Option<&'a str> {
 
 /// Returns the ids of all visible processes.
 pub fn all_pids() -> impl Iterator<Item = i32> {
-    fs::read_dir("/proc").into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+    fs::read_dir("/proc")
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
 /// Returns the real user id, which a setuid program does not change.
@@ -254,26 +296,39 @@ pub fn lock_holder(path: &Path) -> Option<i32> {
     // different one here.
     locks.lines().find_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        let holds = fields.get(1) == Some(&"FLOCK") && fields.get(5)?.rsplit(':').next()?.parse() == Ok(inode);
+        let holds = fields.get(1) == Some(&"FLOCK")
+            && fields.get(5)?.rsplit(':').next()?.parse() == Ok(inode);
         holds.then(|| fields.get(4)?.parse().ok())?
     })
 }
 
 /// Returns the lowest port that the system assigns to outgoing connections.
 pub fn ephemeral_port_min() -> Option<u16> {
-    fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?.split_whitespace().next()?.parse().ok()
+    fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range")
+        .ok()?
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()
 }
 
 /// Returns the process that listens on a TCP port, if its descriptors are visible to us.
 pub fn port_holder(port: u16) -> Option<i32> {
-    let inodes: Vec<u64> = listening().into_iter().filter(|(taken, _)| *taken == port).map(|(_, inode)| inode).collect();
+    let inodes: Vec<u64> = listening()
+        .into_iter()
+        .filter(|(taken, _)| *taken == port)
+        .map(|(_, inode)| inode)
+        .collect();
     all_pids().find(|pid| sockets(*pid).iter().any(|(_, inode)| inodes.contains(inode)))
 }
 
 /// Returns the descriptor and port of each TCP socket on which a process listens.
 pub fn listeners_of(pid: i32) -> Vec<(RawFd, u16)> {
     let own = sockets(pid);
-    listening().into_iter().filter_map(|(port, inode)| Some((own.iter().find(|(_, own)| *own == inode)?.0, port))).collect()
+    listening()
+        .into_iter()
+        .filter_map(|(port, inode)| Some((own.iter().find(|(_, own)| *own == inode)?.0, port)))
+        .collect()
 }
 
 /// Returns the descriptors of the sockets that a process has open.
@@ -283,11 +338,13 @@ pub fn sockets_of(pid: i32) -> Vec<RawFd> {
 
 /// Returns the port and inode of every listening TCP socket on this machine.
 fn listening() -> Vec<(u16, u64)> {
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(|path| fs::read_to_string(path).unwrap_or_default());
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
+        .map(|path| fs::read_to_string(path).unwrap_or_default());
     tables.iter().flat_map(|table| table.lines()).filter_map(parse_listening).collect()
 }
 
-/// Parses a line of `/proc/net/tcp`, such as `0: 0100007F:2384 00000000:0000 0A … uid timeout inode`. State 0A is LISTEN.
+/// Parses a line of `/proc/net/tcp`, such as `0: 0100007F:2384 00000000:0000 0A … uid timeout
+/// inode`. State 0A is LISTEN.
 fn parse_listening(line: &str) -> Option<(u16, u64)> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let (_, port) = fields.get(1)?.rsplit_once(':')?;
@@ -315,10 +372,12 @@ pub fn unread_pipe_bytes(pipe: &File) -> Option<u64> {
 ///
 /// It always fails on macOS.
 ///
-/// For a local socket this is 0 once the peer has read everything. Until then it includes overhead, and so exceeds the bytes written.
+/// For a local socket this is 0 once the peer has read everything. Until then it includes overhead,
+/// and so exceeds the bytes written.
 pub fn unsent_bytes(socket: &impl AsFd) -> io::Result<u64> {
     let mut held: c_int = 0;
-    // SAFETY: the ioctl writes one `int` to `held`, which outlives the call. The descriptor is borrowed, hence open.
+    // SAFETY: the ioctl writes one `int` to `held`, which outlives the call. The descriptor is
+    // borrowed, hence open.
     let done = unsafe { ioctl(socket.as_fd().as_raw_fd(), TIOCOUTQ, &raw mut held) };
     if done == 0 { Ok(u64::try_from(held).unwrap_or(0)) } else { Err(io::Error::last_os_error()) }
 }
@@ -344,7 +403,9 @@ mod tests {
 
     #[test]
     fn a_process_has_ended_with_its_last_thread() {
-        let line = |threads: u32| format!("7 (a) Z 1 2 3 4 5 64 7 8 9 10 11 12 13 14 15 16 {threads} 18 4711 20");
+        let line = |threads: u32| {
+            format!("7 (a) Z 1 2 3 4 5 64 7 8 9 10 11 12 13 14 15 16 {threads} 18 4711 20")
+        };
         assert_eq!(parse_stat(&line(2)), Some((ProcessState::Ending, 4711)));
         assert_eq!(parse_stat(&line(1)), Some((ProcessState::Gone, 4711)));
         let ending = "7 (a) R 1 2 3 4 5 4194308 7 8 9 10 11 12 13 14 15 16 1 18 4711 20";
@@ -355,9 +416,15 @@ mod tests {
     #[test]
     fn environment_is_complete_during_exec() {
         for _ in 0..50 {
-            let mut child = Command::new("env").args(["env", "env", "cat"]).stdin(Stdio::piped()).spawn().unwrap();
+            let mut child = Command::new("env")
+                .args(["env", "env", "cat"])
+                .stdin(Stdio::piped())
+                .spawn()
+                .unwrap();
             let pid = child.id().cast_signed();
-            let counts = BTreeSet::from_iter((0..50).map(|_| variables(pid).filter(|pair| !pair.is_empty()).count()));
+            let counts = BTreeSet::from_iter(
+                (0..50).map(|_| variables(pid).filter(|pair| !pair.is_empty()).count()),
+            );
             child.wait().unwrap();
             assert_eq!(counts, BTreeSet::from([std::env::vars_os().count()]));
         }
@@ -375,7 +442,8 @@ mod tests {
 
     #[test]
     fn parses_proc_net_tcp() {
-        let line = "   3: 0100007F:2384 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 77310 1 0";
+        let line = "   3: 0100007F:2384 00000000:0000 0A 00000000:00000000 00:00000000 \
+             00000000     0        0 77310 1 0";
         assert_eq!(parse_listening(line), Some((9092, 77310)));
         assert_eq!(parse_listening(&line.replace(" 0A ", " 01 ")), None);
         assert_eq!(parse_listening("  sl  local_address rem_address   st"), None);
@@ -391,7 +459,9 @@ mod tests {
             ("memory/memory.limit_in_bytes", "300\n"),
         ] {
             let file = mounted.path().join(file);
-            fs::create_dir_all(file.parent().expect("has one")).and_then(|()| fs::write(file, text)).expect("writes");
+            fs::create_dir_all(file.parent().expect("has one"))
+                .and_then(|()| fs::write(file, text))
+                .expect("writes");
         }
         for (groups, limit) in [
             ("0::/pod/node\n", Some(200)),
@@ -410,7 +480,8 @@ mod tests {
         let sys = sys.path();
         let device = nix::sys::stat::makedev(7, 3);
         fs::create_dir_all(sys.join("dev/block")).expect("creates");
-        std::os::unix::fs::symlink("../../devices/virtual/block/loop3", sys.join("dev/block/7:3")).expect("links");
+        std::os::unix::fs::symlink("../../devices/virtual/block/loop3", sys.join("dev/block/7:3"))
+            .expect("links");
         assert_eq!(mount_id_in(sys, device), None);
         let [first, second] = ["before", "last"].map(|name| {
             fs::create_dir_all(sys.join("fs/xfs/loop3")).expect("creates");

@@ -26,9 +26,11 @@ pub const DAMAGE_ERRNO: c_int = libc::EDEVERR;
 pub const HAS_INDEPENDENT_LOCKS: bool = false;
 pub const PEER_CLOSED: PollFlags = PollFlags::HUP;
 /// The second flag closes every descriptor that is not passed explicitly.
-pub const SPAWN_DETACHED: PosixSpawnFlags = PosixSpawnFlags::from_bits_retain(SPAWN_SETSID | libc::POSIX_SPAWN_CLOEXEC_DEFAULT);
+pub const SPAWN_DETACHED: PosixSpawnFlags =
+    PosixSpawnFlags::from_bits_retain(SPAWN_SETSID | libc::POSIX_SPAWN_CLOEXEC_DEFAULT);
 
-// `libc` lacks these. `.ci/macos` checks each against the C expression behind it, with Apple's headers.
+// `libc` lacks these. `.ci/macos` checks each against the C expression behind it, with Apple's
+// headers.
 const SPAWN_SETSID: c_int = 0x400; // C: POSIX_SPAWN_SETSID
 const KINFO_BYTES: usize = 648; // C: sizeof(struct kinfo_proc)
 const KINFO_START_S: usize = 0; // C: offsetof(struct kinfo_proc, kp_proc.p_starttime.tv_sec)
@@ -41,8 +43,10 @@ const FLAG_EXITING: u32 = 0x2000; // C: P_WEXIT
 const SOCKET_FLAVOR: c_int = 3; // C: PROC_PIDFDSOCKETINFO
 const SOCKET_BYTES: usize = 792; // C: sizeof(struct socket_fdinfo)
 const SOCKET_KIND: usize = 256; // C: offsetof(struct socket_fdinfo, psi.soi_kind)
-const SOCKET_PORT: usize = 268; // C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_ini.insi_lport)
-const SOCKET_STATE: usize = 344; // C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_state)
+// C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_ini.insi_lport)
+const SOCKET_PORT: usize = 268;
+// C: offsetof(struct socket_fdinfo, psi.soi_proto.pri_tcp.tcpsi_state)
+const SOCKET_STATE: usize = 344;
 const KIND_TCP: u32 = 2; // C: SOCKINFO_TCP
 const STATE_LISTEN: u32 = 1; // C: TSI_S_LISTEN
 
@@ -78,7 +82,8 @@ pub fn descriptors_count() -> Option<usize> {
     Some(descriptors_of(Pid::this().as_raw()).len())
 }
 
-/// [`SPAWN_DETACHED`] closes them all. An explicit close would fail the spawn if its descriptor is already closed.
+/// [`SPAWN_DETACHED`] closes them all. An explicit close would fail the spawn if its descriptor is
+/// already closed.
 pub fn inheritable_descriptors() -> io::Result<Vec<RawFd>> {
     Ok(Vec::new())
 }
@@ -99,17 +104,28 @@ pub fn memory_use(pid: Option<i32>) -> io::Result<MemoryUse> {
     // SAFETY: the structure has only integers, and is the one that the call fills for this flavor.
     let usage = unsafe {
         let mut usage: libc::rusage_info_v0 = std::mem::zeroed();
-        nix::Error::result(libc::proc_pid_rusage(pid.unwrap_or(Pid::this().as_raw()), libc::RUSAGE_INFO_V0, (&raw mut usage).cast()))?;
+        nix::Error::result(libc::proc_pid_rusage(
+            pid.unwrap_or(Pid::this().as_raw()),
+            libc::RUSAGE_INFO_V0,
+            (&raw mut usage).cast(),
+        ))?;
         usage
     };
-    Ok(MemoryUse { resident_bytes: Some(usage.ri_resident_size), private_bytes: Some(usage.ri_phys_footprint) })
+    Ok(MemoryUse {
+        resident_bytes: Some(usage.ri_resident_size),
+        private_bytes: Some(usage.ri_phys_footprint),
+    })
 }
 
-/// macOS reports Ctrl-C as if the terminal emulator had called `kill`. So this checks that we are in the foreground, and that the
-/// sender is alive and in another session.
+/// macOS reports Ctrl-C as if the terminal emulator had called `kill`. So this checks that we are
+/// in the foreground, and that the sender is alive and in another session.
 pub fn is_from_terminal(signal: &siginfo_t) -> bool {
-    let is_foreground = File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()));
-    is_foreground && (signal.si_pid == 0 || getsid(Some(Pid::from_raw(signal.si_pid))).is_ok_and(|session| getsid(None) != Ok(session)))
+    let is_foreground =
+        File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()));
+    is_foreground
+        && (signal.si_pid == 0
+            || getsid(Some(Pid::from_raw(signal.si_pid)))
+                .is_ok_and(|session| getsid(None) != Ok(session)))
 }
 
 pub fn ignores_signal(pid: i32, signal: Signal) -> bool {
@@ -121,7 +137,8 @@ pub fn all_threads_stopped(pid: i32) -> bool {
     process_state(pid).is_none_or(|(state, _)| state != ProcessState::Running)
 }
 
-/// The start time is in microseconds since 1970. The kernel records it once, so setting the clock does not change it.
+/// The start time is in microseconds since 1970. The kernel records it once, so setting the clock
+/// does not change it.
 pub fn process_state(pid: i32) -> Option<(ProcessState, u64)> {
     let info = kinfo(pid)?;
     let state = match u32::from(info[KINFO_STATE]) {
@@ -130,7 +147,10 @@ pub fn process_state(pid: i32) -> Option<(ProcessState, u64)> {
         libc::SSTOP => ProcessState::Paused,
         _ => ProcessState::Running,
     };
-    Some((state, u64::from(word(&info, KINFO_START_S)) * 1_000_000 + u64::from(word(&info, KINFO_START_US))))
+    Some((
+        state,
+        u64::from(word(&info, KINFO_START_S)) * 1_000_000 + u64::from(word(&info, KINFO_START_US)),
+    ))
 }
 
 pub fn command_line(pid: i32) -> Vec<String> {
@@ -147,7 +167,8 @@ pub fn variables(pid: i32) -> impl Iterator<Item = Vec<u8>> {
 /// Returns the number of arguments of a process, and its arguments followed by its environment.
 fn start_strings(pid: i32) -> Option<(usize, Vec<Vec<u8>>)> {
     // The kernel does not fail for a buffer that is too short, and rejects one above its maximum.
-    let mut bytes = vec![0; usize::try_from(u32::from_ne_bytes(named_sysctl(c"kern.argmax").ok()?)).ok()?];
+    let mut bytes =
+        vec![0; usize::try_from(u32::from_ne_bytes(named_sysctl(c"kern.argmax").ok()?)).ok()?];
     let len = sysctl(&mut [libc::CTL_KERN, libc::KERN_PROCARGS2, pid], &mut bytes)?;
     let (count, rest) = bytes.get(..len)?.split_first_chunk()?;
     // The path of the executable and its padding come first.
@@ -184,39 +205,65 @@ pub fn listeners_of(pid: i32) -> Vec<(RawFd, u16)> {
     let listener = |descriptor| {
         let mut info = [0u8; SOCKET_BYTES];
         // SAFETY: the call writes at most the given number of bytes.
-        let len = unsafe { libc::proc_pidfdinfo(pid, descriptor, SOCKET_FLAVOR, info.as_mut_ptr().cast(), size_in_bytes(&info)) };
-        let is_listener = len > 0 && word(&info, SOCKET_KIND) == KIND_TCP && word(&info, SOCKET_STATE) == STATE_LISTEN;
-        is_listener.then(|| (descriptor, u16::from_be_bytes([info[SOCKET_PORT], info[SOCKET_PORT + 1]])))
+        let len = unsafe {
+            libc::proc_pidfdinfo(
+                pid,
+                descriptor,
+                SOCKET_FLAVOR,
+                info.as_mut_ptr().cast(),
+                size_in_bytes(&info),
+            )
+        };
+        let is_listener = len > 0
+            && word(&info, SOCKET_KIND) == KIND_TCP
+            && word(&info, SOCKET_STATE) == STATE_LISTEN;
+        is_listener
+            .then(|| (descriptor, u16::from_be_bytes([info[SOCKET_PORT], info[SOCKET_PORT + 1]])))
     };
     sockets_of(pid).into_iter().filter_map(listener).collect()
 }
 
 pub fn sockets_of(pid: i32) -> Vec<RawFd> {
-    descriptors_of(pid).iter().filter(|open| open.proc_fdtype.cast_signed() == libc::PROX_FDTYPE_SOCKET).map(|open| open.proc_fd).collect()
+    descriptors_of(pid)
+        .iter()
+        .filter(|open| open.proc_fdtype.cast_signed() == libc::PROX_FDTYPE_SOCKET)
+        .map(|open| open.proc_fd)
+        .collect()
 }
 
 fn descriptors_of(pid: i32) -> Vec<libc::proc_fdinfo> {
-    let count_of = |bytes_len: c_int| usize::try_from(bytes_len).unwrap_or(0) / size_of::<libc::proc_fdinfo>();
+    let count_of =
+        |bytes_len: c_int| usize::try_from(bytes_len).unwrap_or(0) / size_of::<libc::proc_fdinfo>();
     // SAFETY: without a buffer, the call only returns the size that it needs.
     let needed = unsafe { libc::proc_pidinfo(pid, libc::PROC_PIDLISTFDS, 0, null_mut(), 0) };
     let mut open = vec![libc::proc_fdinfo { proc_fd: 0, proc_fdtype: 0 }; count_of(needed)];
     // SAFETY: the call writes at most the given number of bytes.
-    let filled = unsafe { libc::proc_pidinfo(pid, libc::PROC_PIDLISTFDS, 0, open.as_mut_ptr().cast(), size_in_bytes(&open)) };
+    let filled = unsafe {
+        libc::proc_pidinfo(
+            pid,
+            libc::PROC_PIDLISTFDS,
+            0,
+            open.as_mut_ptr().cast(),
+            size_in_bytes(&open),
+        )
+    };
     open.truncate(count_of(filled));
     open
 }
 
-/// `FIONREAD` is always 0 at the write end, but the size of an anonymous pipe is its unread data. A named pipe, which has a device, tells
-/// nothing.
+/// `FIONREAD` is always 0 at the write end, but the size of an anonymous pipe is its unread data. A
+/// named pipe, which has a device, tells nothing.
 pub fn unread_pipe_bytes(pipe: &File) -> Option<u64> {
     let unread = pipe.metadata().ok().filter(|pipe| pipe.dev() == 0)?.len();
     // Closing the read end discards the data, so check afterwards that it is still open.
     let mut polled = [PollFd::new(pipe, PollFlags::OUT)];
     poll(&mut polled, Some(&Timespec::default())).ok()?;
-    (!polled[0].revents().intersects(PollFlags::HUP | PollFlags::ERR | PollFlags::NVAL)).then_some(unread)
+    (!polled[0].revents().intersects(PollFlags::HUP | PollFlags::ERR | PollFlags::NVAL))
+        .then_some(unread)
 }
 
-/// Always fails on macOS, where a local socket's data goes straight to the peer's buffer and the sender cannot see whether it was read.
+/// Always fails on macOS, where a local socket's data goes straight to the peer's buffer and the
+/// sender cannot see whether it was read.
 pub fn unsent_bytes(_socket: &impl AsFd) -> io::Result<u64> {
     Err(io::ErrorKind::Unsupported.into())
 }
@@ -225,7 +272,9 @@ pub fn unsent_bytes(_socket: &impl AsFd) -> io::Result<u64> {
 fn kinfo(pid: i32) -> Option<[u8; KINFO_BYTES]> {
     let mut info = [0; KINFO_BYTES];
     // The call succeeds with no bytes if there is no such process.
-    (sysctl(&mut [libc::CTL_KERN, libc::KERN_PROC, libc::KERN_PROC_PID, pid], &mut info)? == KINFO_BYTES).then_some(info)
+    (sysctl(&mut [libc::CTL_KERN, libc::KERN_PROC, libc::KERN_PROC_PID, pid], &mut info)?
+        == KINFO_BYTES)
+        .then_some(info)
 }
 
 /// Reads a value into `into`, and returns its length.
@@ -233,7 +282,16 @@ fn sysctl(name: &mut [c_int], into: &mut [u8]) -> Option<usize> {
     let name_len = name.len().try_into().ok()?;
     let mut len = into.len();
     // SAFETY: the call reads `name_len` integers and writes at most `len` bytes.
-    let done = unsafe { libc::sysctl(name.as_mut_ptr(), name_len, into.as_mut_ptr().cast(), &raw mut len, null_mut(), 0) };
+    let done = unsafe {
+        libc::sysctl(
+            name.as_mut_ptr(),
+            name_len,
+            into.as_mut_ptr().cast(),
+            &raw mut len,
+            null_mut(),
+            0,
+        )
+    };
     (done == 0).then_some(len)
 }
 
@@ -242,7 +300,9 @@ fn named_sysctl<const N: usize>(name: &CStr) -> io::Result<[u8; N]> {
     let mut value = [0; N];
     let mut len = N;
     // SAFETY: the name ends with a NUL, and the call writes at most `len` bytes.
-    nix::Error::result(unsafe { libc::sysctlbyname(name.as_ptr(), value.as_mut_ptr().cast(), &raw mut len, null_mut(), 0) })?;
+    nix::Error::result(unsafe {
+        libc::sysctlbyname(name.as_ptr(), value.as_mut_ptr().cast(), &raw mut len, null_mut(), 0)
+    })?;
     Ok(value)
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Two pairs of files have the same functions, which the first of each pair documents:
 //!
-//! - `fast.rs` uses Linux's own calls, and `portable.rs` gets by with POSIX. The feature `portable` selects the second on Linux too.
+//! - `fast.rs` uses Linux's own calls, and `portable.rs` gets by with POSIX. The feature `portable`
+//!   selects the second on Linux too.
 //! - `linux.rs` and `macos.rs` provide what POSIX lacks, such as facts about other processes.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
@@ -34,7 +35,8 @@ pub use calls::*;
 pub use native::*;
 pub(crate) use uptime::uptime;
 
-/// `MSG_NOSIGNAL`, which `nix` does not define for every system. A send to a closed socket then raises no SIGPIPE.
+/// `MSG_NOSIGNAL`, which `nix` does not define for every system. A send to a closed socket then
+/// raises no SIGPIPE.
 pub const NO_SIGPIPE: MsgFlags = MsgFlags::from_bits_retain(nix::libc::MSG_NOSIGNAL);
 
 /// Whether allocating space past the end of a file changes its length.
@@ -71,10 +73,14 @@ pub fn descriptor_limit() -> Option<u64> {
     getrlimit(Resource::Nofile).current.into_iter().chain(descriptor_ceiling()).min()
 }
 
-/// Raises the soft limit of descriptors as far as the system allows. On failure, the process keeps its limit.
+/// Raises the soft limit of descriptors as far as the system allows. On failure, the process keeps
+/// its limit.
 pub fn raise_descriptor_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum.into_iter().chain(descriptor_ceiling()).min(), maximum });
+    let _ = setrlimit(
+        Resource::Nofile,
+        Rlimit { current: maximum.into_iter().chain(descriptor_ceiling()).min(), maximum },
+    );
 }
 
 /// Lowers the soft and the hard limit of a resource, which cannot be undone.
@@ -85,20 +91,27 @@ pub fn lower_limit(resource: Resource, limit: u64) -> io::Result<()> {
 
 /// Returns the machine's host name, which may be empty.
 pub fn host_name() -> String {
-    nix::sys::utsname::uname().map(|system| system.nodename().to_string_lossy().into_owned()).unwrap_or_default()
+    nix::sys::utsname::uname()
+        .map(|system| system.nodename().to_string_lossy().into_owned())
+        .unwrap_or_default()
 }
 
 /// Returns whether a new IPv6 socket also serves IPv4.
 pub fn is_dual_stack() -> bool {
-    rustix::net::socket(AddressFamily::INET6, SocketType::STREAM, None).and_then(sockopt::ipv6_v6only) == Ok(false)
+    rustix::net::socket(AddressFamily::INET6, SocketType::STREAM, None)
+        .and_then(sockopt::ipv6_v6only)
+        == Ok(false)
 }
 
-/// Sets how long a connection is idle before its first keepalive probe. The option's name differs between systems.
+/// Sets how long a connection is idle before its first keepalive probe. The option's name differs
+/// between systems.
 pub fn set_keepalive_idle(socket: &impl AsFd, seconds: u32) -> nix::Result<()> {
-    sockopt::set_tcp_keepidle(socket, Duration::from_secs(seconds.into())).map_err(|error| nix::Error::from_raw(error.raw_os_error()))
+    sockopt::set_tcp_keepidle(socket, Duration::from_secs(seconds.into()))
+        .map_err(|error| nix::Error::from_raw(error.raw_os_error()))
 }
 
-/// Returns whether a path may depend on the process that opens it, as the path of a descriptor does. Symlinks are not followed.
+/// Returns whether a path may depend on the process that opens it, as the path of a descriptor
+/// does. Symlinks are not followed.
 pub fn is_per_process(path: &Path) -> bool {
     ["/dev/stdin", "/dev/fd", "/proc"].iter().any(|prefix| path.starts_with(prefix))
 }

@@ -1,4 +1,5 @@
-//! The functions of `fast.rs` in terms of POSIX. Many are optimisations, which do nothing here or make the caller take its fallback.
+//! The functions of `fast.rs` in terms of POSIX. Many are optimisations, which do nothing here or
+//! make the caller take its fallback.
 #![allow(unsafe_code)]
 
 use std::fs::{self, File};
@@ -70,7 +71,8 @@ pub fn wait_for_write_back(_: &File, _: u64, _: u64) -> io::Result<()> {
 
 /// Makes the files in the directory `path` durable, including those behind its own symlinks.
 ///
-/// `sync` may return before the data is written, so this syncs each file. The drive's cache is flushed only once per file system.
+/// `sync` may return before the data is written, so this syncs each file. The drive's cache is
+/// flushed only once per file system.
 pub fn sync_all(path: &Path) -> io::Result<()> {
     sync_entries(path, |path| fs::metadata(path))?;
     sync_folder(path)
@@ -87,12 +89,25 @@ fn sync_entries(dir: &Path, metadata_of: fn(&Path) -> io::Result<fs::Metadata>) 
             return Ok(());
         }
         let file = File::open(path)?;
-        let synced = if metadata.dev() == device { nix::unistd::fsync(&file).map_err(io::Error::from) } else { file.sync_all() };
-        synced.or_else(|error| if metadata.is_dir() && is_unsupported(&error) { Ok(()) } else { Err(error) })
+        let synced = if metadata.dev() == device {
+            nix::unistd::fsync(&file).map_err(io::Error::from)
+        } else {
+            file.sync_all()
+        };
+        synced.or_else(|error| {
+            if metadata.is_dir() && is_unsupported(&error) { Ok(()) } else { Err(error) }
+        })
     };
     fs::read_dir(dir)?.try_for_each(|entry| match sync(&entry?.path()) {
         // The entry was deleted concurrently, or belongs to another user, as `lost+found` does.
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied) => Ok(()),
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
+            ) =>
+        {
+            Ok(())
+        }
         synced => synced,
     })
 }
@@ -109,18 +124,22 @@ pub fn set_unacknowledged_timeout(_: &impl AsFd, _: u32) -> nix::Result<()> {
     Ok(())
 }
 
-/// macOS does not report `SO_ACCEPTCONN`. The caller then uses [`listen_again`], which does no harm to a listener.
+/// macOS does not report `SO_ACCEPTCONN`. The caller then uses [`listen_again`], which does no harm
+/// to a listener.
 pub fn is_listening(socket: &impl AsFd) -> nix::Result<bool> {
     getsockopt(socket, sockopt::SockType).map(|_| false)
 }
 
-/// Makes a listener refuse connections, and releases its port. It must not be registered with an event loop.
+/// Makes a listener refuse connections, and releases its port. It must not be registered with an
+/// event loop.
 ///
 /// Only closing stops a listener, so an unbound socket takes over its descriptor.
 pub fn stop_listening(listener: &impl AsFd) -> io::Result<()> {
-    let unbound = rustix::net::socket(getsockname(listener)?.address_family(), SocketType::STREAM, None)?;
+    let unbound =
+        rustix::net::socket(getsockname(listener)?.address_family(), SocketType::STREAM, None)?;
     rustix::io::ioctl_fionbio(&unbound, true)?;
-    // SAFETY: both descriptors are open. The second stays open throughout and remains a TCP socket, so its owner stays valid.
+    // SAFETY: both descriptors are open. The second stays open throughout and remains a TCP socket,
+    // so its owner stays valid.
     nix::Error::result(unsafe { libc::dup2(unbound.as_raw_fd(), listener.as_fd().as_raw_fd()) })?;
     Ok(fcntl_setfd(listener, FdFlags::CLOEXEC)?)
 }
@@ -143,7 +162,8 @@ pub fn accept_unpaced(_: &impl AsFd) -> io::Result<()> {
 pub fn write_without_blocking(file: &File, bytes: &[u8]) -> rustix::io::Result<usize> {
     let mut written = 0;
     for chunk in bytes.chunks(libc::PIPE_BUF) {
-        let ready = select(&[file.as_fd()], Direction::Write, Some(Duration::ZERO)).and_then(|ready| ready.ok_or(Errno::AGAIN));
+        let ready = select(&[file.as_fd()], Direction::Write, Some(Duration::ZERO))
+            .and_then(|ready| ready.ok_or(Errno::AGAIN));
         match ready.and_then(|_| rustix::io::write(file, chunk)) {
             Ok(count) if count == chunk.len() => written += count,
             Ok(count) => return Ok(written + count),
@@ -158,7 +178,10 @@ pub fn write_without_blocking(file: &File, bytes: &[u8]) -> rustix::io::Result<u
 pub fn grow_pipe(_: &File, _: usize) {}
 
 /// On macOS, `poll` misses the end of a named pipe.
-pub fn wait_readable(files: &[BorrowedFd<'_>], timeout: Option<Duration>) -> rustix::io::Result<Option<usize>> {
+pub fn wait_readable(
+    files: &[BorrowedFd<'_>],
+    timeout: Option<Duration>,
+) -> rustix::io::Result<Option<usize>> {
     select(files, Direction::Read, timeout)
 }
 
@@ -168,7 +191,11 @@ enum Direction {
 }
 
 /// Returns the index of the first file that is ready, or `None` after the timeout.
-fn select(files: &[BorrowedFd<'_>], direction: Direction, timeout: Option<Duration>) -> rustix::io::Result<Option<usize>> {
+fn select(
+    files: &[BorrowedFd<'_>],
+    direction: Direction,
+    timeout: Option<Duration>,
+) -> rustix::io::Result<Option<usize>> {
     let count = files.iter().map(|file| file.as_raw_fd() + 1).max().unwrap_or(0);
     if !usize::try_from(count).is_ok_and(|count| count <= libc::FD_SETSIZE) {
         return Err(Errno::MFILE);
@@ -179,7 +206,8 @@ fn select(files: &[BorrowedFd<'_>], direction: Direction, timeout: Option<Durati
         tv_usec: timeout.subsec_micros() as libc::suseconds_t,
     });
     let timeout = timeout.as_mut().map_or(null_mut(), std::ptr::from_mut);
-    // SAFETY: an `fd_set` of zeros is empty, and has a bit for each descriptor, as checked above. The pointers outlive the calls.
+    // SAFETY: an `fd_set` of zeros is empty, and has a bit for each descriptor, as checked above.
+    // The pointers outlive the calls.
     unsafe {
         let mut set: libc::fd_set = std::mem::zeroed();
         files.iter().for_each(|file| libc::FD_SET(file.as_raw_fd(), &raw mut set));
@@ -229,10 +257,12 @@ pub fn lend_descriptors() {}
 /// Does nothing, because only Linux can signal a child when its parent ends.
 pub fn end_with_us(_: &mut Command) {}
 
-/// A thread watches both conditions, because macOS rejects a data limit below the address space that a process starts with.
+/// A thread watches both conditions, because macOS rejects a data limit below the address space
+/// that a process starts with.
 pub fn confine_worker(bytes_max: u64) -> io::Result<()> {
     let parent = getppid();
-    let is_too_large = move || memory_use(None).is_ok_and(|memory| memory.private_bytes > Some(bytes_max));
+    let is_too_large =
+        move || memory_use(None).is_ok_and(|memory| memory.private_bytes > Some(bytes_max));
     std::thread::Builder::new().spawn(move || {
         while getppid() == parent && !is_too_large() {
             std::thread::park_timeout(POLL_INTERVAL);

@@ -1,8 +1,11 @@
-//! Keeps a node from following or electing a leader whose log lacks entries that the node knows to be committed.
+//! Keeps a node from following or electing a leader whose log lacks entries that the node knows to
+//! be committed.
 //!
-//! Raft rules that out only while a majority remembers what it has acknowledged. A voter that is restored from a backup has forgotten.
+//! Raft rules that out only while a majority remembers what it has acknowledged. A voter that is
+//! restored from a backup has forgotten.
 //!
-//! Of two conflicting histories, the one with the newer voters goes on, unless a majority of those voters follows the other.
+//! Of two conflicting histories, the one with the newer voters goes on, unless a majority of those
+//! voters follows the other.
 
 use std::collections::BTreeSet;
 
@@ -19,20 +22,23 @@ use crate::os::Disk;
 use crate::types::BrokerId;
 
 impl<D: Disk> Quorum<D> {
-    /// Takes evidence that the log is committed up to `index`. The stored commit index can be lower, because it is not synced on its own.
-    /// An index beyond the log refers to another copy of it, and is ignored.
+    /// Takes evidence that the log is committed up to `index`. The stored commit index can be
+    /// lower, because it is not synced on its own. An index beyond the log refers to another copy
+    /// of it, and is ignored.
     pub(crate) fn assume_committed(&mut self, index: u64) {
         if index <= self.node.raft.raft_log.last_index() {
             self.assumed_commit = index;
         }
     }
 
-    /// Returns the proof that the cluster has lost entries that are committed here. The node ignores that leader, and should stop.
+    /// Returns the proof that the cluster has lost entries that are committed here. The node
+    /// ignores that leader, and should stop.
     pub(crate) fn divergence(&self) -> Option<Divergence> {
         self.divergence.clone()
     }
 
-    /// Draws the id of a term that this node has just begun to lead. Its first entry must be in the store.
+    /// Draws the id of a term that this node has just begun to lead. Its first entry must be in the
+    /// store.
     pub(super) fn start_term(&mut self) {
         let raft = &self.node.raft;
         let stored = self.node.store().stored();
@@ -48,9 +54,11 @@ impl<D: Disk> Quorum<D> {
         if is_vote_request(message.inner()) {
             message.history = History::of(stored);
         } else if is_from_leader(message.inner().get_msg_type())
-            && let Some(own) = stored.history.terms().last().filter(|last| last.term == message.term())
+            && let Some(own) =
+                stored.history.terms().last().filter(|last| last.term == message.term())
         {
-            message.has_committed = self.node.raft.raft_log.term(self.node.raft.raft_log.committed) == Ok(own.term);
+            message.has_committed =
+                self.node.raft.raft_log.term(self.node.raft.raft_log.committed) == Ok(own.term);
             message.history = stored.history.clone();
             message.voter_set = Some(self.voter_set());
             message.followers = self.followers();
@@ -66,11 +74,12 @@ impl<D: Disk> Quorum<D> {
         if !is_from_leader(message.inner().get_msg_type()) || message.term() < self.node.raft.term {
             return true;
         }
-        // A conflict proves a divergence only if the leader has committed an entry. Otherwise it may be a leader that was deposed without
-        // this node's knowledge.
+        // A conflict proves a divergence only if the leader has committed an entry. Otherwise it
+        // may be a leader that was deposed without this node's knowledge.
         let is_proven = if message.history.terms().is_empty() {
             let Some(index) = self.first_conflict(message) else { return true };
-            index <= message.inner().commit || message.inner().get_msg_type() == MessageType::MsgSnapshot
+            index <= message.inner().commit
+                || message.inner().get_msg_type() == MessageType::MsgSnapshot
         } else if self.conflicts_with(&message.history) {
             message.has_committed
         } else {
@@ -88,14 +97,19 @@ impl<D: Disk> Quorum<D> {
         let leader = message.from();
         let ours = self.voter_set();
         match &message.voter_set {
-            Some(theirs) if theirs.is_newer_than(&ours) => self.give_way_to(leader, theirs, &message.history),
-            Some(theirs) if theirs.voters != ours.voters && !ours.has_majority_in(&message.followers) => {
+            Some(theirs) if theirs.is_newer_than(&ours) => {
+                self.give_way_to(leader, theirs, &message.history)
+            }
+            Some(theirs)
+                if theirs.voters != ours.voters && !ours.has_majority_in(&message.followers) =>
+            {
                 if self.diverged_peers.insert(leader) {
                     let node = self.config.me.get();
                     let event = "metadata_diverged";
                     tracing::warn!(
                         target: "klog::raft", node, %event,
-                        "not following node {leader}: it has outdated voters, and lacks metadata that is committed here"
+                        "not following node {leader}: it has outdated voters, and lacks metadata \
+                         that is committed here"
                     );
                 }
             }
@@ -106,7 +120,8 @@ impl<D: Disk> Quorum<D> {
     /// Records that a peer has a conflicting history with newer voters.
     pub(super) fn give_way_to(&mut self, peer: BrokerId, theirs: &VoterSet, history: &History) {
         let newer = theirs.voters.clone();
-        // If this node became the only voter after the histories parted, both sides have changed their voters. Only an operator can choose.
+        // If this node became the only voter after the histories parted, both sides have changed
+        // their voters. Only an operator can choose.
         let ours = History::of(self.node.store().stored());
         if self.is_only_voter() && !ours.differs_at(history, self.voter_set().since) {
             self.diverge(peer, DivergenceCause::CommittedAlone { newer });
@@ -138,15 +153,26 @@ impl<D: Disk> Quorum<D> {
         since
     }
 
-    /// Returns this leader and the members that have accepted an entry of its term and responded recently. A rejection is a response too.
+    /// Returns this leader and the members that have accepted an entry of its term and responded
+    /// recently. A rejection is a response too.
     pub(super) fn followers(&self) -> BTreeSet<BrokerId> {
         let raft = &self.node.raft;
-        let has_accepted = |id: &u64| raft.prs().get(*id).is_some_and(|progress| raft.raft_log.match_term(progress.matched, raft.term));
-        self.responded_at.keys().copied().filter(has_accepted).filter_map(node_of).chain([self.config.me]).collect()
+        let has_accepted = |id: &u64| {
+            raft.prs()
+                .get(*id)
+                .is_some_and(|progress| raft.raft_log.match_term(progress.matched, raft.term))
+        };
+        self.responded_at
+            .keys()
+            .copied()
+            .filter(has_accepted)
+            .filter_map(node_of)
+            .chain([self.config.me])
+            .collect()
     }
 
-    /// Returns false for a candidate whose log looks up to date to Raft but lacks entries that are committed here. If it won, the majority
-    /// would have to stop instead of the candidate.
+    /// Returns false for a candidate whose log looks up to date to Raft but lacks entries that are
+    /// committed here. If it won, the majority would have to stop instead of the candidate.
     fn accepts_candidate(&mut self, message: &Message) -> bool {
         let request = message.inner();
         let is_diverged = self.node.raft.raft_log.is_up_to_date(request.index, request.log_term)
@@ -157,7 +183,8 @@ impl<D: Disk> Quorum<D> {
             let event = "metadata_diverged";
             tracing::warn!(
                 target: "klog::raft", node, %event,
-                "not voting for node {candidate}: it lacks metadata that is committed here; start all voters to find out which must recover"
+                "not voting for node {candidate}: it lacks metadata that is committed here; start \
+                 all voters to find out which must recover"
             );
         }
         !is_diverged
@@ -167,18 +194,22 @@ impl<D: Disk> Quorum<D> {
         self.node.raft.raft_log.committed.max(self.assumed_commit)
     }
 
-    /// Whether a log with this history lacks the last committed entry, or has a term that had another leader here.
+    /// Whether a log with this history lacks the last committed entry, or has a term that had
+    /// another leader here.
     pub(super) fn conflicts_with(&self, theirs: &History) -> bool {
         let ours = &self.node.store().stored().history;
         let Some(oldest) = theirs.terms().first().filter(|_| theirs != ours) else { return false };
         let commit = self.known_commit();
         let last_term = self.node.raft.raft_log.last_term();
-        let (index, term) = theirs.term_at(commit).map_or((oldest.index, oldest.term), |term| (commit, term));
+        let (index, term) =
+            theirs.term_at(commit).map_or((oldest.index, oldest.term), |term| (commit, term));
         let mut shared = theirs.terms().iter().filter(|start| start.term <= last_term);
-        self.contradicts(index, term) || shared.any(|start| start.id.zip(ours.id_of(start.term)).is_some_and(|(a, b)| a != b))
+        self.contradicts(index, term)
+            || shared.any(|start| start.id.zip(ours.id_of(start.term)).is_some_and(|(a, b)| a != b))
     }
 
-    /// Checks the entries that a message names. This is all the evidence that a leader without term ids gives.
+    /// Checks the entries that a message names. This is all the evidence that a leader without term
+    /// ids gives.
     fn first_conflict(&self, message: &Message) -> Option<u64> {
         let message = message.inner();
         let snapshot = message.get_snapshot().get_metadata();
@@ -187,7 +218,8 @@ impl<D: Disk> Quorum<D> {
             MessageType::MsgSnapshot => (snapshot.index, snapshot.term),
             _ => return None,
         };
-        let mut named = std::iter::once(first).chain(message.get_entries().iter().map(|entry| (entry.index, entry.term)));
+        let mut named = std::iter::once(first)
+            .chain(message.get_entries().iter().map(|entry| (entry.index, entry.term)));
         named.find(|(index, term)| self.contradicts(*index, *term)).map(|(index, _)| index)
     }
 
@@ -196,6 +228,10 @@ impl<D: Disk> Quorum<D> {
         let term_at = |index| self.node.raft.raft_log.term(index).ok().filter(|term| *term != 0);
         let commit = self.known_commit();
         let Some(commit_term) = term_at(commit) else { return false };
-        if index > commit { term < commit_term } else { term > commit_term || term_at(index).is_some_and(|own| own != term) }
+        if index > commit {
+            term < commit_term
+        } else {
+            term > commit_term || term_at(index).is_some_and(|own| own != term)
+        }
     }
 }

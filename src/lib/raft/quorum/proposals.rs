@@ -1,7 +1,7 @@
 //! Proposals that are valid only in the state in which they were decided.
 //!
-//! A caller decides on another thread than the one that drives the quorum. In between, the node can lose the leadership and regain it, and
-//! the log can get entries that the caller has not applied.
+//! A caller decides on another thread than the one that drives the quorum. In between, the node can
+//! lose the leadership and regain it, and the log can get entries that the caller has not applied.
 
 use std::collections::BTreeSet;
 
@@ -40,7 +40,8 @@ pub(crate) enum ProposeError {
 }
 
 impl<D: Disk> Quorum<D> {
-    /// Proposes an entry. An [`Output::Commit`](super::Output::Commit) with the returned index and term confirms it.
+    /// Proposes an entry. An [`Output::Commit`](super::Output::Commit) with the returned index and
+    /// term confirms it.
     ///
     /// # Panics
     ///
@@ -53,8 +54,13 @@ impl<D: Disk> Quorum<D> {
         Ok(self.last_proposed())
     }
 
-    /// Proposes an entry as the one that directly follows `basis.applied`, in the term `basis.term`.
-    pub(crate) fn propose_on(&mut self, basis: EntryBasis, entry: Vec<u8>) -> Result<Proposed, ProposeError> {
+    /// Proposes an entry as the one that directly follows `basis.applied`, in the term
+    /// `basis.term`.
+    pub(crate) fn propose_on(
+        &mut self,
+        basis: EntryBasis,
+        entry: Vec<u8>,
+    ) -> Result<Proposed, ProposeError> {
         if self.check_is_leader().is_err() || self.node.raft.term != basis.term {
             return Err(ProposeError::NotLeader);
         }
@@ -65,8 +71,12 @@ impl<D: Disk> Quorum<D> {
         self.propose(entry).map_err(|_| ProposeError::NotLeader)
     }
 
-    /// Fails unless this node still leads the term, with the voters, on which a membership change was decided.
-    pub(crate) fn check_change_basis(&self, basis: &ChangeBasis) -> Result<(), MembershipChangeError> {
+    /// Fails unless this node still leads the term, with the voters, on which a membership change
+    /// was decided.
+    pub(crate) fn check_change_basis(
+        &self,
+        basis: &ChangeBasis,
+    ) -> Result<(), MembershipChangeError> {
         self.check_is_leader()?;
         if self.node.raft.term != basis.term {
             return Err(self.not_leader().into());
@@ -78,17 +88,30 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Proposes a membership change. It takes effect when its entry, which is empty, is emitted.
-    pub fn change_members(&mut self, change: MembershipChange) -> Result<Proposed, MembershipChangeError> {
+    pub fn change_members(
+        &mut self,
+        change: MembershipChange,
+    ) -> Result<Proposed, MembershipChangeError> {
         self.check_is_leader()?;
         let voters = self.voters();
         let learners = self.learners();
         let (kind, node, already) = match change {
-            MembershipChange::AddLearner(node) => {
-                (ConfChangeType::AddLearnerNode, node, voters.contains(&node) || learners.contains(&node))
+            MembershipChange::AddLearner(node) => (
+                ConfChangeType::AddLearnerNode,
+                node,
+                voters.contains(&node) || learners.contains(&node),
+            ),
+            MembershipChange::AddVoter(node) => {
+                (ConfChangeType::AddNode, node, voters.contains(&node))
             }
-            MembershipChange::AddVoter(node) => (ConfChangeType::AddNode, node, voters.contains(&node)),
-            MembershipChange::Remove(node) if node == self.config.me => return Err(MembershipChangeError::Leader),
-            MembershipChange::Remove(node) => (ConfChangeType::RemoveNode, node, !voters.contains(&node) && !learners.contains(&node)),
+            MembershipChange::Remove(node) if node == self.config.me => {
+                return Err(MembershipChangeError::Leader);
+            }
+            MembershipChange::Remove(node) => (
+                ConfChangeType::RemoveNode,
+                node,
+                !voters.contains(&node) && !learners.contains(&node),
+            ),
         };
         if already {
             return Err(MembershipChangeError::Already);
@@ -108,13 +131,19 @@ impl<D: Disk> Quorum<D> {
         self.propose_change(ConfChangeType::AddLearnerNode, node)
     }
 
-    fn propose_change(&mut self, kind: ConfChangeType, node: BrokerId) -> Result<Proposed, MembershipChangeError> {
+    fn propose_change(
+        &mut self,
+        kind: ConfChangeType,
+        node: BrokerId,
+    ) -> Result<Proposed, MembershipChangeError> {
         if self.node.raft.has_pending_conf() {
             return Err(MembershipChangeError::InProgress);
         }
         let context = encode(&WireChange { kind: kind_to_wire(kind), node: node.get() });
         let not_leader = self.not_leader();
-        self.node.propose_conf_change(context.to_vec(), to_conf_change(kind, node)).map_err(|_| not_leader)?;
+        self.node
+            .propose_conf_change(context.to_vec(), to_conf_change(kind, node))
+            .map_err(|_| not_leader)?;
         Ok(self.last_proposed())
     }
 

@@ -1,7 +1,8 @@
 //! Compares this node's voters with those that other nodes report.
 //!
-//! Raft messages cannot tell a restored or emptied node that its voters are outdated: it elects itself before any leader reaches it, and a
-//! quorum without a leader sends it nothing that it would believe.
+//! Raft messages cannot tell a restored or emptied node that its voters are outdated: it elects
+//! itself before any leader reaches it, and a quorum without a leader sends it nothing that it
+//! would believe.
 //!
 //! | A peer reports | This node |
 //! |---|---|
@@ -37,23 +38,39 @@ pub(super) struct Reports {
 
 impl<D: Disk> Quorum<D> {
     pub(crate) fn report(&self) -> QuorumReport {
-        QuorumReport { voter_set: self.voter_set(), learners: self.learners(), history: History::of(self.node.store().stored()) }
+        QuorumReport {
+            voter_set: self.voter_set(),
+            learners: self.learners(),
+            history: History::of(self.node.store().stored()),
+        }
     }
 
-    /// Delays campaigns by up to `ticks`, until the learners and the configured voters have reported. They may have become voters after a
-    /// backup of this log. Call it before the first [`Quorum::drain`].
+    /// Delays campaigns by up to `ticks`, until the learners and the configured voters have
+    /// reported. They may have become voters after a backup of this log. Call it before the first
+    /// [`Quorum::drain`].
     pub(crate) fn await_reports(&mut self, ticks: u32) {
         if self.is_newcomer() {
             return;
         }
         let stored = self.node.store().stored();
-        let added = stored.entries.iter().filter_map(super::change_of).filter_map(|change| BrokerId::new(change.node));
-        self.reports.missing = added.chain(self.learners()).chain(self.config.voters.iter().copied()).collect();
+        let added = stored
+            .entries
+            .iter()
+            .filter_map(super::change_of)
+            .filter_map(|change| BrokerId::new(change.node));
+        self.reports.missing =
+            added.chain(self.learners()).chain(self.config.voters.iter().copied()).collect();
         self.reports.wait_ticks_left = ticks;
     }
 
-    /// Takes a peer's report. Returns whether it contradicts this node's voters. The caller must then renew or withdraw it.
-    pub(crate) fn receive_report(&mut self, peer: BrokerId, origin: ReportOrigin, report: QuorumReport) -> bool {
+    /// Takes a peer's report. Returns whether it contradicts this node's voters. The caller must
+    /// then renew or withdraw it.
+    pub(crate) fn receive_report(
+        &mut self,
+        peer: BrokerId,
+        origin: ReportOrigin,
+        report: QuorumReport,
+    ) -> bool {
         self.forget_report(peer);
         let contradicts = self.is_contradicted_by(origin, &report);
         if contradicts {
@@ -68,7 +85,8 @@ impl<D: Disk> Quorum<D> {
         self.reports.received.remove(&peer);
     }
 
-    /// Withdraws the report of a peer whose port refuses connections. A configured voter is still awaited, because it may be starting too.
+    /// Withdraws the report of a peer whose port refuses connections. A configured voter is still
+    /// awaited, because it may be starting too.
     pub(super) fn forget_exited_peer(&mut self, peer: BrokerId) {
         self.reports.received.remove(&peer);
         if !self.config.voters.contains(&peer) {
@@ -83,11 +101,14 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Returns false while a report is awaited, or a voter has committed newer voters than this log contains.
+    /// Returns false while a report is awaited, or a voter has committed newer voters than this log
+    /// contains.
     pub(super) fn may_campaign(&self) -> bool {
         // The election itself asks the voters. A node that was removed again is not even dialled.
-        let is_awaited =
-            |peer: &BrokerId| !self.voters().contains(peer) && (self.config.voters.contains(peer) || self.learners().contains(peer));
+        let is_awaited = |peer: &BrokerId| {
+            !self.voters().contains(peer)
+                && (self.config.voters.contains(peer) || self.learners().contains(peer))
+        };
         let is_ahead = |(peer, (origin, report)): (&BrokerId, &(ReportOrigin, QuorumReport))| {
             *origin == ReportOrigin::SameCluster
                 && report.voter_set.voters.contains(peer)
@@ -109,14 +130,23 @@ impl<D: Disk> Quorum<D> {
             }
             let is_followed = report.voter_set.has_majority_in(&followers);
             match origin {
-                // A leader that was deposed without its knowledge also has outdated voters, but no conflict. The only voter is never deposed.
-                ReportOrigin::SameCluster if !is_followed && (self.is_only_voter() || self.conflicts_with(&report.history)) => {
+                // A leader that was deposed without its knowledge also has outdated voters, but no
+                // conflict. The only voter is never deposed.
+                ReportOrigin::SameCluster
+                    if !is_followed
+                        && (self.is_only_voter() || self.conflicts_with(&report.history)) =>
+                {
                     self.give_way_to(peer, &report.voter_set, &report.history);
                 }
                 ReportOrigin::OtherCluster if !is_followed => {
-                    self.diverge(peer, DivergenceCause::CommittedAlone { newer: report.voter_set.voters });
+                    self.diverge(
+                        peer,
+                        DivergenceCause::CommittedAlone { newer: report.voter_set.voters },
+                    );
                 }
-                ReportOrigin::OtherCluster if report.voter_set.voters == self.voters() && self.learners().is_empty() => {
+                ReportOrigin::OtherCluster
+                    if report.voter_set.voters == self.voters() && self.learners().is_empty() =>
+                {
                     self.diverge(peer, DivergenceCause::OnlyVoterEmptied);
                 }
                 ReportOrigin::SameCluster | ReportOrigin::OtherCluster => (),
@@ -131,11 +161,13 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Whether this node is the leader, and every member that follows it has had the time to respond.
+    /// Whether this node is the leader, and every member that follows it has had the time to
+    /// respond.
     fn knows_its_followers(&self) -> bool {
         let raft = &self.node.raft;
         let (term, since) = self.led_since;
-        let has_waited = term == raft.term && self.ticks - since >= u64::from(self.config.election_ticks);
+        let has_waited =
+            term == raft.term && self.ticks - since >= u64::from(self.config.election_ticks);
         self.leads_alone() || (raft.state == StateRole::Leader && has_waited)
     }
 }

@@ -1,7 +1,9 @@
-//! The first election after all nodes were down waits briefly for every voter, so that the newest log wins.
+//! The first election after all nodes were down waits briefly for every voter, so that the newest
+//! log wins.
 //!
-//! Any majority would do if no node had lost entries. But after a restore from backups of different ages, only one node may have the last
-//! committed entries, and it would have to stop if the others elected a leader without it.
+//! Any majority would do if no node had lost entries. But after a restore from backups of different
+//! ages, only one node may have the last committed entries, and it would have to stop if the others
+//! elected a leader without it.
 
 use std::collections::BTreeMap;
 
@@ -24,10 +26,15 @@ pub(super) struct StartupWait {
 }
 
 impl<D: Disk> Quorum<D> {
-    /// Makes the first election wait up to `ticks` for all voters. The time starts when [`Quorum::peers_reached`] reports a majority.
+    /// Makes the first election wait up to `ticks` for all voters. The time starts when
+    /// [`Quorum::peers_reached`] reports a majority.
     pub(crate) fn await_all_voters(&mut self, ticks: u32) {
         if !self.is_newcomer() {
-            self.startup = Some(StartupWait { ticks_left: ticks, has_majority: false, grants: BTreeMap::new() });
+            self.startup = Some(StartupWait {
+                ticks_left: ticks,
+                has_majority: false,
+                grants: BTreeMap::new(),
+            });
         }
     }
 
@@ -39,28 +46,36 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    /// Passes a message to the `raft` crate, unless it is a pre-vote that has to wait for the others.
+    /// Passes a message to the `raft` crate, unless it is a pre-vote that has to wait for the
+    /// others.
     pub(super) fn step_or_hold(&mut self, message: Message) {
         let me = self.config.me;
         let raft = &self.node.raft;
         let received = message.inner();
-        let is_grant = received.get_msg_type() == MessageType::MsgRequestPreVoteResponse && !received.reject;
+        let is_grant =
+            received.get_msg_type() == MessageType::MsgRequestPreVoteResponse && !received.reject;
         let has_newer_log = received.get_msg_type() == MessageType::MsgRequestPreVote
             && raft.state == StateRole::Follower
             && !raft.raft_log.is_up_to_date(received.index, received.log_term);
         let Some(wait) = self.startup.as_mut().filter(|_| is_grant) else {
             self.step(message);
             // The candidate cannot win without this node, which need not wait for its own timeout.
-            if has_newer_log && self.startup.is_some() && self.fast_election.is_none() && self.node.raft.leader_id == raft::INVALID_ID {
+            if has_newer_log
+                && self.startup.is_some()
+                && self.fast_election.is_none()
+                && self.node.raft.leader_id == raft::INVALID_ID
+            {
                 self.campaign();
             }
             return;
         };
-        // A voter that has followed a leader since its own start shows that not all nodes were down.
+        // A voter that has followed a leader since its own start shows that not all nodes were
+        // down.
         let was_running = message.was_led;
         wait.grants.insert(message.from(), message);
         let granted: Vec<BrokerId> = wait.grants.keys().copied().collect();
-        if was_running || self.voters().iter().all(|voter| *voter == me || granted.contains(voter)) {
+        if was_running || self.voters().iter().all(|voter| *voter == me || granted.contains(voter))
+        {
             self.end_startup();
         }
     }

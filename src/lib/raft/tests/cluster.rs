@@ -1,5 +1,5 @@
-//! A single-threaded test cluster. Its network drops, delays and partitions messages, and its disks lose unsynced data in a crash. Raft's
-//! safety properties are checked at every step.
+//! A single-threaded test cluster. Its network drops, delays and partitions messages, and its disks
+//! lose unsynced data in a crash. Raft's safety properties are checked at every step.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,7 +81,12 @@ impl Disk for TestDisk {
     }
 
     fn truncate(&mut self, name: &str, bytes_len: u64) -> io::Result<()> {
-        self.0.borrow_mut().visible.entry(name.to_owned()).or_default().truncate(usize::try_from(bytes_len).expect("small"));
+        self.0
+            .borrow_mut()
+            .visible
+            .entry(name.to_owned())
+            .or_default()
+            .truncate(usize::try_from(bytes_len).expect("small"));
         Ok(())
     }
 
@@ -141,7 +146,8 @@ pub struct TestCluster {
     pub delay_min: u64,
     pub delay_max: u64,
     pub lose_snapshots: bool,
-    /// Removes the term history (see `raft/history.rs`) from all messages, as if an older klog without term ids had sent them.
+    /// Removes the term history (see `raft/history.rs`) from all messages, as if an older klog
+    /// without term ids had sent them.
     pub strips_ids: bool,
     /// For how many ticks a starting node waits for reports, as in the broker.
     pub report_wait_ticks: Option<u32>,
@@ -202,7 +208,13 @@ impl TestCluster {
 
     pub fn start(&mut self, node: i32) {
         let seed = self.random.u64(..);
-        let config = QuorumConfig { me: id(node), voters: self.voters.clone(), election_ticks: ELECTION_TICKS, heartbeat_ticks: 2, seed };
+        let config = QuorumConfig {
+            me: id(node),
+            voters: self.voters.clone(),
+            election_ticks: ELECTION_TICKS,
+            heartbeat_ticks: 2,
+            seed,
+        };
         let state = self.nodes.get_mut(&node).expect("a node");
         assert!(state.quorum.is_none());
         let mut quorum = Quorum::open(state.disk.clone(), config).expect("opens");
@@ -210,7 +222,8 @@ impl TestCluster {
             quorum.await_reports(ticks);
         }
         state.quorum = Some(quorum);
-        // A new cluster's log starts after entry 1, which is never stored. An initial voter counts it as applied.
+        // A new cluster's log starts after entry 1, which is never stored. An initial voter counts
+        // it as applied.
         state.applied = u64::from(self.voters.contains(&id(node)));
         state.digest = 0;
         self.drain(node);
@@ -237,12 +250,22 @@ impl TestCluster {
     }
 
     pub fn running(&self) -> Vec<i32> {
-        self.nodes.iter().filter(|(_, state)| state.quorum.is_some()).map(|(node, _)| *node).collect()
+        self.nodes
+            .iter()
+            .filter(|(_, state)| state.quorum.is_some())
+            .map(|(node, _)| *node)
+            .collect()
     }
 
-    /// Returns the leader that is ready to serve. If there are two, returns the one with the later term.
+    /// Returns the leader that is ready to serve. If there are two, returns the one with the later
+    /// term.
     pub fn leader(&mut self) -> Option<i32> {
-        let leads = self.nodes.iter().filter(|(_, state)| state.i_lead).map(|(node, _)| *node).collect::<Vec<_>>();
+        let leads = self
+            .nodes
+            .iter()
+            .filter(|(_, state)| state.i_lead)
+            .map(|(node, _)| *node)
+            .collect::<Vec<_>>();
         leads.into_iter().max_by_key(|node| self.quorum(*node).status().term)
     }
 
@@ -278,15 +301,20 @@ impl TestCluster {
                 assert_eq!(message.from(), id(node));
                 let due = self.now + self.random.u64(self.delay_min..=self.delay_max);
                 let bytes = message.encode();
-                // The first byte of a message is its type, and 4 is `MsgSnapshot` (see `KINDS` in `raft/message.rs`).
-                let lost = self.random.u32(0..100) < self.loss_percent || self.lose_snapshots && bytes[0] == 4;
+                // The first byte of a message is its type, and 4 is `MsgSnapshot` (see `KINDS` in
+                // `raft/message.rs`).
+                let lost = self.random.u32(0..100) < self.loss_percent
+                    || self.lose_snapshots && bytes[0] == 4;
                 if !lost && !self.blocked_links.contains(&(node, to.get())) {
                     self.net.push((due, node, to.get(), bytes));
                 }
             }
             Output::Restore { index, state } => {
                 let digest = u64::from_be_bytes(state[..].try_into().expect("eight bytes"));
-                assert_eq!(digest, self.committed[&index].2, "the snapshot at {index} is what was committed");
+                assert_eq!(
+                    digest, self.committed[&index].2,
+                    "the snapshot at {index} is what was committed"
+                );
                 it.applied = index;
                 it.digest = digest;
                 it.restores += 1;
@@ -294,18 +322,31 @@ impl TestCluster {
             Output::Commit { index, term, entry } => {
                 assert_eq!(index, it.applied + 1);
                 it.applied = index;
-                it.digest = it.digest.wrapping_mul(31).wrapping_add(term ^ u64::from(crc32c(&entry)));
+                it.digest =
+                    it.digest.wrapping_mul(31).wrapping_add(term ^ u64::from(crc32c(&entry)));
                 if self.unchecked == Some(node) {
                     return;
                 }
                 let found = (term, entry, it.digest);
-                assert_eq!(self.committed.entry(index).or_insert_with(|| found.clone()), &found, "entry {index} at node {node}");
+                assert_eq!(
+                    self.committed.entry(index).or_insert_with(|| found.clone()),
+                    &found,
+                    "entry {index} at node {node}"
+                );
             }
             Output::Role { leader, term, i_lead } => {
                 it.leader = leader;
                 it.i_lead = i_lead;
-                let earlier = self.committed.iter().filter(|(_, (of, ..))| *of < term).map(|(index, _)| *index).max();
-                assert!(!i_lead || it.applied > earlier.unwrap_or(0), "a leader has applied the entries of earlier terms");
+                let earlier = self
+                    .committed
+                    .iter()
+                    .filter(|(_, (of, ..))| *of < term)
+                    .map(|(index, _)| *index)
+                    .max();
+                assert!(
+                    !i_lead || it.applied > earlier.unwrap_or(0),
+                    "a leader has applied the entries of earlier terms"
+                );
             }
             Output::Members { voters, learners } => it.members = (voters, learners),
             Output::SnapshotWanted => it.snapshot_wanted = true,
@@ -333,7 +374,8 @@ impl TestCluster {
     /// Delivers the messages that are due, in random order if delays are enabled.
     pub fn deliver(&mut self) {
         let now = self.now;
-        let (mut due, later): (Vec<_>, Vec<_>) = std::mem::take(&mut self.net).into_iter().partition(|(at, ..)| *at <= now);
+        let (mut due, later): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.net).into_iter().partition(|(at, ..)| *at <= now);
         self.net = later;
         if self.delay_max > 0 {
             self.random.shuffle(&mut due);
@@ -343,7 +385,10 @@ impl TestCluster {
                 continue;
             }
             let message = Message::decode(bytes).expect("what was encoded");
-            let Some(quorum) = self.nodes.get_mut(&to).and_then(|state| state.quorum.as_mut()) else { continue };
+            let Some(quorum) = self.nodes.get_mut(&to).and_then(|state| state.quorum.as_mut())
+            else {
+                continue;
+            };
             // Only reordering or loss can make a message look invalid.
             let result = quorum.receive(message);
             assert!(result.is_ok() || self.delay_max > 0 || self.loss_percent > 0, "{result:?}");
@@ -372,7 +417,12 @@ impl TestCluster {
         }
     }
 
-    pub fn steps_until(&mut self, steps_max: u64, what: &str, done: impl Fn(&mut TestCluster) -> bool) -> u64 {
+    pub fn steps_until(
+        &mut self,
+        steps_max: u64,
+        what: &str,
+        done: impl Fn(&mut TestCluster) -> bool,
+    ) -> u64 {
         for step in 0..steps_max {
             if done(self) {
                 return step;
@@ -401,7 +451,12 @@ impl TestCluster {
         self.loss_percent = 0;
         self.delay_min = 0;
         self.delay_max = 0;
-        let down: Vec<i32> = self.nodes.iter().filter(|(_, state)| state.quorum.is_none()).map(|(node, _)| *node).collect();
+        let down: Vec<i32> = self
+            .nodes
+            .iter()
+            .filter(|(_, state)| state.quorum.is_none())
+            .map(|(node, _)| *node)
+            .collect();
         for node in down {
             self.start(node);
         }
@@ -420,7 +475,12 @@ impl TestCluster {
         self.loss_percent = 0;
         self.delay_min = 0;
         self.delay_max = 0;
-        let down: Vec<i32> = self.nodes.iter().filter(|(_, state)| state.quorum.is_none()).map(|(node, _)| *node).collect();
+        let down: Vec<i32> = self
+            .nodes
+            .iter()
+            .filter(|(_, state)| state.quorum.is_none())
+            .map(|(node, _)| *node)
+            .collect();
         for node in down {
             self.start(node);
         }
@@ -428,7 +488,10 @@ impl TestCluster {
             let Some(leader) = cluster.leader() else { return false };
             let last = cluster.committed.last_key_value().map_or(0, |(index, _)| *index);
             let (voters, learners) = cluster.nodes[&leader].members.clone();
-            voters.iter().chain(&learners).all(|member| cluster.nodes[&member.get()].applied == last)
+            voters
+                .iter()
+                .chain(&learners)
+                .all(|member| cluster.nodes[&member.get()].applied == last)
         });
     }
 }

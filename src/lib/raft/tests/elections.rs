@@ -27,7 +27,9 @@ fn sole_voter_leads_immediately() {
 fn a_new_cluster_elects_its_lowest_voter_at_once() {
     let mut cluster = TestCluster::new(3, 1);
     let mut leader_with = |reached: &[i32]| {
-        (1..=3).for_each(|node| cluster.quorum(node).peers_reached(&reached.iter().copied().map(id).collect()));
+        (1..=3).for_each(|node| {
+            cluster.quorum(node).peers_reached(&reached.iter().copied().map(id).collect())
+        });
         cluster.step();
         cluster.leader()
     };
@@ -47,7 +49,8 @@ fn proposals_are_applied_on_all_nodes() {
     assert_eq!(syncs(&cluster), before + 1, "one sync for all that was proposed");
     cluster.step();
     cluster.step();
-    assert!(cluster.nodes.values().all(|it| it.applied == cluster.nodes[&leader].applied && it.digest == cluster.nodes[&leader].digest));
+    assert!(cluster.nodes.values().all(|it| it.applied == cluster.nodes[&leader].applied
+        && it.digest == cluster.nodes[&leader].digest));
     let other = if leader == 1 { 2 } else { 1 };
     let not_leader = cluster.quorum(other).propose(b"x".to_vec()).expect_err("it does not lead");
     assert_eq!(not_leader.leader, Some(id(leader)));
@@ -64,7 +67,8 @@ fn a_dead_leader_is_replaced_without_waiting_for_a_timeout() {
         for node in cluster.running() {
             cluster.quorum(node).peer_gone(id(leader));
         }
-        let steps = cluster.steps_until(100, "another leader", |cluster| cluster.leader().is_some());
+        let steps =
+            cluster.steps_until(100, "another leader", |cluster| cluster.leader().is_some());
         assert!(steps <= 2, "{steps} steps with seed {seed}");
     }
 }
@@ -109,9 +113,13 @@ fn the_first_candidate_may_lack_entries() {
         cluster.crash(3);
         cluster.quorum(1).peer_gone(id(3));
         cluster.quorum(2).peer_gone(id(3));
-        let steps = cluster.steps_until(100, "another leader", |cluster| cluster.leader().is_some());
+        let steps =
+            cluster.steps_until(100, "another leader", |cluster| cluster.leader().is_some());
         assert_eq!(cluster.leader(), Some(2));
-        assert!(u32::try_from(steps).expect("few") < ELECTION_TICKS, "{steps} steps with seed {seed}");
+        assert!(
+            u32::try_from(steps).expect("few") < ELECTION_TICKS,
+            "{steps} steps with seed {seed}"
+        );
     }
 }
 
@@ -139,7 +147,9 @@ fn entry_that_takes_longer_than_the_timeout_to_send_is_eventually_committed() {
     for seed in 0..20 {
         let mut cluster = TestCluster::new(3, seed);
         let is_committed = (0..8).any(|_| {
-            cluster.steps_until(u64::from(ELECTION_TICKS) * 40, "a leader", |cluster| cluster.leader().is_some());
+            cluster.steps_until(u64::from(ELECTION_TICKS) * 40, "a leader", |cluster| {
+                cluster.leader().is_some()
+            });
             let leader = cluster.leader().expect("one leads");
             let term = cluster.quorum(leader).status().term;
             cluster.partition(&[leader]);
@@ -151,7 +161,8 @@ fn entry_that_takes_longer_than_the_timeout_to_send_is_eventually_committed() {
     }
 }
 
-/// An isolated leader that stepped down late would keep accepting records while its partitions have new leaders.
+/// An isolated leader that stepped down late would keep accepting records while its partitions have
+/// new leaders.
 #[test]
 fn idle_stable_leader_steps_down_without_backoff() {
     let timeout = u64::from(ELECTION_TICKS);
@@ -172,7 +183,9 @@ fn election_succeeds_if_only_one_follower_sees_the_leader_exit() {
     cluster.crash(leader);
     let first = cluster.running()[0];
     cluster.quorum(first).peer_gone(id(leader));
-    cluster.steps_until(u64::from(ELECTION_TICKS) * 4, "another leader", |cluster| cluster.leader().is_some());
+    cluster.steps_until(u64::from(ELECTION_TICKS) * 4, "another leader", |cluster| {
+        cluster.leader().is_some()
+    });
 }
 
 #[test]
@@ -180,7 +193,9 @@ fn isolated_leader_steps_down_and_rejoins_without_an_election() {
     let (mut cluster, leader) = cluster_with_leader(3);
     cluster.partition(&[leader]);
     cluster.propose(leader);
-    cluster.steps_until(100, "another leader", |cluster| cluster.leader().is_some_and(|now| now != leader));
+    cluster.steps_until(100, "another leader", |cluster| {
+        cluster.leader().is_some_and(|now| now != leader)
+    });
     cluster.steps_until(100, "the old one steps down", |cluster| !cluster.nodes[&leader].i_lead);
     let now = cluster.leader().expect("there is one");
     let term = cluster.quorum(now).status().term;
@@ -188,7 +203,11 @@ fn isolated_leader_steps_down_and_rejoins_without_an_election() {
         cluster.step();
     }
     cluster.heal();
-    assert_eq!(cluster.leader(), Some(now), "pre-vote keeps a returning node from deposing the leader");
+    assert_eq!(
+        cluster.leader(),
+        Some(now),
+        "pre-vote keeps a returning node from deposing the leader"
+    );
     assert_eq!(cluster.quorum(now).status().term, term);
 }
 
@@ -204,7 +223,8 @@ fn leadership_is_transferred() {
     assert!(cluster.quorum(leader).transfer_to(successor).is_err());
 }
 
-/// The `raft` crate clears its own activity flags at each quorum check, which need not coincide with a heartbeat.
+/// The `raft` crate clears its own activity flags at each quorum check, which need not coincide
+/// with a heartbeat.
 #[test]
 fn responsive_followers_are_active_at_every_tick() {
     let (mut cluster, leader) = cluster_with_leader(3);

@@ -1,4 +1,5 @@
-//! Malformed and inconsistent messages must cause errors, never panics, and must leave the quorum usable.
+//! Malformed and inconsistent messages must cause errors, never panics, and must leave the quorum
+//! usable.
 
 use bytes::Bytes;
 
@@ -56,7 +57,11 @@ fn plausible_message(random: &mut fastrand::Rng) -> WireMessage {
     };
     if wire.kind == 0 {
         for at in 1..=random.i64(0..4) {
-            wire.entries.push(WireEntry { term: random.i64(1..4), index: index.saturating_add(at), ..WireEntry::default() });
+            wire.entries.push(WireEntry {
+                term: random.i64(1..4),
+                index: index.saturating_add(at),
+                ..WireEntry::default()
+            });
         }
     }
     if wire.kind == 4 {
@@ -84,9 +89,12 @@ fn inconsistent_messages_never_cause_a_panic() {
             cluster.step();
         }
         let mut random = fastrand::Rng::with_seed(seed);
-        let mut quorum = cluster.nodes.get_mut(&1).and_then(|it| it.quorum.take()).expect("it runs");
+        let mut quorum =
+            cluster.nodes.get_mut(&1).and_then(|it| it.quorum.take()).expect("it runs");
         for _ in 0..60 {
-            let Ok(message) = Message::decode(bytes(&plausible_message(&mut random))) else { continue };
+            let Ok(message) = Message::decode(bytes(&plausible_message(&mut random))) else {
+                continue;
+            };
             accepted += u32::from(quorum.receive(message).is_ok());
             match random.u32(0..6) {
                 0 => quorum.tick(),
@@ -110,10 +118,22 @@ fn each_kind_of_invalid_message_is_rejected() {
     assert_eq!(cluster.leader(), Some(2));
     let last = i64::try_from(cluster.quorum(1).status().last_index).expect("few");
     let term = i64::try_from(cluster.quorum(1).status().term).expect("few");
-    let from_leader = WireMessage { to: 1, from: 2, term, log_term: term, index: last, ..WireMessage::default() };
-    let entry = |index, term| WireEntry { term, index, data: Bytes::from_static(b"x"), ..WireEntry::default() };
+    let from_leader =
+        WireMessage { to: 1, from: 2, term, log_term: term, index: last, ..WireMessage::default() };
+    let entry = |index, term| WireEntry {
+        term,
+        index,
+        data: Bytes::from_static(b"x"),
+        ..WireEntry::default()
+    };
     let snapshot = |index, term, voters: &[i32], learners: &[i32]| {
-        let snapshot = WireSnapshot { index, term, voters: voters.to_vec(), learners: learners.to_vec(), ..WireSnapshot::default() };
+        let snapshot = WireSnapshot {
+            index,
+            term,
+            voters: voters.to_vec(),
+            learners: learners.to_vec(),
+            ..WireSnapshot::default()
+        };
         WireMessage { kind: 4, snapshot: Some(snapshot), ..from_leader.clone() }
     };
     let invalid = [
@@ -123,11 +143,31 @@ fn each_kind_of_invalid_message_is_rejected() {
         ("without term", WireMessage { term: 0, log_term: 0, ..from_leader.clone() }),
         ("a second leader", WireMessage { from: 3, ..from_leader.clone() }),
         ("an unknown message type", WireMessage { kind: 10, ..from_leader.clone() }),
-        ("entries after nothing", WireMessage { index: 90, log_term: 0, entries: vec![entry(91, 1)], ..from_leader.clone() }),
+        (
+            "entries after nothing",
+            WireMessage {
+                index: 90,
+                log_term: 0,
+                entries: vec![entry(91, 1)],
+                ..from_leader.clone()
+            },
+        ),
         ("a hole", WireMessage { entries: vec![entry(last + 2, term)], ..from_leader.clone() }),
-        ("terms that fall", WireMessage { entries: vec![entry(last + 1, term), entry(last + 2, term - 1)], ..from_leader.clone() }),
-        ("entries of a later term", WireMessage { entries: vec![entry(last + 1, term + 1)], ..from_leader.clone() }),
-        ("entries in a heartbeat", WireMessage { kind: 5, entries: vec![entry(last + 1, term)], ..from_leader.clone() }),
+        (
+            "terms that fall",
+            WireMessage {
+                entries: vec![entry(last + 1, term), entry(last + 2, term - 1)],
+                ..from_leader.clone()
+            },
+        ),
+        (
+            "entries of a later term",
+            WireMessage { entries: vec![entry(last + 1, term + 1)], ..from_leader.clone() },
+        ),
+        (
+            "entries in a heartbeat",
+            WireMessage { kind: 5, entries: vec![entry(last + 1, term)], ..from_leader.clone() },
+        ),
         ("no snapshot in a snapshot", WireMessage { kind: 4, ..from_leader.clone() }),
         ("a snapshot at zero", snapshot(0, 1, &[1, 2], &[])),
         ("a snapshot of a later term", snapshot(90, term + 1, &[1, 2], &[])),
@@ -138,7 +178,8 @@ fn each_kind_of_invalid_message_is_rejected() {
         ("a term near overflow", WireMessage { kind: 2, term: i64::MAX, ..from_leader.clone() }),
     ];
     for (what, wire) in invalid {
-        let accepted = Message::decode(bytes(&wire)).and_then(|message| cluster.quorum(1).receive(message));
+        let accepted =
+            Message::decode(bytes(&wire)).and_then(|message| cluster.quorum(1).receive(message));
         assert!(matches!(accepted, Err(RaftError::BadMessage { .. })), "{what}: {accepted:?}");
     }
     let to_leader = WireMessage { kind: 1, to: 2, from: 1, ..from_leader };
@@ -146,7 +187,8 @@ fn each_kind_of_invalid_message_is_rejected() {
         ("matched beyond the end", WireMessage { index: last + 5, ..to_leader.clone() }),
         ("committed beyond the end", WireMessage { kind: 6, commit: last + 5, ..to_leader }),
     ] {
-        let accepted = Message::decode(bytes(&wire)).and_then(|message| cluster.quorum(2).receive(message));
+        let accepted =
+            Message::decode(bytes(&wire)).and_then(|message| cluster.quorum(2).receive(message));
         assert!(matches!(accepted, Err(RaftError::BadMessage { .. })), "{what}: {accepted:?}");
     }
     cluster.step();

@@ -21,12 +21,20 @@ fn a_node_joins_as_learner_and_is_promoted() {
     }
     cluster.add(4);
     cluster.quorum(leader).change_members(MembershipChange::AddLearner(id(4))).expect("it leads");
-    assert_eq!(cluster.quorum(leader).change_members(MembershipChange::Remove(id(2))), Err(MembershipChangeError::InProgress));
+    assert_eq!(
+        cluster.quorum(leader).change_members(MembershipChange::Remove(id(2))),
+        Err(MembershipChangeError::InProgress)
+    );
     // The new node knows no members, so it needs a snapshot first.
-    cluster.steps_until(40, "the learner follows", |cluster| cluster.nodes[&4].applied == cluster.nodes[&1].applied);
+    cluster.steps_until(40, "the learner follows", |cluster| {
+        cluster.nodes[&4].applied == cluster.nodes[&1].applied
+    });
     assert_eq!(cluster.nodes[&4].restores, 1);
     assert!(cluster.nodes[&4].members.1.contains(&id(4)));
-    assert_eq!(cluster.quorum(leader).change_members(MembershipChange::AddLearner(id(4))), Err(MembershipChangeError::Already));
+    assert_eq!(
+        cluster.quorum(leader).change_members(MembershipChange::AddLearner(id(4))),
+        Err(MembershipChangeError::Already)
+    );
 
     cluster.quorum(leader).change_members(MembershipChange::AddVoter(id(4))).expect("it leads");
     cluster.step();
@@ -48,7 +56,8 @@ fn a_node_joins_as_learner_and_is_promoted() {
     assert_eq!(cluster.quorum(4).status().voters.len(), 4);
 }
 
-/// A snapshot from before the learner was added does not list it as a member, so the leader must ask for a newer one.
+/// A snapshot from before the learner was added does not list it as a member, so the leader must
+/// ask for a newer one.
 #[test]
 fn outdated_snapshot_is_requested_again() {
     let (mut cluster, leader) = cluster_with_leader(3);
@@ -66,14 +75,22 @@ fn outdated_snapshot_is_requested_again() {
     assert!(is_requested);
     cluster.nodes.get_mut(&leader).expect("a node").snapshot_wanted = false;
     cluster.quorum(leader).compact(early, Default::default()).expect("writes");
-    cluster.steps_until(40, "the learner follows", |cluster| cluster.nodes[&4].applied == cluster.nodes[&leader].applied);
+    cluster.steps_until(40, "the learner follows", |cluster| {
+        cluster.nodes[&4].applied == cluster.nodes[&leader].applied
+    });
 }
 
 #[test]
 fn quorum_commits_after_members_are_removed() {
     let (mut cluster, leader) = cluster_with_leader(3);
-    assert_eq!(cluster.quorum(leader).change_members(MembershipChange::Remove(id(leader))), Err(MembershipChangeError::Leader));
-    assert_eq!(cluster.quorum(leader).change_members(MembershipChange::Remove(id(9))), Err(MembershipChangeError::Already));
+    assert_eq!(
+        cluster.quorum(leader).change_members(MembershipChange::Remove(id(leader))),
+        Err(MembershipChangeError::Leader)
+    );
+    assert_eq!(
+        cluster.quorum(leader).change_members(MembershipChange::Remove(id(9))),
+        Err(MembershipChangeError::Already)
+    );
     cluster.quorum(leader).change_members(MembershipChange::Remove(id(3))).expect("it leads");
     cluster.step();
     cluster.step();
@@ -121,7 +138,9 @@ fn a_follower_that_lags_far_behind_gets_a_snapshot() {
     assert!(status.first_index > 100, "{status:?}");
     assert_eq!(cluster.quorum(leader).log_grown_bytes(), 0);
     cluster.start(3);
-    cluster.steps_until(40, "it follows", |cluster| cluster.nodes[&3].applied == cluster.nodes[&1].applied);
+    cluster.steps_until(40, "it follows", |cluster| {
+        cluster.nodes[&3].applied == cluster.nodes[&1].applied
+    });
     assert_eq!(cluster.nodes[&3].restores, 1);
     // The snapshot was persisted.
     let applied = cluster.nodes[&3].applied;
@@ -137,7 +156,9 @@ fn a_follower_that_lags_far_behind_gets_a_snapshot() {
     }
     cluster.compact(leader);
     cluster.start(2);
-    cluster.steps_until(40, "it follows", |cluster| cluster.nodes[&2].applied == cluster.nodes[&1].applied);
+    cluster.steps_until(40, "it follows", |cluster| {
+        cluster.nodes[&2].applied == cluster.nodes[&1].applied
+    });
     assert_eq!(cluster.nodes[&2].restores, 0);
 }
 
@@ -152,5 +173,7 @@ fn a_lost_snapshot_is_sent_again() {
     }
     assert_eq!(cluster.nodes[&4].restores, 0);
     cluster.lose_snapshots = false;
-    cluster.steps_until(60, "the learner follows", |cluster| cluster.nodes[&4].applied == cluster.nodes[&1].applied);
+    cluster.steps_until(60, "the learner follows", |cluster| {
+        cluster.nodes[&4].applied == cluster.nodes[&1].applied
+    });
 }

@@ -10,13 +10,17 @@ use crate::types::BrokerId;
 /// A member of every cluster here, which is never restored.
 const WITNESS: i32 = 5;
 
-/// Returns a cluster of five nodes, of which the first `voters_count` are voters. The last of those leads.
+/// Returns a cluster of five nodes, of which the first `voters_count` are voters. The last of those
+/// leads.
 fn five_nodes(voters_count: i32) -> TestCluster {
     let mut cluster = TestCluster::new(voters_count, 11);
     elect(&mut cluster, voters_count);
     for node in voters_count + 1..=5 {
         cluster.add(node);
-        cluster.quorum(voters_count).change_members(MembershipChange::AddLearner(id(node))).expect("proposes");
+        cluster
+            .quorum(voters_count)
+            .change_members(MembershipChange::AddLearner(id(node)))
+            .expect("proposes");
         cluster.heal();
     }
     commit(&mut cluster, voters_count, 2);
@@ -27,7 +31,10 @@ fn five_nodes(voters_count: i32) -> TestCluster {
 fn change_voters(cluster: &mut TestCluster, old_count: i32, new_count: i32) -> BTreeSet<BrokerId> {
     let leader = old_count;
     for node in old_count + 1..=new_count {
-        cluster.quorum(leader).change_members(MembershipChange::AddVoter(id(node))).expect("proposes");
+        cluster
+            .quorum(leader)
+            .change_members(MembershipChange::AddVoter(id(node)))
+            .expect("proposes");
         commit(cluster, leader, 1);
     }
     for node in 1..=old_count - new_count {
@@ -86,13 +93,15 @@ fn cause_at(cluster: &mut TestCluster, node: i32) -> Option<DivergenceCause> {
 fn check_fork(old_count: i32, new_count: i32, is_compacted: bool) {
     let case = format!("from {old_count} voters to {new_count}, compacted: {is_compacted}");
     let mut current = five_nodes(old_count);
-    let backups: BTreeMap<i32, Backup> = (1..=old_count / 2 + 1).map(|node| (node, back_up(&current, node))).collect();
+    let backups: BTreeMap<i32, Backup> =
+        (1..=old_count / 2 + 1).map(|node| (node, back_up(&current, node))).collect();
     let newer = change_voters(&mut current, old_count, new_count);
     let restored_voters_count = backups.keys().filter(|node| newer.contains(&id(**node))).count();
     let is_restored_majority = restored_voters_count > newer.len() / 2;
     let mut stale = run_apart(old_count, backups);
     if is_compacted {
-        // The stale snapshot ends after the change of the voters, and must still not count as newer.
+        // The stale snapshot ends after the change of the voters, and must still not count as
+        // newer.
         commit(&mut stale, 1, 20);
         for (cluster, node) in [(&mut current, WITNESS), (&mut stale, 1)] {
             cluster.compact(node);
@@ -109,7 +118,10 @@ fn check_fork(old_count: i32, new_count: i32, is_compacted: bool) {
     assert_eq!(cause_at(&mut current, WITNESS), expected, "{case}");
 
     let report = report_of(&mut current, WITNESS);
-    assert!(stale.quorum(1).receive_report(id(WITNESS), ReportOrigin::SameCluster, report), "{case}");
+    assert!(
+        stale.quorum(1).receive_report(id(WITNESS), ReportOrigin::SameCluster, report),
+        "{case}"
+    );
     run_for_two_timeouts(&mut stale);
     let expected = match (is_restored_majority, old_count) {
         (true, _) => None,
@@ -191,7 +203,10 @@ fn the_only_voter_keeps_waiting_for_a_configured_voter_that_has_not_started() {
     cluster.report_wait_ticks = Some(3 * ELECTION_TICKS);
     cluster.start(1);
     cluster.quorum(1).peer_gone(id(2));
-    assert_eq!(cluster.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(1)), u64::from(3 * ELECTION_TICKS));
+    assert_eq!(
+        cluster.steps_until(LONG, "it leads", |cluster| cluster.leader() == Some(1)),
+        u64::from(3 * ELECTION_TICKS)
+    );
 }
 
 #[test]
@@ -227,7 +242,9 @@ fn a_node_that_rejects_a_stale_leader_does_not_count_as_its_follower() {
 fn a_leader_that_was_deposed_during_a_change_of_the_voters_catches_up() {
     let mut cluster = five_nodes(3);
     cluster.partition(&[3]);
-    cluster.steps_until(LONG, "another leads", |cluster| cluster.leader().is_some_and(|leader| leader != 3));
+    cluster.steps_until(LONG, "another leads", |cluster| {
+        cluster.leader().is_some_and(|leader| leader != 3)
+    });
     let leader = cluster.leader().expect("has one");
     cluster.quorum(leader).change_members(MembershipChange::AddVoter(id(4))).expect("proposes");
     commit(&mut cluster, leader, 1);

@@ -33,7 +33,10 @@ fn an_entry_from_an_earlier_term_is_rejected_although_the_node_leads_again() {
     let current = current_basis(&mut cluster);
 
     let stale = EntryBasis { term: old_term, ..current };
-    assert_eq!(cluster.quorum(1).propose_on(stale, b"stale".to_vec()), Err(ProposeError::NotLeader));
+    assert_eq!(
+        cluster.quorum(1).propose_on(stale, b"stale".to_vec()),
+        Err(ProposeError::NotLeader)
+    );
     assert!(cluster.quorum(1).propose_on(current, b"current".to_vec()).is_ok());
 }
 
@@ -62,11 +65,17 @@ fn a_membership_change_is_rejected_in_a_later_term_or_with_other_voters() {
     };
     let of_old_term = basis_now(&mut cluster);
     lose_and_regain_leadership(&mut cluster);
-    assert!(matches!(cluster.quorum(1).check_change_basis(&of_old_term), Err(MembershipChangeError::NotLeader(_))));
+    assert!(matches!(
+        cluster.quorum(1).check_change_basis(&of_old_term),
+        Err(MembershipChangeError::NotLeader(_))
+    ));
 
     let of_three_voters = basis_now(&mut cluster);
     assert_eq!(cluster.quorum(1).check_change_basis(&of_three_voters), Ok(()));
     cluster.quorum(1).change_members(MembershipChange::Remove(id(3))).expect("proposes");
     cluster.steps_until(LONG, "two voters", |cluster| cluster.quorum(1).status().voters.len() == 2);
-    assert_eq!(cluster.quorum(1).check_change_basis(&of_three_voters), Err(MembershipChangeError::InProgress));
+    assert_eq!(
+        cluster.quorum(1).check_change_basis(&of_three_voters),
+        Err(MembershipChangeError::InProgress)
+    );
 }

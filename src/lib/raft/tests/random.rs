@@ -29,7 +29,9 @@ pub fn run_with_faults(cluster: &mut TestCluster, steps: u32) {
             24..27 if up => cluster.compact(node),
             27..29 if up => cluster.quorum(node).leader_gone(),
             29..31 if up => cluster.quorum(node).campaign(),
-            31..33 if up => drop(cluster.quorum(node).transfer_to(BrokerId::new(nodes[0]).expect("positive"))),
+            31..33 if up => {
+                drop(cluster.quorum(node).transfer_to(BrokerId::new(nodes[0]).expect("positive")))
+            }
             33..70 => {
                 if let Some(leader) = cluster.leader() {
                     for _ in 0..cluster.random.u32(1..5) {
@@ -69,8 +71,11 @@ fn membership_changes_survive_random_faults() {
             }
             let Some(leader) = cluster.leader() else { continue };
             let spare = BrokerId::new(spare).expect("positive");
-            let change = [MembershipChange::AddLearner(spare), MembershipChange::AddVoter(spare), MembershipChange::Remove(spare)]
-                [cluster.random.usize(0..3)];
+            let change = [
+                MembershipChange::AddLearner(spare),
+                MembershipChange::AddVoter(spare),
+                MembershipChange::Remove(spare),
+            ][cluster.random.usize(0..3)];
             match cluster.quorum(leader).change_members(change) {
                 Ok(_) => changes += 1,
                 Err(

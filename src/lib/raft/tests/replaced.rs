@@ -49,7 +49,9 @@ fn newcomer_does_not_elect_a_leader_without_the_committed_entries() {
     cluster.step();
     cluster.step();
     cluster.crash(1);
-    cluster.steps_until(u64::from(ELECTION_TICKS) * 4, "another leader", |cluster| cluster.leader().is_some());
+    cluster.steps_until(u64::from(ELECTION_TICKS) * 4, "another leader", |cluster| {
+        cluster.leader().is_some()
+    });
 }
 
 #[test]
@@ -60,7 +62,8 @@ fn partly_caught_up_newcomer_does_not_complete_a_majority() {
     cluster.partition(&[3]);
     cluster.start(2);
     // The leader crashes after contacting node 2, possibly before node 2 has caught up.
-    cluster.steps_until(20, "it hears of a leader", |cluster| cluster.nodes[&2].leader == Some(id(1)));
+    cluster
+        .steps_until(20, "it hears of a leader", |cluster| cluster.nodes[&2].leader == Some(id(1)));
     let half = cluster.nodes[&2].applied < cluster.nodes[&1].applied;
     cluster.crash(1);
     cluster.blocked_links.clear();
@@ -83,7 +86,9 @@ fn running_leader_refills_a_replaced_disk() {
         cluster.replace_disk(2);
         cluster.start(2);
         // Nothing new is proposed meanwhile.
-        cluster.steps_until(40, "it has everything", |cluster| cluster.nodes[&2].applied == cluster.nodes[&1].applied);
+        cluster.steps_until(40, "it has everything", |cluster| {
+            cluster.nodes[&2].applied == cluster.nodes[&1].applied
+        });
         assert_eq!(cluster.leader(), Some(1));
     }
 }
@@ -93,7 +98,9 @@ fn running_leader_repairs_a_restored_follower() {
     let mut cluster = third_node_lags();
     let copy = cluster.nodes[&3].disk.0.borrow().durable.clone();
     cluster.blocked_links.clear();
-    cluster.steps_until(40, "it has caught up", |cluster| cluster.nodes[&3].applied == cluster.nodes[&1].applied);
+    cluster.steps_until(40, "it has caught up", |cluster| {
+        cluster.nodes[&3].applied == cluster.nodes[&1].applied
+    });
     cluster.step();
     restore_and_catch_up(&mut cluster, copy, 1);
 }
@@ -102,7 +109,9 @@ fn running_leader_repairs_a_restored_follower() {
 fn uncommitted_entries_of_a_restored_follower_are_not_applied() {
     let mut cluster = TestCluster::new(3, 3);
     cluster.quorum(3).campaign();
-    cluster.steps_until(10, "it leads", |cluster| cluster.leader() == Some(3) && cluster.nodes[&1].applied == cluster.nodes[&3].applied);
+    cluster.steps_until(10, "it leads", |cluster| {
+        cluster.leader() == Some(3) && cluster.nodes[&1].applied == cluster.nodes[&3].applied
+    });
     cluster.step();
     cluster.partition(&[3]);
     for _ in 0..5 {
@@ -116,7 +125,9 @@ fn uncommitted_entries_of_a_restored_follower_are_not_applied() {
     assert!(cluster.propose(leader));
     cluster.blocked_links.clear();
     cluster.start(3);
-    cluster.steps_until(40, "it has caught up", |cluster| cluster.nodes[&3].applied == cluster.nodes[&leader].applied);
+    cluster.steps_until(40, "it has caught up", |cluster| {
+        cluster.nodes[&3].applied == cluster.nodes[&leader].applied
+    });
     cluster.step();
     cluster.step();
     restore_and_catch_up(&mut cluster, copy, leader);
@@ -125,9 +136,12 @@ fn uncommitted_entries_of_a_restored_follower_are_not_applied() {
 /// Restores node 3 from `copy`, and checks that it catches up without a leader change.
 fn restore_and_catch_up(cluster: &mut TestCluster, copy: BTreeMap<String, Vec<u8>>, leader: i32) {
     cluster.replace_disk(3);
-    *cluster.nodes[&3].disk.0.borrow_mut() = Files { durable: copy.clone(), visible: copy, ..Files::default() };
+    *cluster.nodes[&3].disk.0.borrow_mut() =
+        Files { durable: copy.clone(), visible: copy, ..Files::default() };
     cluster.start(3);
-    cluster.steps_until(40, "it has everything", |cluster| cluster.nodes[&3].applied == cluster.nodes[&leader].applied);
+    cluster.steps_until(40, "it has everything", |cluster| {
+        cluster.nodes[&3].applied == cluster.nodes[&leader].applied
+    });
     assert_eq!(cluster.leader(), Some(leader));
 }
 
@@ -154,13 +168,17 @@ fn random_faults_lose_nothing_while_disks_are_replaced_one_at_a_time() {
             run_with_faults(&mut cluster, 40);
             // Replace a disk only if no node is still a newcomer.
             let nodes: Vec<i32> = cluster.nodes.keys().copied().collect();
-            if !nodes.iter().all(|node| cluster.nodes[node].disk.begins_with("raft.log", b"klog raft log")) {
+            if !nodes
+                .iter()
+                .all(|node| cluster.nodes[node].disk.begins_with("raft.log", b"klog raft log"))
+            {
                 continue;
             }
             replaced += 1;
             let node = nodes[cluster.random.usize(0..nodes.len())];
             cluster.replace_disk(node);
-            // Assume that replacing a disk takes longer than an election in which the node may have voted.
+            // Assume that replacing a disk takes longer than an election in which the node may have
+            // voted.
             for _ in 0..ELECTION_TICKS * 4 {
                 cluster.step();
             }
@@ -171,8 +189,8 @@ fn random_faults_lose_nothing_while_disks_are_replaced_one_at_a_time() {
     assert!(replaced > 100, "{replaced}");
 }
 
-/// Nodes 1 and 2 commit entries while node 3 is down and empty. Node 2 then loses its disk, and node 1 steps down. Also returns the last
-/// committed index.
+/// Nodes 1 and 2 commit entries while node 3 is down and empty. Node 2 then loses its disk, and
+/// node 1 steps down. Also returns the last committed index.
 fn only_first_node_has_entries() -> (TestCluster, u64) {
     let mut cluster = TestCluster::new(3, 3);
     cluster.replace_disk(3);
@@ -200,12 +218,17 @@ fn two_newcomers_do_not_outvote_the_voter_with_the_log() {
         cluster.step();
     }
     cluster.start(3);
-    // A leader without the committed entries would get responses that it rejects as invalid. The delay disables that assertion.
+    // A leader without the committed entries would get responses that it rejects as invalid. The
+    // delay disables that assertion.
     cluster.delay_max = 1;
     for _ in 0..ELECTION_TICKS * 10 {
         cluster.step();
     }
-    assert!(cluster.leader().is_some_and(|leader| last <= cluster.nodes[&leader].applied), "{:?} leads", cluster.leader());
+    assert!(
+        cluster.leader().is_some_and(|leader| last <= cluster.nodes[&leader].applied),
+        "{:?} leads",
+        cluster.leader()
+    );
     cluster.heal();
 }
 
@@ -224,7 +247,9 @@ fn quorum_shrunk_to_two_voters_recovers_from_one_replaced_disk() {
         cluster.step();
     }
     cluster.start(2);
-    cluster.steps_until(u64::from(ELECTION_TICKS) * 40, "a leader", |cluster| cluster.leader() == Some(1));
+    cluster.steps_until(u64::from(ELECTION_TICKS) * 40, "a leader", |cluster| {
+        cluster.leader() == Some(1)
+    });
 }
 
 #[test]
@@ -238,11 +263,17 @@ fn voter_configured_with_a_single_peer_is_a_newcomer_too() {
     cluster.voters = [id(1)].into();
     cluster.add(4);
     cluster.quorum(1).change_members(MembershipChange::AddLearner(id(4))).expect("it leads");
-    cluster.steps_until(40, "it follows", |cluster| cluster.nodes[&4].applied == cluster.nodes[&1].applied);
+    cluster.steps_until(40, "it follows", |cluster| {
+        cluster.nodes[&4].applied == cluster.nodes[&1].applied
+    });
     cluster.quorum(1).change_members(MembershipChange::AddVoter(id(4))).expect("it leads");
-    cluster.steps_until(10, "it votes", |cluster| cluster.nodes.values().all(|it| it.members.0.len() == 4));
+    cluster.steps_until(10, "it votes", |cluster| {
+        cluster.nodes.values().all(|it| it.members.0.len() == 4)
+    });
     cluster.quorum(1).change_members(MembershipChange::Remove(id(3))).expect("it leads");
-    cluster.steps_until(10, "it is out", |cluster| [1, 2, 4].iter().all(|node| cluster.nodes[node].members.0.len() == 3));
+    cluster.steps_until(10, "it is out", |cluster| {
+        [1, 2, 4].iter().all(|node| cluster.nodes[node].members.0.len() == 3)
+    });
     cluster.crash(3);
     cluster.partition(&[2]);
     for _ in 0..5 {
@@ -263,7 +294,11 @@ fn voter_configured_with_a_single_peer_is_a_newcomer_too() {
     for _ in 0..ELECTION_TICKS * 10 {
         cluster.step();
     }
-    assert!(cluster.leader().is_none_or(|leader| last <= cluster.nodes[&leader].applied), "node {:?} leads without them", cluster.leader());
+    assert!(
+        cluster.leader().is_none_or(|leader| last <= cluster.nodes[&leader].applied),
+        "node {:?} leads without them",
+        cluster.leader()
+    );
 }
 
 #[test]
@@ -277,8 +312,14 @@ fn voter_with_the_log_wins_when_two_newcomers_start_together() {
         }
         cluster.start(2);
         cluster.start(3);
-        cluster.steps_until(u64::from(ELECTION_TICKS) * 20, "a leader", |cluster| cluster.leader().is_some());
-        assert!(cluster.leader().is_some_and(|leader| last <= cluster.nodes[&leader].applied), "seed {seed}: {:?} leads", cluster.leader());
+        cluster.steps_until(u64::from(ELECTION_TICKS) * 20, "a leader", |cluster| {
+            cluster.leader().is_some()
+        });
+        assert!(
+            cluster.leader().is_some_and(|leader| last <= cluster.nodes[&leader].applied),
+            "seed {seed}: {:?} leads",
+            cluster.leader()
+        );
         cluster.heal();
     }
 }

@@ -15,7 +15,8 @@ pub(super) fn back_up(cluster: &TestCluster, node: i32) -> Backup {
 
 pub(super) fn restore(cluster: &mut TestCluster, node: i32, backup: Backup) {
     cluster.replace_disk(node);
-    *cluster.nodes[&node].disk.0.borrow_mut() = Files { durable: backup.clone(), visible: backup, ..Files::default() };
+    *cluster.nodes[&node].disk.0.borrow_mut() =
+        Files { durable: backup.clone(), visible: backup, ..Files::default() };
 }
 
 pub(super) fn elect(cluster: &mut TestCluster, node: i32) {
@@ -80,14 +81,22 @@ fn fork(fork: Fork, strips_ids: bool) -> TestCluster {
     cluster
 }
 
-/// The intact node must find the divergence, apply nothing of the other history, and leave the majority in charge.
+/// The intact node must find the divergence, apply nothing of the other history, and leave the
+/// majority in charge.
 fn check(case: Fork, strips_ids: bool) {
     let mut cluster = fork(case, strips_ids);
     cluster.unchecked = Some(case.intact);
     cluster.start(case.intact);
-    let before = (cluster.nodes[&case.intact].digest, cluster.quorum(case.intact).status().last_index);
-    cluster.steps_until(LONG, &format!("divergence in {case:?}"), |cluster| cluster.quorum(case.intact).divergence().is_some());
-    assert_eq!((cluster.nodes[&case.intact].digest, cluster.quorum(case.intact).status().last_index), before, "{case:?}");
+    let before =
+        (cluster.nodes[&case.intact].digest, cluster.quorum(case.intact).status().last_index);
+    cluster.steps_until(LONG, &format!("divergence in {case:?}"), |cluster| {
+        cluster.quorum(case.intact).divergence().is_some()
+    });
+    assert_eq!(
+        (cluster.nodes[&case.intact].digest, cluster.quorum(case.intact).status().last_index),
+        before,
+        "{case:?}"
+    );
     assert!([2, 3].into_iter().all(|node| cluster.quorum(node).divergence().is_none()), "{case:?}");
 }
 
@@ -97,7 +106,10 @@ fn a_node_finds_that_the_majority_has_lost_its_committed_entries() {
     for lost_terms in [0, 1, 3] {
         for new_entries in [0, 5, 20] {
             for (sends_snapshot, intact) in [(false, 1), (true, 1), (false, 4), (true, 4)] {
-                check(Fork { lost_terms, lost_entries: 5, new_entries, sends_snapshot, intact }, false);
+                check(
+                    Fork { lost_terms, lost_entries: 5, new_entries, sends_snapshot, intact },
+                    false,
+                );
             }
         }
     }
@@ -106,18 +118,26 @@ fn a_node_finds_that_the_majority_has_lost_its_committed_entries() {
 #[test]
 fn terms_and_indexes_reveal_a_divergence_from_a_leader_without_term_ids() {
     for new_entries in [0, 5, 20] {
-        check(Fork { lost_terms: 0, lost_entries: 5, new_entries, sends_snapshot: false, intact: 1 }, true);
+        check(
+            Fork { lost_terms: 0, lost_entries: 5, new_entries, sends_snapshot: false, intact: 1 },
+            true,
+        );
     }
 }
 
 #[test]
 fn an_entry_counts_as_committed_although_the_stored_commit_index_is_lower() {
-    let mut cluster = fork(Fork { lost_terms: 0, lost_entries: 1, new_entries: 3, sends_snapshot: false, intact: 1 }, false);
+    let mut cluster = fork(
+        Fork { lost_terms: 0, lost_entries: 1, new_entries: 3, sends_snapshot: false, intact: 1 },
+        false,
+    );
     let applied = cluster.nodes[&1].applied;
     cluster.start(1);
     assert_eq!(cluster.quorum(1).status().commit_index, applied - 1);
     cluster.quorum(1).assume_committed(applied);
-    cluster.steps_until(LONG, "divergence", |cluster| cluster.quorum(1).divergence().is_some_and(|found| found.commit_index == applied));
+    cluster.steps_until(LONG, "divergence", |cluster| {
+        cluster.quorum(1).divergence().is_some_and(|found| found.commit_index == applied)
+    });
 }
 
 #[test]
@@ -152,7 +172,9 @@ fn the_newest_backup_wins_although_its_node_starts_last() {
         cluster.start(node);
         cluster.quorum(node).await_all_voters(10 * ELECTION_TICKS);
         let running = cluster.running();
-        running.iter().for_each(|node| cluster.quorum(*node).peers_reached(&running.iter().copied().map(id).collect()));
+        running.iter().for_each(|node| {
+            cluster.quorum(*node).peers_reached(&running.iter().copied().map(id).collect())
+        });
         (0..4 * ELECTION_TICKS).for_each(|_| cluster.step());
         assert_eq!(cluster.leader(), (node == 3).then_some(3));
     }
@@ -170,5 +192,8 @@ fn the_first_election_does_not_wait_for_ever() {
         cluster.quorum(node).await_all_voters(5 * ELECTION_TICKS);
         cluster.quorum(node).peers_reached(&[id(1), id(2)].into());
     }
-    assert!(cluster.steps_until(LONG, "a leader", |cluster| cluster.leader().is_some()) >= u64::from(5 * ELECTION_TICKS));
+    assert!(
+        cluster.steps_until(LONG, "a leader", |cluster| cluster.leader().is_some())
+            >= u64::from(5 * ELECTION_TICKS)
+    );
 }

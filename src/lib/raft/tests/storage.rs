@@ -9,7 +9,13 @@ use crate::types::limits;
 const LOG: &str = "raft.log";
 
 fn config() -> QuorumConfig {
-    QuorumConfig { me: id(1), voters: [id(1)].into(), election_ticks: 10, heartbeat_ticks: 2, seed: 1 }
+    QuorumConfig {
+        me: id(1),
+        voters: [id(1)].into(),
+        election_ticks: 10,
+        heartbeat_ticks: 2,
+        seed: 1,
+    }
 }
 
 /// Returns a single-node cluster that has committed three entries.
@@ -38,7 +44,12 @@ fn appends_after_a_torn_tail_survive_a_restart() {
     let mut cluster = with_three_entries();
     let intact = cluster.nodes[&1].disk.0.borrow().visible[LOG].clone();
     cluster.nodes.get_mut(&1).expect("a node").quorum = None;
-    cluster.nodes[&1].disk.0.borrow_mut().visible.insert(LOG.to_owned(), intact[..intact.len() - 3].to_vec());
+    cluster.nodes[&1]
+        .disk
+        .0
+        .borrow_mut()
+        .visible
+        .insert(LOG.to_owned(), intact[..intact.len() - 3].to_vec());
     // With a torn frame, the third entry would never have been acknowledged.
     cluster.committed.clear();
     cluster.start(1);
@@ -53,7 +64,12 @@ fn torn_tail_is_dropped_at_every_length() {
     let intact = cluster.nodes[&1].disk.0.borrow().visible[LOG].clone();
     let mut counts = Vec::new();
     for len in 0..=intact.len() {
-        cluster.nodes[&1].disk.0.borrow_mut().visible.insert(LOG.to_owned(), intact[..len].to_vec());
+        cluster.nodes[&1]
+            .disk
+            .0
+            .borrow_mut()
+            .visible
+            .insert(LOG.to_owned(), intact[..len].to_vec());
         counts.push(entries(&cluster).expect("opens").len());
     }
     assert!(counts.is_sorted());
@@ -75,7 +91,10 @@ fn corruption_before_the_last_frame_is_an_error() {
         bad[at] ^= 0x40;
         cluster.nodes[&1].disk.0.borrow_mut().visible.insert(LOG.to_owned(), bad);
         let error = entries(&cluster).expect_err("damaged");
-        assert!(matches!(error, RaftError::Damaged { .. } | RaftError::Foreign { .. }), "{at}: {error}");
+        assert!(
+            matches!(error, RaftError::Damaged { .. } | RaftError::Foreign { .. }),
+            "{at}: {error}"
+        );
     }
     cluster.nodes[&1].disk.0.borrow_mut().visible.insert(LOG.to_owned(), intact);
     cluster.compact(1);
@@ -111,15 +130,27 @@ fn sole_voter_in_the_snapshot_does_not_start_without_its_log() {
     cluster.compact(1);
     let disk = &cluster.nodes[&1].disk;
     disk.0.borrow_mut().visible.remove(LOG);
-    for (me, voters, is_rejected) in [(1, vec![1], true), (1, vec![1, 2, 3], true), (2, vec![1], false)] {
-        let opened = Quorum::open(disk.clone(), QuorumConfig { me: id(me), voters: voters.iter().copied().map(id).collect(), ..config() });
+    for (me, voters, is_rejected) in
+        [(1, vec![1], true), (1, vec![1, 2, 3], true), (2, vec![1], false)]
+    {
+        let opened = Quorum::open(
+            disk.clone(),
+            QuorumConfig {
+                me: id(me),
+                voters: voters.iter().copied().map(id).collect(),
+                ..config()
+            },
+        );
         assert_eq!(matches!(opened, Err(RaftError::NoLog)), is_rejected, "node {me} of {voters:?}");
     }
 }
 
 #[test]
 fn failed_write_poisons_the_quorum() {
-    for faults in [Faults { sync_fails: true, ..Faults::default() }, Faults { append_fails: true, ..Faults::default() }] {
+    for faults in [
+        Faults { sync_fails: true, ..Faults::default() },
+        Faults { append_fails: true, ..Faults::default() },
+    ] {
         let cluster = with_three_entries();
         let disk = cluster.nodes[&1].disk.clone();
         let mut quorum = Quorum::open(disk.clone(), config()).expect("opens");
@@ -172,7 +203,8 @@ fn compaction_is_skipped_on_a_full_disk() {
 
 #[test]
 fn checks_detect_a_disk_that_ignores_syncs() {
-    // Ignored syncs lead to two leaders in one term or to changed committed entries. This proves that the other tests would notice.
+    // Ignored syncs lead to two leaders in one term or to changed committed entries. This proves
+    // that the other tests would notice.
     let found = (0..200).any(|seed| {
         std::panic::catch_unwind(|| {
             let mut cluster = TestCluster::new(3, seed);
@@ -192,13 +224,15 @@ fn log_that_contradicts_its_snapshot_is_discarded() {
     cluster.quorum(3).campaign();
     cluster.step();
     assert_eq!(cluster.leader(), Some(3));
-    // Node 3 appends entries that are never replicated. The others commit so much that it needs a snapshot to catch up.
+    // Node 3 appends entries that are never replicated. The others commit so much that it needs a
+    // snapshot to catch up.
     cluster.partition(&[3]);
     for _ in 0..5 {
         cluster.propose(3);
     }
     cluster.step();
-    cluster.steps_until(100, "another leader", |cluster| cluster.leader().is_some_and(|now| now != 3));
+    cluster
+        .steps_until(100, "another leader", |cluster| cluster.leader().is_some_and(|now| now != 3));
     let leader = cluster.leader().expect("just seen");
     for _ in 0..3_000 {
         cluster.propose(leader);
@@ -214,7 +248,10 @@ fn log_that_contradicts_its_snapshot_is_discarded() {
     cluster.nodes[&3].disk.0.borrow_mut().visible.insert(LOG.to_owned(), old);
     cluster.start(3);
     let status = cluster.quorum(3).status();
-    assert_eq!((status.last_index, status.first_index), (cluster.nodes[&3].applied, cluster.nodes[&3].applied + 1));
+    assert_eq!(
+        (status.last_index, status.first_index),
+        (cluster.nodes[&3].applied, cluster.nodes[&3].applied + 1)
+    );
     cluster.heal();
     // Entries appended after the snapshot survive another restart.
     cluster.propose(leader);
@@ -241,11 +278,18 @@ fn a_crash_between_snapshot_and_log_loses_nothing() {
 
 #[test]
 fn a_newer_format_is_reported_as_newer() {
-    for (file, magic) in [(LOG, "klog raft log 2\n"), (LOG, "klog raft new 12\n"), (SNAPSHOT_FILE, "klog raft snap2\n")] {
+    for (file, magic) in [
+        (LOG, "klog raft log 2\n"),
+        (LOG, "klog raft new 12\n"),
+        (SNAPSHOT_FILE, "klog raft snap2\n"),
+    ] {
         let cluster = with_three_entries();
         cluster.nodes[&1].disk.0.borrow_mut().visible.insert(file.to_owned(), magic.into());
         let error = entries(&cluster).expect_err("the format is unknown");
-        assert!(error.to_string().contains(&format!("{file} was written by a newer version")), "{error}");
+        assert!(
+            error.to_string().contains(&format!("{file} was written by a newer version")),
+            "{error}"
+        );
         assert_eq!(cluster.nodes[&1].disk.0.borrow().visible[file], magic.as_bytes());
     }
 }

@@ -29,8 +29,10 @@ pub enum Decoding {
 impl Decoding {
     /// Parses a name or a pack string.
     pub fn parse(text: &str) -> Result<Decoding, SerdeError> {
-        const EXPECTED: &str = "auto, avro, protobuf, json-schema, int32, int64, double, uuid, raw or a pack string such as '>q'";
-        let unknown = || SerdeError::Schema(format!("unknown deserializer '{text}': expected {EXPECTED}"));
+        const EXPECTED: &str = "auto, avro, protobuf, json-schema, int32, int64, double, uuid, \
+             raw or a pack string such as '>q'";
+        let unknown =
+            || SerdeError::Schema(format!("unknown deserializer '{text}': expected {EXPECTED}"));
         Ok(match text {
             "auto" => Decoding::Auto,
             "raw" | "string" => Decoding::Raw,
@@ -59,7 +61,8 @@ pub struct Deserializer {
     part: RecordPart,
     /// The topic of the last record that named a schema.
     topic: String,
-    /// The schemas of `topic`. An id can mean another schema in another topic, because each context has its own ids.
+    /// The schemas of `topic`. An id can mean another schema in another topic, because each context
+    /// has its own ids.
     schemas: Schemas,
     other_topics: HashMap<String, Schemas>,
     /// The number of schemas in `schemas` and `other_topics`.
@@ -70,7 +73,11 @@ type Schemas = HashMap<SchemaId, Result<PayloadCodec, SerdeError>>;
 
 impl Deserializer {
     /// Creates a deserializer. Without a registry, [`Decoding::Auto`] decodes nothing.
-    pub fn new(part: RecordPart, decoding: Decoding, registry: Option<RegistryClient>) -> Deserializer {
+    pub fn new(
+        part: RecordPart,
+        decoding: Decoding,
+        registry: Option<RegistryClient>,
+    ) -> Deserializer {
         Deserializer {
             decoding,
             registry,
@@ -84,23 +91,39 @@ impl Deserializer {
 
     /// Appends the decoded form of `bytes`, or returns `None` if they are to be shown unchanged.
     /// `header` is the value of the last [schema id header](RecordPart::header).
-    pub fn decode(&mut self, topic: &str, bytes: &[u8], header: Option<&[u8]>, out: &mut Vec<u8>) -> Result<Option<Decoded>, SerdeError> {
+    pub fn decode(
+        &mut self,
+        topic: &str,
+        bytes: &[u8],
+        header: Option<&[u8]>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Decoded>, SerdeError> {
         let tagged = Tagged::read(bytes, header);
         // A small big-endian number looks like id 0.
-        let has_id = header.is_some() || matches!(tagged, Some(Tagged { id: SchemaId::Id(1..), .. }));
+        let has_id =
+            header.is_some() || matches!(tagged, Some(Tagged { id: SchemaId::Id(1..), .. }));
         let required_type = match &self.decoding {
             Decoding::Auto if has_id && self.registry.is_some() => None,
             Decoding::Auto | Decoding::Raw => return Ok(None),
             Decoding::Registered(schema_type) => Some(*schema_type),
-            Decoding::Primitive(primitive) => return Ok(Some(Decoded { schema: None, is_json: primitive.decode(bytes, out)? })),
+            Decoding::Primitive(primitive) => {
+                return Ok(Some(Decoded { schema: None, is_json: primitive.decode(bytes, out)? }));
+            }
             Decoding::Local(local) => {
                 let tagged = tagged.filter(|_| has_id && !local.is_bare);
-                return Ok(Some(Decoded { schema: None, is_json: decode_local(local, bytes, tagged, out)? }));
+                return Ok(Some(Decoded {
+                    schema: None,
+                    is_json: decode_local(local, bytes, tagged, out)?,
+                }));
             }
         };
         let tagged = tagged.ok_or_else(|| {
             let start = header.unwrap_or(bytes);
-            let expected = if header.is_some() { "a GUID in the schema id header" } else { "a schema id prefix or header" };
+            let expected = if header.is_some() {
+                "a GUID in the schema id header"
+            } else {
+                "a schema id prefix or header"
+            };
             DataError::new(expected, format!("\"{}\"", start[..start.len().min(20)].escape_ascii()))
         })?;
         let id = tagged.id;
@@ -116,32 +139,43 @@ impl Deserializer {
         if let Some(required) = required_type.filter(|required| *required != schema_type) {
             return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
         }
-        let is_json = decode_tagged(codec, tagged, out).map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
+        let is_json = decode_tagged(codec, tagged, out)
+            .map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
         Ok(Some(Decoded { schema: Some((schema_type, id)), is_json }))
     }
 
     fn switch_to(&mut self, topic: &str) {
-        let schemas = std::mem::replace(&mut self.schemas, self.other_topics.remove(topic).unwrap_or_default());
+        let schemas = std::mem::replace(
+            &mut self.schemas,
+            self.other_topics.remove(topic).unwrap_or_default(),
+        );
         let previous = std::mem::replace(&mut self.topic, topic.to_owned());
         if !schemas.is_empty() {
             self.other_topics.insert(previous, schemas);
         }
     }
 
-    /// Caches a schema, or the fact that it is missing or invalid. Other failures may pass, so they are not cached.
+    /// Caches a schema, or the fact that it is missing or invalid. Other failures may pass, so they
+    /// are not cached.
     fn fetch(&mut self, id: SchemaId) -> Result<&Result<PayloadCodec, SerdeError>, SerdeError> {
-        let registry = self.registry.as_ref().ok_or_else(|| SerdeError::Schema("no schema registry is configured".to_owned()))?;
+        let registry = self
+            .registry
+            .as_ref()
+            .ok_or_else(|| SerdeError::Schema("no schema registry is configured".to_owned()))?;
         let subject = self.part.subject(&self.topic);
         let text = match id {
             SchemaId::Id(id) => registry.schema_by_id_for(id, Some(&subject)),
             SchemaId::Guid(guid) => registry.schema_by_guid_for(guid, Some(&subject)),
         };
         let codec = match text {
-            Err(error) if error.is_not_found() => {
-                Err(SerdeError::Data(format!("schema {id} is not in the registry at {}", registry.url())))
-            }
+            Err(error) if error.is_not_found() => Err(SerdeError::Data(format!(
+                "schema {id} is not in the registry at {}",
+                registry.url()
+            ))),
             text => match registry.parse(&text?) {
-                Err(RegistryError::Schema(reason)) => Err(SerdeError::Schema(format!("schema {id}: {reason}"))),
+                Err(RegistryError::Schema(reason)) => {
+                    Err(SerdeError::Schema(format!("schema {id}: {reason}")))
+                }
                 schema => Ok(PayloadCodec::new(schema?)),
             },
         };
@@ -153,7 +187,11 @@ impl Deserializer {
     }
 }
 
-fn decode_tagged(codec: &PayloadCodec, mut tagged: Tagged<'_>, out: &mut Vec<u8>) -> Result<bool, DataError> {
+fn decode_tagged(
+    codec: &PayloadCodec,
+    mut tagged: Tagged<'_>,
+    out: &mut Vec<u8>,
+) -> Result<bool, DataError> {
     if codec.schema.schema_type() != SchemaType::Protobuf {
         return codec.decode(tagged.payload, out);
     }
@@ -162,28 +200,40 @@ fn decode_tagged(codec: &PayloadCodec, mut tagged: Tagged<'_>, out: &mut Vec<u8>
 }
 
 /// Decodes with a schema file, skipping a schema id if there is one.
-fn decode_local(local: &LocalSchema, bytes: &[u8], tagged: Option<Tagged<'_>>, out: &mut Vec<u8>) -> Result<bool, SerdeError> {
+fn decode_local(
+    local: &LocalSchema,
+    bytes: &[u8],
+    tagged: Option<Tagged<'_>>,
+    out: &mut Vec<u8>,
+) -> Result<bool, SerdeError> {
     let Some(mut tagged) = tagged else { return Ok(local.codec.decode(bytes, out)?) };
     if local.names_message {
         let schema = &local.codec.schema;
         let indexes = tagged.take_indexes()?;
         let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
-        // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's schema.
+        // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's
+        // schema.
         if schema.message_indexes() != Some(indexes)
             && let Some(other) = schema.message_name(indexes)
         {
-            return Err(SerdeError::Data(format!("the record holds message {other}; omit #MESSAGE to decode each record as its own type")));
+            return Err(SerdeError::Data(format!(
+                "the record holds message {other}; omit #MESSAGE to decode each record as its own \
+                 type"
+            )));
         }
         return Ok(local.codec.decode(tagged.payload, out)?);
     }
     // Only an Avro payload can itself start with a zero byte.
-    let may_be_bare = local.codec.schema.schema_type() == SchemaType::Avro && tagged.payload.len() < bytes.len();
+    let may_be_bare =
+        local.codec.schema.schema_type() == SchemaType::Avro && tagged.payload.len() < bytes.len();
     let start = out.len();
     match may_be_bare.then(|| local.codec.decode(bytes, out)) {
         Some(Ok(_)) if local.codec.decode(tagged.payload, out).is_ok() => {
             out.truncate(start);
             Err(SerdeError::Data(
-                "the first 5 bytes could be a schema id or data; use the registry for an id, or bare:FILE for data".into(),
+                "the first 5 bytes could be a schema id or data; use the registry for an id, or \
+                 bare:FILE for data"
+                    .into(),
             ))
         }
         Some(Ok(is_json)) => Ok(is_json),

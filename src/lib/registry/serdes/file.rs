@@ -9,7 +9,9 @@ use serde_json::Value;
 
 use super::payload::PayloadCodec;
 use super::{SerdeError, imports, split_message};
-use crate::registry::{Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to};
+use crate::registry::{
+    Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to,
+};
 use crate::schema::{ResolvedReference, Schema, SchemaType};
 use crate::types::CollectMap as _;
 
@@ -31,19 +33,24 @@ pub struct FileSelector<'a> {
 pub struct LocalSchema {
     pub(super) codec: PayloadCodec,
     pub(super) is_bare: bool,
-    /// Whether a Protobuf message was named. Records of another message in the file are then errors.
+    /// Whether a Protobuf message was named. Records of another message in the file are then
+    /// errors.
     pub(super) names_message: bool,
 }
 
 impl<'a> FileSelector<'a> {
-    /// Returns `None` unless the argument has a schema extension or starts with `bare:`, `/`, `./` or `../`.
+    /// Returns `None` unless the argument has a schema extension or starts with `bare:`, `/`, `./`
+    /// or `../`.
     pub fn parse(text: &'a str) -> Option<FileSelector<'a>> {
         let bare = text.strip_prefix("bare:");
         let name = bare.unwrap_or(text);
-        let (name, message) = if Path::new(name).exists() { (name, None) } else { split_message(name) };
+        let (name, message) =
+            if Path::new(name).exists() { (name, None) } else { split_message(name) };
         let path = Path::new(name);
-        let has_extension = type_by_extension(path).is_some() || name.to_ascii_lowercase().ends_with(".json");
-        let is_file = has_extension || ["bare:", "/", "./", "../"].iter().any(|start| text.starts_with(start));
+        let has_extension =
+            type_by_extension(path).is_some() || name.to_ascii_lowercase().ends_with(".json");
+        let is_file = has_extension
+            || ["bare:", "/", "./", "../"].iter().any(|start| text.starts_with(start));
         is_file.then_some(FileSelector { path, is_bare: bare.is_some(), message })
     }
 
@@ -54,8 +61,16 @@ impl<'a> FileSelector<'a> {
 
     pub(super) fn load_file(&self) -> Result<(SchemaFile, LocalSchema), SerdeError> {
         let file = SchemaFile::load(self.path, None, &[])?;
-        let schema = file.parse()?.with_message(self.message).map_err(|error| invalid(self.path, &error))?;
-        Ok((file, LocalSchema { codec: PayloadCodec::new(schema), is_bare: self.is_bare, names_message: self.message.is_some() }))
+        let schema =
+            file.parse()?.with_message(self.message).map_err(|error| invalid(self.path, &error))?;
+        Ok((
+            file,
+            LocalSchema {
+                codec: PayloadCodec::new(schema),
+                is_bare: self.is_bare,
+                names_message: self.message.is_some(),
+            },
+        ))
     }
 }
 
@@ -79,37 +94,71 @@ struct SourceFile {
 }
 
 impl SchemaFile {
-    /// Reads a file, or stdin for `-`. The type defaults to what the extension or the content indicates.
+    /// Reads a file, or stdin for `-`. The type defaults to what the extension or the content
+    /// indicates.
     /// Imports that `provided` names are not read from disk.
-    pub fn load(path: &Path, schema_type: Option<SchemaType>, provided: &[Reference]) -> Result<SchemaFile, SerdeError> {
+    pub fn load(
+        path: &Path,
+        schema_type: Option<SchemaType>,
+        provided: &[Reference],
+    ) -> Result<SchemaFile, SerdeError> {
         let text = read(path).map_err(|error| invalid(path, &error))?;
-        let schema_type = schema_type.or(type_by_extension(path)).unwrap_or_else(|| type_by_content(path, &text));
-        let mut file =
-            SchemaFile { schema_type, root: SourceFile::default(), imports: vec![], provided: provided.to_vec(), missing: vec![] };
+        let schema_type =
+            schema_type.or(type_by_extension(path)).unwrap_or_else(|| type_by_content(path, &text));
+        let mut file = SchemaFile {
+            schema_type,
+            root: SourceFile::default(),
+            imports: vec![],
+            provided: provided.to_vec(),
+            missing: vec![],
+        };
         file.root = file.load_imports(path, text, &[])?;
-        // An invalid schema must not leave its imports registered. Without imports, the registry is the judge.
+        // An invalid schema must not leave its imports registered. Without imports, the registry is
+        // the judge.
         if provided.is_empty() && !(file.imports.is_empty() && file.missing.is_empty()) {
             file.parse()?;
         }
         Ok(file)
     }
 
-    /// Registers each import under its name in the context of `subject`, and returns the schema with its references.
-    pub fn register_imports(&self, registry: &RegistryClient, subject: &str) -> Result<SchemaText, SerdeError> {
+    /// Registers each import under its name in the context of `subject`, and returns the schema
+    /// with its references.
+    pub fn register_imports(
+        &self,
+        registry: &RegistryClient,
+        subject: &str,
+    ) -> Result<SchemaText, SerdeError> {
         self.with_references(registry, subject, true)
     }
 
     /// Returns the schema with its references. Fails if an import is not registered.
-    pub fn lookup_imports(&self, registry: &RegistryClient, subject: &str) -> Result<SchemaText, SerdeError> {
+    pub fn lookup_imports(
+        &self,
+        registry: &RegistryClient,
+        subject: &str,
+    ) -> Result<SchemaText, SerdeError> {
         self.with_references(registry, subject, false)
     }
 
-    fn with_references(&self, registry: &RegistryClient, parent: &str, may_register: bool) -> Result<SchemaText, SerdeError> {
-        let mut known = self.provided.iter().map(|reference| (reference.name.clone(), reference.clone())).collect_map();
+    fn with_references(
+        &self,
+        registry: &RegistryClient,
+        parent: &str,
+        may_register: bool,
+    ) -> Result<SchemaText, SerdeError> {
+        let mut known = self
+            .provided
+            .iter()
+            .map(|reference| (reference.name.clone(), reference.clone()))
+            .collect_map();
         let text_of = |file: &SourceFile, known: &BTreeMap<String, Reference>| SchemaText {
             schema_type: self.schema_type,
             schema: file.text.clone(),
-            references: file.import_names.iter().filter_map(|name| known.get(name).cloned()).collect(),
+            references: file
+                .import_names
+                .iter()
+                .filter_map(|name| known.get(name).cloned())
+                .collect(),
         };
         for (name, file) in &self.imports {
             let text = text_of(file, &known);
@@ -119,9 +168,22 @@ impl SchemaFile {
                 true => Some(ensure_registered(registry, &target, &text, false)?.0),
                 false => registry.lookup(&target, &text, false)?,
             };
-            let found = found
-                .ok_or_else(|| invalid(&file.path, &format!("this import is not a version of subject '{target}'; register it first")))?;
-            known.insert(name.clone(), Reference { name: name.clone(), subject: subject.to_owned(), version: found.version });
+            let found = found.ok_or_else(|| {
+                invalid(
+                    &file.path,
+                    &format!(
+                        "this import is not a version of subject '{target}'; register it first"
+                    ),
+                )
+            })?;
+            known.insert(
+                name.clone(),
+                Reference {
+                    name: name.clone(),
+                    subject: subject.to_owned(),
+                    version: found.version,
+                },
+            );
         }
         let mut text = text_of(&self.root, &known);
         text.references.retain(|reference| !self.provided.contains(reference));
@@ -130,44 +192,76 @@ impl SchemaFile {
     }
 
     fn parse(&self) -> Result<Schema, SerdeError> {
-        let references: Vec<_> =
-            self.imports.iter().map(|(name, file)| ResolvedReference { name: name.clone(), text: file.text.clone() }).collect();
+        let references: Vec<_> = self
+            .imports
+            .iter()
+            .map(|(name, file)| ResolvedReference { name: name.clone(), text: file.text.clone() })
+            .collect();
         Schema::parse(self.schema_type, &self.root.text, &references).map_err(|error| {
             let advice = match self.schema_type {
                 _ if !self.missing.iter().any(|name| error.to_string().contains(name)) => "",
-                SchemaType::Avro => " (a type from another file must be defined by exactly one .avsc file in the same directory)",
-                SchemaType::Protobuf => " (searched the file's directory, its parents and the current directory)",
+                SchemaType::Avro => {
+                    " (a type from another file must be defined by exactly one .avsc file in the \
+                     same directory)"
+                }
+                SchemaType::Protobuf => {
+                    " (searched the file's directory, its parents and the current directory)"
+                }
                 SchemaType::Json => " (no such file relative to the referring one)",
             };
             invalid(&self.root.path, &format!("{error}{advice}"))
         })
     }
 
-    fn load_imports(&mut self, path: &Path, text: String, importers: &[&Path]) -> Result<SourceFile, SerdeError> {
-        let absolute = path.canonicalize().or_else(|_| std::path::absolute(path)).map_err(|error| invalid(path, &error))?;
+    fn load_imports(
+        &mut self,
+        path: &Path,
+        text: String,
+        importers: &[&Path],
+    ) -> Result<SourceFile, SerdeError> {
+        let absolute = path
+            .canonicalize()
+            .or_else(|_| std::path::absolute(path))
+            .map_err(|error| invalid(path, &error))?;
         if importers.contains(&absolute.as_path()) {
-            return Err(invalid(path, &"the imports form a cycle; move the types that refer to each other into one file"));
+            return Err(invalid(
+                path,
+                &"the imports form a cycle; move the types that refer to each other into one file",
+            ));
         }
         if importers.len() > IMPORT_DEPTH_MAX {
-            return Err(invalid(path, &format!("imports are nested more than {IMPORT_DEPTH_MAX} levels deep")));
+            return Err(invalid(
+                path,
+                &format!("imports are nested more than {IMPORT_DEPTH_MAX} levels deep"),
+            ));
         }
-        let import_names = imports::names(self.schema_type, &text).map_err(|error| invalid(path, &error))?;
+        let import_names =
+            imports::names(self.schema_type, &text).map_err(|error| invalid(path, &error))?;
         for name in &import_names {
             if self.provided.iter().any(|reference| reference.name == *name) {
                 continue;
             }
-            let found = imports::locate(self.schema_type, name, &absolute).and_then(|path| path.canonicalize().ok());
-            match (found.filter(|found| *found != absolute), self.imports.iter().find(|(known, _)| known == name)) {
+            let found = imports::locate(self.schema_type, name, &absolute)
+                .and_then(|path| path.canonicalize().ok());
+            match (
+                found.filter(|found| *found != absolute),
+                self.imports.iter().find(|(known, _)| known == name),
+            ) {
                 (Some(found), Some((_, known))) if found != known.path => {
                     return Err(invalid(
                         path,
-                        &format!("'{name}' names both {} and {}; rename one", known.path.display(), found.display()),
+                        &format!(
+                            "'{name}' names both {} and {}; rename one",
+                            known.path.display(),
+                            found.display()
+                        ),
                     ));
                 }
                 (_, Some(_)) => {}
                 (Some(found), None) => {
                     let text = read(&found).map_err(|error| invalid(&found, &error))?;
-                    let file = self.load_imports(&found, text, &[importers, &[&absolute]].concat())?;
+                    let file =
+                        self.load_imports(&found, text, &[importers, &[&absolute]].concat())?;
                     self.imports.push((name.clone(), file));
                 }
                 (None, None) => self.missing.push(name.clone()),
@@ -177,7 +271,8 @@ impl SchemaFile {
     }
 }
 
-/// Registers a schema unless `subject` has it already. Returns its version, and whether that is new.
+/// Registers a schema unless `subject` has it already. Returns its version, and whether that is
+/// new.
 pub fn ensure_registered(
     registry: &RegistryClient,
     subject: &str,
@@ -192,7 +287,9 @@ pub fn ensure_registered(
     // Older registries respond with only the id.
     let id = registry.register(subject, text, normalize)?;
     let reason = format!("the schema got ID {id}, but the registry does not show its version");
-    let after = registry.lookup(subject, text, normalize)?.ok_or(RegistryError::Malformed { url: registry.url().to_owned(), reason })?;
+    let after = registry
+        .lookup(subject, text, normalize)?
+        .ok_or(RegistryError::Malformed { url: registry.url().to_owned(), reason })?;
     let is_new = before.is_none_or(|before| before.subject != after.subject);
     Ok((after, is_new))
 }
@@ -202,10 +299,17 @@ fn invalid(path: &Path, reason: &dyn Display) -> SerdeError {
 }
 
 pub(super) fn read(path: &Path) -> io::Result<String> {
-    let reader: Box<dyn Read> = if path.as_os_str() == "-" { Box::new(io::stdin()) } else { Box::new(std::fs::File::open(path)?) };
+    let reader: Box<dyn Read> = if path.as_os_str() == "-" {
+        Box::new(io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path)?)
+    };
     let mut bytes = Vec::new();
     if reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)? > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!("a schema file is limited to {} MiB", FILE_BYTES_MAX >> 20)));
+        return Err(io::Error::other(format!(
+            "a schema file is limited to {} MiB",
+            FILE_BYTES_MAX >> 20
+        )));
     }
     crate::config::text::decode(&bytes)
 }
@@ -218,17 +322,28 @@ pub(super) fn type_by_extension(path: &Path) -> Option<SchemaType> {
     }
 }
 
-/// Avro schemas are often saved as `.json` too. A type that both languages have, such as `string`, counts as JSON Schema.
+/// Avro schemas are often saved as `.json` too. A type that both languages have, such as `string`,
+/// counts as JSON Schema.
 fn type_by_content(path: &Path, text: &str) -> SchemaType {
     let json: Value = serde_json::from_str(text).unwrap_or_default();
     let mut innermost = &json;
     while innermost["items"].is_object() || innermost["items"].is_string() {
         innermost = &innermost["items"];
     }
-    let is_avro_type = |name| matches!(name, "record" | "enum" | "fixed" | "map" | "int" | "long" | "float" | "double" | "bytes");
-    if json.get("$schema").is_none() && (json.is_array() || innermost.is_string() || innermost["type"].as_str().is_some_and(is_avro_type)) {
+    let is_avro_type = |name| {
+        matches!(
+            name,
+            "record" | "enum" | "fixed" | "map" | "int" | "long" | "float" | "double" | "bytes"
+        )
+    };
+    if json.get("$schema").is_none()
+        && (json.is_array()
+            || innermost.is_string()
+            || innermost["type"].as_str().is_some_and(is_avro_type))
+    {
         SchemaType::Avro
-    } else if text.trim_start().starts_with(['{', '[']) || path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
+    } else if text.trim_start().starts_with(['{', '['])
+        || path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
     {
         SchemaType::Json
     } else {

@@ -7,10 +7,13 @@ use serde_json::Value;
 
 use crate::schema::{Schema, SchemaError, SchemaType};
 
-const AVRO_TYPES: &[&str] =
-    &["null", "boolean", "int", "long", "float", "double", "bytes", "string", "record", "error", "enum", "fixed", "array", "map"];
+const AVRO_TYPES: &[&str] = &[
+    "null", "boolean", "int", "long", "float", "double", "bytes", "string", "record", "error",
+    "enum", "fixed", "array", "map",
+];
 
-/// Returns the names of the references that a schema needs. Invalid JSON is left for the schema parser to report.
+/// Returns the names of the references that a schema needs. Invalid JSON is left for the schema
+/// parser to report.
 pub(super) fn names(schema_type: SchemaType, text: &str) -> Result<Vec<String>, SchemaError> {
     let json = serde_json::from_str(text).unwrap_or_default();
     let mut used = BTreeSet::new();
@@ -27,13 +30,24 @@ pub(super) fn names(schema_type: SchemaType, text: &str) -> Result<Vec<String>, 
 pub(super) fn locate(schema_type: SchemaType, name: &str, importer: &Path) -> Option<PathBuf> {
     let directory = importer.parent()?;
     match schema_type {
-        SchemaType::Protobuf => directory.ancestors().chain([Path::new(".")]).map(|root| root.join(name)).find(|path| path.is_file()),
+        SchemaType::Protobuf => directory
+            .ancestors()
+            .chain([Path::new(".")])
+            .map(|root| root.join(name))
+            .find(|path| path.is_file()),
         SchemaType::Json => Some(directory.join(name)).filter(|path| path.is_file()),
         SchemaType::Avro => {
-            let siblings: BTreeSet<_> = directory.read_dir().ok()?.flatten().map(|entry| entry.path()).collect();
-            let defined = |path: &Path| avro_definition(&serde_json::from_str(&super::file::read(path).ok()?).ok()?, "");
-            let is_schema = |path: &PathBuf| path.is_file() && super::file::type_by_extension(path) == Some(SchemaType::Avro);
-            let mut found = siblings.into_iter().filter(|path| is_schema(path) && defined(path).as_deref() == Some(name));
+            let siblings: BTreeSet<_> =
+                directory.read_dir().ok()?.flatten().map(|entry| entry.path()).collect();
+            let defined = |path: &Path| {
+                avro_definition(&serde_json::from_str(&super::file::read(path).ok()?).ok()?, "")
+            };
+            let is_schema = |path: &PathBuf| {
+                path.is_file() && super::file::type_by_extension(path) == Some(SchemaType::Avro)
+            };
+            let mut found = siblings
+                .into_iter()
+                .filter(|path| is_schema(path) && defined(path).as_deref() == Some(name));
             // With two versions of a type, either choice could be wrong.
             found.next().filter(|_| found.next().is_none())
         }
@@ -41,22 +55,40 @@ pub(super) fn locate(schema_type: SchemaType, name: &str, importer: &Path) -> Op
 }
 
 fn full_name(name: &str, namespace: &str) -> String {
-    if name.contains('.') || namespace.is_empty() { name.trim_start_matches('.').to_owned() } else { format!("{namespace}.{name}") }
+    if name.contains('.') || namespace.is_empty() {
+        name.trim_start_matches('.').to_owned()
+    } else {
+        format!("{namespace}.{name}")
+    }
 }
 
 fn avro_definition(schema: &Value, namespace: &str) -> Option<String> {
-    let name = schema["name"].as_str().filter(|_| matches!(schema["type"].as_str(), Some("record" | "error" | "enum" | "fixed")))?;
+    let name = schema["name"].as_str().filter(|_| {
+        matches!(schema["type"].as_str(), Some("record" | "error" | "enum" | "fixed"))
+    })?;
     Some(full_name(name, schema["namespace"].as_str().unwrap_or(namespace)))
 }
 
-fn avro_names(schema: &Value, namespace: &str, used: &mut BTreeSet<String>, defined: &mut BTreeSet<String>) {
+fn avro_names(
+    schema: &Value,
+    namespace: &str,
+    used: &mut BTreeSet<String>,
+    defined: &mut BTreeSet<String>,
+) {
     match schema {
-        Value::String(name) if !AVRO_TYPES.contains(&name.as_str()) => _ = used.insert(full_name(name, namespace)),
-        Value::Array(items) => items.iter().for_each(|item| avro_names(item, namespace, used, defined)),
+        Value::String(name) if !AVRO_TYPES.contains(&name.as_str()) => {
+            _ = used.insert(full_name(name, namespace))
+        }
+        Value::Array(items) => {
+            items.iter().for_each(|item| avro_names(item, namespace, used, defined))
+        }
         Value::Object(_) => {
             let name = avro_definition(schema, namespace);
-            let namespace = name.as_ref().map_or(namespace, |name| name.rsplit_once('.').unwrap_or_default().0);
-            ["type", "fields", "items", "values"].iter().for_each(|key| avro_names(&schema[key], namespace, used, defined));
+            let namespace =
+                name.as_ref().map_or(namespace, |name| name.rsplit_once('.').unwrap_or_default().0);
+            ["type", "fields", "items", "values"]
+                .iter()
+                .for_each(|key| avro_names(&schema[key], namespace, used, defined));
             defined.extend(name);
         }
         _ => {}
@@ -65,7 +97,15 @@ fn avro_names(schema: &Value, namespace: &str, used: &mut BTreeSet<String>, defi
 
 fn relative_refs(schema: &Value, used: &mut BTreeSet<String>) {
     let target = schema["$ref"].as_str().and_then(|target| target.split('#').next());
-    used.extend(target.filter(|path| !path.is_empty() && !path.starts_with('/') && !path.contains(':')).map(str::to_owned));
-    let children = schema.as_array().into_iter().flatten().chain(schema.as_object().into_iter().flat_map(|members| members.values()));
+    used.extend(
+        target
+            .filter(|path| !path.is_empty() && !path.starts_with('/') && !path.contains(':'))
+            .map(str::to_owned),
+    );
+    let children = schema
+        .as_array()
+        .into_iter()
+        .flatten()
+        .chain(schema.as_object().into_iter().flat_map(|members| members.values()));
     children.for_each(|child| relative_refs(child, used));
 }

@@ -1,4 +1,5 @@
-//! Converts record keys and values to and from JSON, in the format of Confluent's serializers. Registry look-ups block.
+//! Converts record keys and values to and from JSON, in the format of Confluent's serializers.
+//! Registry look-ups block.
 
 mod deserializer;
 mod file;

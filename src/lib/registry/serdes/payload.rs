@@ -1,4 +1,5 @@
-//! Converts one payload, with the special cases for schemas that are a single string or Avro's `bytes`.
+//! Converts one payload, with the special cases for schemas that are a single string or Avro's
+//! `bytes`.
 
 use serde_json::Value;
 
@@ -22,11 +23,15 @@ enum Shape {
 
 impl PayloadCodec {
     pub fn new(schema: Schema) -> PayloadCodec {
-        let root = (schema.schema_type() != SchemaType::Protobuf).then(|| serde_json::from_str::<Value>(&schema.stored()).ok());
+        let root = (schema.schema_type() != SchemaType::Protobuf)
+            .then(|| serde_json::from_str::<Value>(&schema.stored()).ok());
         let root = root.flatten().unwrap_or_default();
         let declared = root.get("type").unwrap_or(&root);
         let branches = declared.as_array().map_or(std::slice::from_ref(declared), Vec::as_slice);
-        let mut types = branches.iter().map(|branch| branch.get("type").unwrap_or(branch)).filter(|name| *name != "null");
+        let mut types = branches
+            .iter()
+            .map(|branch| branch.get("type").unwrap_or(branch))
+            .filter(|name| *name != "null");
         let shape = match (types.next().and_then(Value::as_str), types.next()) {
             (Some("string" | "enum"), None) => Shape::Text,
             (Some("bytes"), None) if !declared.is_array() => Shape::Bytes,
@@ -55,25 +60,39 @@ impl PayloadCodec {
         Ok(true)
     }
 
-    pub fn encode(&self, input: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+    pub fn encode(
+        &self,
+        input: &[u8],
+        scalars: Scalars,
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
         if self.shape == Shape::Text && !self.reads_as_json(input) {
-            let text = str::from_utf8(input).map_err(|_| DataError::new("string", "invalid UTF-8"))?;
-            return self.schema.encode(Value::from(text).to_string().as_bytes(), Scalars::Typed, out);
+            let text =
+                str::from_utf8(input).map_err(|_| DataError::new("string", "invalid UTF-8"))?;
+            return self.schema.encode(
+                Value::from(text).to_string().as_bytes(),
+                Scalars::Typed,
+                out,
+            );
         }
         let start = out.len();
         self.schema.encode(input, scalars, out)?;
         if self.shape == Shape::Bytes {
-            let bytes_len = read_count(&mut &out[start..]).expect("Avro's bytes start with their length");
+            let bytes_len =
+                read_count(&mut &out[start..]).expect("Avro's bytes start with their length");
             out.drain(start..out.len() - bytes_len);
         }
         Ok(())
     }
 
-    /// Returns whether input for a string schema is a quoted string, or a null or a union wrapper that the schema accepts.
+    /// Returns whether input for a string schema is a quoted string, or a null or a union wrapper
+    /// that the schema accepts.
     fn reads_as_json(&self, text: &[u8]) -> bool {
         match text {
             [b'"', ..] => serde_json::from_slice::<String>(text).is_ok(),
-            b"null" | [b'{', ..] => self.schema.encode(text, Scalars::Typed, &mut Vec::new()).is_ok(),
+            b"null" | [b'{', ..] => {
+                self.schema.encode(text, Scalars::Typed, &mut Vec::new()).is_ok()
+            }
             _ => false,
         }
     }

@@ -46,11 +46,19 @@ impl<'a> Tagged<'a> {
     /// Reads the id from the header if there is one, and otherwise from the start of `bytes`.
     pub fn read(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Tagged<'a>> {
         let (id, rest) = match header.unwrap_or(bytes) {
-            [0, rest @ ..] => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Id(i32::from_be_bytes(*id)), rest))?,
-            [1, rest @ ..] => rest.split_first_chunk().map(|(guid, rest)| (SchemaId::Guid(Guid(*guid)), rest))?,
+            [0, rest @ ..] => rest
+                .split_first_chunk()
+                .map(|(id, rest)| (SchemaId::Id(i32::from_be_bytes(*id)), rest))?,
+            [1, rest @ ..] => {
+                rest.split_first_chunk().map(|(guid, rest)| (SchemaId::Guid(Guid(*guid)), rest))?
+            }
             _ => return None,
         };
-        Some(Tagged { id, payload: if header.is_some() { bytes } else { rest }, header: header.and(Some(rest)) })
+        Some(Tagged {
+            id,
+            payload: if header.is_some() { bytes } else { rest },
+            header: header.and(Some(rest)),
+        })
     }
 
     /// Consumes the Protobuf message indexes. An empty list means the first message.
@@ -69,14 +77,19 @@ pub(super) fn write(id: i32, indexes: Option<&[usize]>) -> Vec<u8> {
     match indexes {
         None => {}
         Some([0]) => prefix.push(0),
-        Some(indexes) => [indexes.len()].iter().chain(indexes).for_each(|count| write_count(&mut prefix, *count)),
+        Some(indexes) => {
+            [indexes.len()].iter().chain(indexes).for_each(|count| write_count(&mut prefix, *count))
+        }
     }
     prefix
 }
 
 /// Reads a zigzag varint that must not be negative.
 pub(super) fn read_count(input: &mut &[u8]) -> Option<usize> {
-    decode_length_delimiter(input).ok().filter(|zigzag| zigzag.is_multiple_of(2)).map(|zigzag| zigzag / 2)
+    decode_length_delimiter(input)
+        .ok()
+        .filter(|zigzag| zigzag.is_multiple_of(2))
+        .map(|zigzag| zigzag / 2)
 }
 
 pub(super) fn write_count(out: &mut Vec<u8>, count: usize) {

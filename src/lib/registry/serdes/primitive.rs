@@ -50,7 +50,11 @@ impl Primitive {
                 's' => fields.push(Field::Rest),
                 _ => {
                     let bytes_len = 1 << "bhiq".find(letter.to_ascii_lowercase())?;
-                    fields.push(Field::Integer { bytes_len, is_signed: letter.is_lowercase(), is_little_endian });
+                    fields.push(Field::Integer {
+                        bytes_len,
+                        is_signed: letter.is_lowercase(),
+                        is_little_endian,
+                    });
                 }
             }
         }
@@ -61,20 +65,36 @@ impl Primitive {
     pub(super) fn decode(&self, bytes: &[u8], out: &mut Vec<u8>) -> Result<bool, DataError> {
         let mismatch = || {
             let names: Vec<_> = self.fields.iter().map(|field| field.name()).collect();
-            DataError::new(names.join(" + "), format!("{} byte{}", bytes.len(), if bytes.len() == 1 { "" } else { "s" }))
+            DataError::new(
+                names.join(" + "),
+                format!("{} byte{}", bytes.len(), if bytes.len() == 1 { "" } else { "s" }),
+            )
         };
         let mut rest = bytes;
-        let texts: Option<Vec<_>> = self.fields.iter().map(|field| field.decode(&mut rest)).collect();
-        out.extend(texts.filter(|_| rest.is_empty() || !self.is_exact).ok_or_else(mismatch)?.join(&b' '));
-        Ok(matches!(self.fields[..], [Field::Integer { .. } | Field::Float | Field::Double]) && out.last().is_some_and(u8::is_ascii_digit))
+        let texts: Option<Vec<_>> =
+            self.fields.iter().map(|field| field.decode(&mut rest)).collect();
+        out.extend(
+            texts.filter(|_| rest.is_empty() || !self.is_exact).ok_or_else(mismatch)?.join(&b' '),
+        );
+        Ok(matches!(self.fields[..], [Field::Integer { .. } | Field::Float | Field::Double])
+            && out.last().is_some_and(u8::is_ascii_digit))
     }
 
     pub(super) fn encode(&self, mut text: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
         for (index, field) in self.fields.iter().enumerate() {
             // The first byte of a character field can be a space.
-            let end = text.iter().skip(1).position(|byte| *byte == b' ').filter(|_| index + 1 < self.fields.len());
+            let end = text
+                .iter()
+                .skip(1)
+                .position(|byte| *byte == b' ')
+                .filter(|_| index + 1 < self.fields.len());
             let (word, rest) = text.split_at(end.map_or(text.len(), |end| end + 1));
-            let mismatch = || DataError::new(field.name(), format!("\"{}\"", word[..word.len().min(60)].escape_ascii()));
+            let mismatch = || {
+                DataError::new(
+                    field.name(),
+                    format!("\"{}\"", word[..word.len().min(60)].escape_ascii()),
+                )
+            };
             out.extend(field.encode(word).ok_or_else(mismatch)?);
             text = rest.get(1..).unwrap_or_default();
         }
@@ -85,7 +105,9 @@ impl Primitive {
 impl Field {
     fn name(self) -> String {
         match self {
-            Field::Integer { bytes_len, is_signed, .. } => format!("{}int{}", if is_signed { "" } else { "u" }, bytes_len * 8),
+            Field::Integer { bytes_len, is_signed, .. } => {
+                format!("{}int{}", if is_signed { "" } else { "u" }, bytes_len * 8)
+            }
             Field::Float => "float".to_owned(),
             Field::Double => "double".to_owned(),
             Field::Uuid => "uuid".to_owned(),
@@ -109,9 +131,17 @@ impl Field {
                     (u64::from_be_bytes(bytes) >> padding).to_string()
                 }
             }
-            Field::Float => format!("{:?}", f32::from_be_bytes(input.split_off(..4)?.try_into().ok()?)).replace("inf", "Infinity"),
-            Field::Double => format!("{:?}", f64::from_be_bytes(input.split_off(..8)?.try_into().ok()?)).replace("inf", "Infinity"),
-            Field::Uuid if input.len() == 16 => Guid(std::mem::take(input).try_into().ok()?).to_string(),
+            Field::Float => {
+                format!("{:?}", f32::from_be_bytes(input.split_off(..4)?.try_into().ok()?))
+                    .replace("inf", "Infinity")
+            }
+            Field::Double => {
+                format!("{:?}", f64::from_be_bytes(input.split_off(..8)?.try_into().ok()?))
+                    .replace("inf", "Infinity")
+            }
+            Field::Uuid if input.len() == 16 => {
+                Guid(std::mem::take(input).try_into().ok()?).to_string()
+            }
             Field::Uuid => return self.encode(std::mem::take(input)),
             Field::Char => return Some(input.split_off(..1)?.to_vec()),
             Field::Rest => return Some(std::mem::take(input).to_vec()),
@@ -126,15 +156,36 @@ impl Field {
             Field::Integer { bytes_len, is_signed, is_little_endian } => {
                 let count = 1i128 << (bytes_len * 8);
                 let range = if is_signed { -count / 2..count / 2 } else { 0..count };
-                let mut bytes = text?.parse::<i128>().ok().filter(|number| range.contains(number))?.to_le_bytes()[..bytes_len].to_vec();
+                let mut bytes = text?
+                    .parse::<i128>()
+                    .ok()
+                    .filter(|number| range.contains(number))?
+                    .to_le_bytes()[..bytes_len]
+                    .to_vec();
                 if !is_little_endian {
                     bytes.reverse();
                 }
                 Some(bytes)
             }
-            Field::Float => Some(text?.parse::<f32>().ok().filter(|number| number.is_finite() == is_numeral)?.to_be_bytes().to_vec()),
-            Field::Double => Some(text?.parse::<f64>().ok().filter(|number| number.is_finite() == is_numeral)?.to_be_bytes().to_vec()),
-            Field::Uuid => text.filter(|text| text.len() == 36 && text.parse::<Guid>().is_ok()).map(Vec::from),
+            Field::Float => Some(
+                text?
+                    .parse::<f32>()
+                    .ok()
+                    .filter(|number| number.is_finite() == is_numeral)?
+                    .to_be_bytes()
+                    .to_vec(),
+            ),
+            Field::Double => Some(
+                text?
+                    .parse::<f64>()
+                    .ok()
+                    .filter(|number| number.is_finite() == is_numeral)?
+                    .to_be_bytes()
+                    .to_vec(),
+            ),
+            Field::Uuid => {
+                text.filter(|text| text.len() == 36 && text.parse::<Guid>().is_ok()).map(Vec::from)
+            }
             Field::Char => (word.len() == 1).then(|| word.to_vec()),
             Field::Rest => Some(word.to_vec()),
         }

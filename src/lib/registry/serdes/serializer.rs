@@ -16,30 +16,50 @@ enum Encoding {
 }
 
 impl Serializer {
-    /// Uses a registered schema: `SUBJECT[:VERSION]` or `id:N`. `#MESSAGE` selects a Protobuf message other than the first.
-    /// An id means what it means to consumers of the topic whose subject is `topic_subject`.
-    pub fn registered(registry: &RegistryClient, selector: &str, topic_subject: Option<&str>) -> Result<Serializer, SerdeError> {
+    /// Uses a registered schema: `SUBJECT[:VERSION]` or `id:N`. `#MESSAGE` selects a Protobuf
+    /// message other than the first. An id means what it means to consumers of the topic whose
+    /// subject is `topic_subject`.
+    pub fn registered(
+        registry: &RegistryClient,
+        selector: &str,
+        topic_subject: Option<&str>,
+    ) -> Result<Serializer, SerdeError> {
         let (name, message) = split_message(selector);
         let (id, text) = if let Some(id) = name.strip_prefix("id:") {
-            let id = id.parse().map_err(|_| SerdeError::Schema(format!("invalid schema id '{id}': expected a number")))?;
+            let id = id.parse().map_err(|_| {
+                SerdeError::Schema(format!("invalid schema id '{id}': expected a number"))
+            })?;
             (id, registry.schema_by_id_for(id, topic_subject)?)
         } else {
             // A subject can contain colons, as in `:.context:orders`.
-            let versioned = name.rsplit_once(':').and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
+            let versioned = name
+                .rsplit_once(':')
+                .and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
             let (subject, version) = versioned.unwrap_or((name, Version::Latest));
-            registry.version(subject, version).map(|found| (found.id, found.text.relative_to(&found.subject)))?
+            registry
+                .version(subject, version)
+                .map(|found| (found.id, found.text.relative_to(&found.subject)))?
         };
-        Ok(Serializer::with_id(id, PayloadCodec::new(registry.parse(&text)?.with_message(message)?)))
+        Ok(Serializer::with_id(
+            id,
+            PayloadCodec::new(registry.parse(&text)?.with_message(message)?),
+        ))
     }
 
-    /// Uses a schema file, which is registered with its imports unless `subject` has it already. Also returns the id if it was added.
+    /// Uses a schema file, which is registered with its imports unless `subject` has it already.
+    /// Also returns the id if it was added.
     pub fn register(
         registry: &RegistryClient,
         subject: &str,
         selector: &FileSelector<'_>,
     ) -> Result<(Serializer, Option<i32>), SerdeError> {
         let (file, local) = selector.load_file()?;
-        let (version, is_new) = ensure_registered(registry, subject, &file.register_imports(registry, subject)?, false)?;
+        let (version, is_new) = ensure_registered(
+            registry,
+            subject,
+            &file.register_imports(registry, subject)?,
+            false,
+        )?;
         Ok((Serializer::with_id(version.id, local.codec), is_new.then_some(version.id)))
     }
 
@@ -54,7 +74,10 @@ impl Serializer {
     }
 
     fn with_id(id: i32, codec: PayloadCodec) -> Serializer {
-        Serializer(Encoding::Schema { prefix: prefix::write(id, codec.schema.message_indexes()), codec })
+        Serializer(Encoding::Schema {
+            prefix: prefix::write(id, codec.schema.message_indexes()),
+            codec,
+        })
     }
 
     /// Returns the schema, unless this writes numbers or UUIDs.
@@ -66,7 +89,12 @@ impl Serializer {
     }
 
     /// Appends the encoded form of `json`. An error leaves `out` unchanged.
-    pub fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), SerdeError> {
+    pub fn encode(
+        &self,
+        json: &[u8],
+        scalars: Scalars,
+        out: &mut Vec<u8>,
+    ) -> Result<(), SerdeError> {
         let start = out.len();
         let encoded = match &self.0 {
             Encoding::Schema { prefix, codec } => {

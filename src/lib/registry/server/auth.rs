@@ -1,4 +1,5 @@
-//! Authenticates HTTP clients against a fixed list of users, or by connecting to the brokers with their credentials.
+//! Authenticates HTTP clients against a fixed list of users, or by connecting to the brokers with
+//! their credentials.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -14,7 +15,9 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::error::{ApiError, ApiResult, Code};
 use super::lock;
 use super::permissions::Grants;
-use crate::client::{Client, ClientConfig, ClientError, ConnectOptions, LoginMechanism, OAuthConfig, Password};
+use crate::client::{
+    Client, ClientConfig, ClientError, ConnectOptions, LoginMechanism, OAuthConfig, Password,
+};
 
 /// How long accepted credentials and allowed operations are not checked again.
 const CACHE_TTL: Duration = Duration::from_secs(60);
@@ -26,9 +29,11 @@ type Digest = [u8; 32];
 pub struct Authenticator {
     /// The digests of `USER:PASSWORD`.
     users: Vec<Digest>,
-    /// The registry's own connection, which is the template for those of its callers if it uses SASL.
+    /// The registry's own connection, which is the template for those of its callers if it uses
+    /// SASL.
     brokers: ClientConfig,
-    /// Without the registry's password command or IAM identity, which would authenticate any caller.
+    /// Without the registry's password command or IAM identity, which would authenticate any
+    /// caller.
     options: ConnectOptions,
     /// By the digest of the `Authorization` header.
     sessions: Mutex<HashMap<Digest, Arc<Session>>>,
@@ -55,7 +60,11 @@ struct Session {
 }
 
 impl Authenticator {
-    pub fn new(users: &[Password], brokers: ClientConfig, options: &ConnectOptions) -> Authenticator {
+    pub fn new(
+        users: &[Password],
+        brokers: ClientConfig,
+        options: &ConnectOptions,
+    ) -> Authenticator {
         let users = users.iter().map(|user| digest(user.reveal())).collect();
         Authenticator {
             users,
@@ -68,15 +77,22 @@ impl Authenticator {
 
     pub async fn check(&self, headers: &HeaderMap) -> ApiResult<Caller> {
         let header = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let header = header.ok_or_else(|| Code::Unauthorized.with("the registry requires authentication"))?;
+        let header = header
+            .ok_or_else(|| Code::Unauthorized.with("the registry requires authentication"))?;
         let key = digest(header);
         let credentials = Credentials::parse(header).ok_or_else(rejected)?;
         let is_current = |session: &Session| session.started.elapsed() < CACHE_TTL;
-        if let Some(session) = lock(&self.sessions).get(&key).filter(|session| is_current(session)) {
+        if let Some(session) = lock(&self.sessions).get(&key).filter(|session| is_current(session))
+        {
             return Ok(Caller { credentials, session: Arc::clone(session) });
         }
-        let mechanism = if self.is_fixed_user(&credentials) { None } else { Some(self.find_mechanism(&credentials).await?) };
-        let session = Arc::new(Session { started: Instant::now(), mechanism, grants: Mutex::default() });
+        let mechanism = if self.is_fixed_user(&credentials) {
+            None
+        } else {
+            Some(self.find_mechanism(&credentials).await?)
+        };
+        let session =
+            Arc::new(Session { started: Instant::now(), mechanism, grants: Mutex::default() });
         let mut sessions = lock(&self.sessions);
         sessions.retain(|_, session| is_current(session));
         if sessions.len() < CACHED_MAX {
@@ -86,8 +102,13 @@ impl Authenticator {
     }
 
     /// Connects to the brokers as `caller`. The permit limits the number of such connections.
-    pub async fn connect_as(&self, caller: &Caller) -> ApiResult<(Client, Option<SemaphorePermit<'_>>)> {
-        let mechanism = caller.session.mechanism.ok_or_else(|| Code::Denied.with("not authorized: the brokers do not know this user"))?;
+    pub async fn connect_as(
+        &self,
+        caller: &Caller,
+    ) -> ApiResult<(Client, Option<SemaphorePermit<'_>>)> {
+        let mechanism = caller.session.mechanism.ok_or_else(|| {
+            Code::Denied.with("not authorized: the brokers do not know this user")
+        })?;
         let permit = self.connections.acquire().await.ok();
         Ok((self.connect(mechanism, &caller.credentials).await?.ok_or_else(rejected)?, permit))
     }
@@ -104,7 +125,9 @@ impl Authenticator {
         let mechanisms = match (&credentials.user, self.brokers.security.mechanism) {
             (None, _) => vec!["OAUTHBEARER"],
             (Some(_), Some(own @ LoginMechanism::Password(_))) => vec![own.name()],
-            (Some(_), Some(LoginMechanism::OAuthBearer) | None) => vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"],
+            (Some(_), Some(LoginMechanism::OAuthBearer) | None) => {
+                vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"]
+            }
         };
         let _permit = self.connections.acquire().await;
         for mechanism in mechanisms {
@@ -116,12 +139,18 @@ impl Authenticator {
     }
 
     /// Returns `None` if the brokers reject the credentials.
-    async fn connect(&self, mechanism: &str, credentials: &Credentials) -> ApiResult<Option<Client>> {
+    async fn connect(
+        &self,
+        mechanism: &str,
+        credentials: &Credentials,
+    ) -> ApiResult<Option<Client>> {
         let mut config = self.brokers.clone();
         // None of the registry's own SASL credentials may remain.
         let security = &mut config.security;
-        (security.username, security.password) = (credentials.user.clone().unwrap_or_default(), credentials.secret.clone());
-        (security.mechanism, security.is_delegated, security.oauth) = (LoginMechanism::of_name(mechanism), false, OAuthConfig::default());
+        (security.username, security.password) =
+            (credentials.user.clone().unwrap_or_default(), credentials.secret.clone());
+        (security.mechanism, security.is_delegated, security.oauth) =
+            (LoginMechanism::of_name(mechanism), false, OAuthConfig::default());
         match Box::pin(Client::connect_with(config, &self.options)).await {
             Err(error) if error.is_retriable() && !matches!(error, ClientError::NoToken { .. }) => {
                 Err(Code::Store.with("cannot verify the credentials: the brokers are unavailable"))
@@ -145,7 +174,8 @@ impl Credentials {
             return Some(Credentials { user: None, secret: Password::new(value.trim()) });
         }
         let user_info = String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()?;
-        let (user, password) = user_info.split_once(':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let (user, password) =
+            user_info.split_once(':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
         Some(Credentials { user: Some(user.to_owned()), secret: Password::new(password) })
     }
 }

@@ -20,10 +20,21 @@ pub fn subject(state: &State, request: &Request) -> ApiResult<Reply> {
     let targets = match (permanent, live.is_empty()) {
         (true, true) => all,
         (false, false) => live,
-        (true, false) => return Err(Code::SubjectNotSoftDeleted.with(format!("subject '{subject}' {NOT_DELETED}"))),
-        (false, true) => return Err(Code::SubjectSoftDeleted.with(format!("subject '{subject}' {ALREADY_DELETED}"))),
+        (true, false) => {
+            return Err(
+                Code::SubjectNotSoftDeleted.with(format!("subject '{subject}' {NOT_DELETED}"))
+            );
+        }
+        (false, true) => {
+            return Err(
+                Code::SubjectSoftDeleted.with(format!("subject '{subject}' {ALREADY_DELETED}"))
+            );
+        }
     };
-    Reply::after(records(state, request, &subject, &targets, permanent)?, targets.iter().map(|stored| stored.version).collect::<Value>())
+    Reply::after(
+        records(state, request, &subject, &targets, permanent)?,
+        targets.iter().map(|stored| stored.version).collect::<Value>(),
+    )
 }
 
 pub fn version(state: &State, request: &Request) -> ApiResult<Reply> {
@@ -39,27 +50,50 @@ pub fn version(state: &State, request: &Request) -> ApiResult<Reply> {
     }
 }
 
-fn records(state: &State, request: &Request, subject: &str, targets: &[&StoredVersion], permanent: bool) -> ApiResult<Vec<Record>> {
+fn records(
+    state: &State,
+    request: &Request,
+    subject: &str,
+    targets: &[&StoredVersion],
+    permanent: bool,
+) -> ApiResult<Vec<Record>> {
     settings::check_writable(state, subject)?;
     for target in targets {
         // A soft-deleted schema is still served by id, so its references must keep their meaning.
-        if let Some(referrer) =
-            state.referrers(target, permanent).find(|referrer| !targets.iter().any(|target| std::ptr::eq(*target, *referrer)))
+        if let Some(referrer) = state
+            .referrers(target, permanent)
+            .find(|referrer| !targets.iter().any(|target| std::ptr::eq(*target, *referrer)))
         {
             let by = request.describe(referrer);
             let how = if permanent { "permanently delete" } else { "delete" };
-            return Err(Code::Referenced.with(format!("version {} of '{subject}' is referenced by {by}; {how} that first", target.version)));
+            return Err(Code::Referenced.with(format!(
+                "version {} of '{subject}' is referenced by {by}; {how} that first",
+                target.version
+            )));
         }
     }
     if permanent {
         // Compaction may remove the only record with the highest id.
         let context = split_context(subject).0;
-        let last_id = Record::new(Key::LastId(context.to_owned()), Some(json!({ "id": state.last_id(context) })));
-        return Ok([last_id].into_iter().chain(targets.iter().map(|target| Record::new(target.key(), None))).collect());
+        let last_id = Record::new(
+            Key::LastId(context.to_owned()),
+            Some(json!({ "id": state.last_id(context) })),
+        );
+        return Ok([last_id]
+            .into_iter()
+            .chain(targets.iter().map(|target| Record::new(target.key(), None)))
+            .collect());
     }
-    let mut records: Vec<Record> = targets.iter().map(|&target| StoredVersion { deleted: true, ..target.clone() }.to_record()).collect();
+    let mut records: Vec<Record> = targets
+        .iter()
+        .map(|&target| StoredVersion { deleted: true, ..target.clone() }.to_record())
+        .collect();
     if targets.len() == state.versions(subject, false).len() {
-        records.extend([Setting::Config, Setting::Mode].into_iter().filter_map(|setting| settings::tombstone(state, setting, subject)));
+        records.extend(
+            [Setting::Config, Setting::Mode]
+                .into_iter()
+                .filter_map(|setting| settings::tombstone(state, setting, subject)),
+        );
     }
     Ok(records)
 }

@@ -57,11 +57,15 @@ impl Code {
 impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let code = self.code as u16;
-        let status = StatusCode::from_u16(if code < 1000 { code } else { code / 100 }).expect("every code starts with a status");
+        let status = StatusCode::from_u16(if code < 1000 { code } else { code / 100 })
+            .expect("every code starts with a status");
         let body = json!({ "error_code": code, "message": self.message }).to_string();
         let mut response = (status, [(header::CONTENT_TYPE, CONTENT_TYPE)], body).into_response();
         if self.code == Code::Unauthorized {
-            response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"schema registry\""));
+            response.headers_mut().insert(
+                header::WWW_AUTHENTICATE,
+                HeaderValue::from_static("Basic realm=\"schema registry\""),
+            );
         }
         response
     }

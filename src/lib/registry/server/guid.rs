@@ -12,34 +12,57 @@ pub fn of(definition: &Definition, salt: &str) -> Guid {
     let mut digest = text_digest(definition, salt);
     if !metadata.is_null() {
         digest.update([1]);
-        ["tags", "properties", "sensitive"].iter().for_each(|field| add(&mut digest, &metadata[field]));
+        ["tags", "properties", "sensitive"]
+            .iter()
+            .for_each(|field| add(&mut digest, &metadata[field]));
     }
     if !rule_set.is_null() {
         digest.update([1]);
-        for rule in ["migrationRules", "domainRules", "encodingRules"].iter().filter_map(|list| rule_set[list].as_array()).flatten() {
+        for rule in ["migrationRules", "domainRules", "encodingRules"]
+            .iter()
+            .filter_map(|list| rule_set[list].as_array())
+            .flatten()
+        {
             add_rule(&mut digest, rule);
         }
     }
     Guid(digest.finalize().into())
 }
 
-/// Returns the GUID that klog 0.1.0 and 0.1.1 gave a schema with metadata or rules. Record headers may still hold it.
+/// Returns the GUID that klog 0.1.0 and 0.1.1 gave a schema with metadata or rules. Record headers
+/// may still hold it.
 pub fn legacy(definition: &Definition) -> Option<Guid> {
     let Definition { metadata, rule_set, .. } = definition;
     let differs = !metadata.is_null() || !rule_set.is_null();
-    differs.then(|| Guid(text_digest(definition, "").chain_update(format!("{metadata}{rule_set}")).finalize().into()))
+    differs.then(|| {
+        Guid(
+            text_digest(definition, "")
+                .chain_update(format!("{metadata}{rule_set}"))
+                .finalize()
+                .into(),
+        )
+    })
 }
 
 fn text_digest(definition: &Definition, salt: &str) -> Md5 {
     let mut digest = Md5::new().chain_update(&definition.text.schema).chain_update(salt);
     for reference in &definition.text.references {
-        digest.update([reference.name.as_bytes(), reference.subject.as_bytes(), &reference.version.to_be_bytes()].concat());
+        digest.update(
+            [
+                reference.name.as_bytes(),
+                reference.subject.as_bytes(),
+                &reference.version.to_be_bytes(),
+            ]
+            .concat(),
+        );
     }
     digest
 }
 
 fn add_rule(digest: &mut Md5, rule: &Value) {
-    for field in ["name", "doc", "kind", "mode", "type", "tags", "params", "expr", "onSuccess", "onFailure"] {
+    for field in
+        ["name", "doc", "kind", "mode", "type", "tags", "params", "expr", "onSuccess", "onFailure"]
+    {
         match (field, &rule[field]) {
             ("kind", Value::Null) => digest.update("TRANSFORM"),
             ("mode", Value::Null) => digest.update("WRITEREAD"),
@@ -59,7 +82,9 @@ fn add(digest: &mut Md5, value: &Value) {
         Value::Bool(_) | Value::Number(_) => digest.update(value.to_string()),
         Value::Array(items) => {
             let mut items = Vec::from_iter(items);
-            items.sort_by_cached_key(|item| Vec::from_iter(item.as_str().unwrap_or_default().encode_utf16()));
+            items.sort_by_cached_key(|item| {
+                Vec::from_iter(item.as_str().unwrap_or_default().encode_utf16())
+            });
             items.dedup();
             items.into_iter().for_each(|item| add(digest, item));
         }

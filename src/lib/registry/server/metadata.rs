@@ -1,4 +1,5 @@
-//! Compares and merges the `metadata` and the `ruleSet` of schemas, and reads the properties that the registry itself interprets.
+//! Compares and merges the `metadata` and the `ruleSet` of schemas, and reads the properties that
+//! the registry itself interprets.
 
 use std::collections::BTreeSet;
 
@@ -32,22 +33,29 @@ fn pruned(value: &Value) -> Option<Value> {
     let result: Value = match value {
         Value::Null | Value::Bool(false) => return None,
         Value::Array(items) => items.iter().filter_map(pruned).collect(),
-        Value::Object(fields) => {
-            fields.iter().filter(|(name, _)| *name != VERSION_PROPERTY).filter_map(|(name, value)| Some((name, pruned(value)?))).collect()
-        }
+        Value::Object(fields) => fields
+            .iter()
+            .filter(|(name, _)| *name != VERSION_PROPERTY)
+            .filter_map(|(name, value)| Some((name, pruned(value)?)))
+            .collect(),
         scalar => scalar.clone(),
     };
     (result != json!([]) && result != json!({})).then_some(result)
 }
 
-/// Merges objects by field and arrays as sets. A rule replaces the rule of the same name, and tags replace those of the same path.
+/// Merges objects by field and arrays as sets. A rule replaces the rule of the same name, and tags
+/// replace those of the same path.
 pub fn merge(base: &mut Value, overlay: &Value) {
-    if let (Some(Value::Object(tags)), Some(replacing)) = (base.get_mut("tags"), overlay["tags"].as_object()) {
+    if let (Some(Value::Object(tags)), Some(replacing)) =
+        (base.get_mut("tags"), overlay["tags"].as_object())
+    {
         tags.retain(|path, _| !replacing.contains_key(path));
     }
     match (base, overlay) {
         (_, Value::Null) => (),
-        (base @ Value::Object(_), Value::Object(fields)) => fields.iter().for_each(|(name, value)| merge(&mut base[name], value)),
+        (base @ Value::Object(_), Value::Object(fields)) => {
+            fields.iter().for_each(|(name, value)| merge(&mut base[name], value))
+        }
         (Value::Array(base), Value::Array(items)) => {
             let name = |item: &Value| item.get("name").unwrap_or(item).to_string();
             let replaced: BTreeSet<String> = items.iter().map(name).collect();

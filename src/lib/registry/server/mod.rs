@@ -27,7 +27,10 @@ use tokio::task::JoinSet;
 use self::auth::Authenticator;
 use self::routes::AccessPolicy;
 use self::store::Store;
-use crate::client::{Acks, Client, ClientConfig, ClientError, ConnectOptions, ErrorCode, Isolation, NewTopic, OffsetReset, Password};
+use crate::client::{
+    Acks, Client, ClientConfig, ClientError, ConnectOptions, ErrorCode, Isolation, NewTopic,
+    OffsetReset, Password,
+};
 use crate::http::ServerTls;
 use crate::os::Acceptor;
 use crate::types::{CollectMap as _, Offset, TopicName};
@@ -54,7 +57,8 @@ pub struct RegistryServerConfig {
     pub requires_auth: bool,
     /// `USER:PASSWORD` pairs that are accepted in addition to the brokers' SASL users.
     pub users: Vec<Password>,
-    /// Whether each caller is limited by the brokers' ACLs. It implies `requires_auth`, and `client` must use SASL.
+    /// Whether each caller is limited by the brokers' ACLs. It implies `requires_auth`, and
+    /// `client` must use SASL.
     pub authorizes: bool,
     /// Rejects all changes, and does not create the topic.
     pub read_only: bool,
@@ -86,7 +90,8 @@ pub struct RegistryServer {
 impl RegistryServerConfig {
     /// Returns the defaults for these brokers.
     pub fn new(client: ClientConfig) -> RegistryServerConfig {
-        let requires_auth = client.security.login || (client.security.tls && client.security.own.source.is_some());
+        let requires_auth =
+            client.security.login || (client.security.tls && client.security.own.source.is_some());
         let topic = TopicName::new("_schemas").expect("the name is valid");
         RegistryServerConfig {
             start_timeout: client.api_timeout,
@@ -105,14 +110,20 @@ impl RegistryServerConfig {
 
 impl RegistryServer {
     /// Waits for the brokers, creates the topic if it is missing and reads it to its end.
-    pub fn load(config: RegistryServerConfig) -> BoxFuture<'static, Result<RegistryServer, RegistryStartError>> {
+    pub fn load(
+        config: RegistryServerConfig,
+    ) -> BoxFuture<'static, Result<RegistryServer, RegistryStartError>> {
         Box::pin(async move {
             let started = Instant::now();
             let mut has_warned = false;
-            let may_pass = |error: &ClientError| error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor);
+            let may_pass = |error: &ClientError| {
+                error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor)
+            };
             let (store, end) = loop {
                 match open(&config).await {
-                    Err(RegistryStartError::Client(error)) if may_pass(&error) && started.elapsed() < config.start_timeout => {
+                    Err(RegistryStartError::Client(error))
+                        if may_pass(&error) && started.elapsed() < config.start_timeout =>
+                    {
                         if !std::mem::replace(&mut has_warned, true) {
                             tracing::warn!(target: "klog::registry", "the schema registry is waiting for the brokers: {error}");
                         }
@@ -126,9 +137,23 @@ impl RegistryServer {
             reader.spawn(Arc::clone(&store).follow().boxed());
             store.reach(end).await.map_err(|error| RegistryStartError::Topic(error.message))?;
             log_warnings(&config, &store).await;
-            let RegistryServerConfig { requires_auth, users, authorizes, read_only, tls, options, .. } = config;
-            let authenticator = (requires_auth || authorizes).then(|| Authenticator::new(&users, store.client.config().clone(), &options));
-            Ok(RegistryServer { store, policy: AccessPolicy { authenticator, authorizes, read_only }, tls, reader })
+            let RegistryServerConfig {
+                requires_auth,
+                users,
+                authorizes,
+                read_only,
+                tls,
+                options,
+                ..
+            } = config;
+            let authenticator = (requires_auth || authorizes)
+                .then(|| Authenticator::new(&users, store.client.config().clone(), &options));
+            Ok(RegistryServer {
+                store,
+                policy: AccessPolicy { authenticator, authorizes, read_only },
+                tls,
+                reader,
+            })
         })
     }
 
@@ -136,7 +161,13 @@ impl RegistryServer {
     pub fn serve(self, listener: Acceptor, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, ()> {
         let is_loopback = listener.address().ip().is_loopback();
         Box::pin(async move {
-            crate::http::serve(listener, self.tls, routes::router(self.store, self.policy, is_loopback), stop).await;
+            crate::http::serve(
+                listener,
+                self.tls,
+                routes::router(self.store, self.policy, is_loopback),
+                stop,
+            )
+            .await;
             drop(self.reader);
         })
     }
@@ -147,7 +178,9 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
     let name = &config.topic;
     let topic = match client.refresh_topic(name, false).await {
         Err(ClientError::UnknownTopic { .. }) if config.read_only => {
-            return Err(RegistryStartError::Topic(format!("topic '{name}' does not exist, and a read-only registry does not create it")));
+            return Err(RegistryStartError::Topic(format!(
+                "topic '{name}' does not exist, and a read-only registry does not create it"
+            )));
         }
         Err(ClientError::UnknownTopic { .. }) => {
             create_topic(&client, config).await?;
@@ -156,7 +189,10 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
         found => found?,
     };
     let [partition] = &topic.partitions[..] else {
-        return Err(RegistryStartError::Topic(format!("topic '{name}' must have one partition, but has {}", topic.partitions.len())));
+        return Err(RegistryStartError::Topic(format!(
+            "topic '{name}' must have one partition, but has {}",
+            topic.partitions.len()
+        )));
     };
     let replicas = partition.replicas.len();
     if config.replicas.is_none() && replicas < client.cluster().brokers.len().min(3) {
@@ -169,9 +205,14 @@ async fn open(config: &RegistryServerConfig) -> Result<(Store, Offset), Registry
         }
         configs => configs?,
     };
-    if configs.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_ref().is_some_and(|policy| policy.contains("delete"))) {
+    if configs.iter().any(|entry| {
+        entry.name == "cleanup.policy"
+            && entry.value.as_ref().is_some_and(|policy| policy.contains("delete"))
+    }) {
         let fix = format!("klog topic config set {name} cleanup.policy=compact");
-        return Err(RegistryStartError::Topic(format!("retention would delete schemas from topic '{name}'; run '{fix}'")));
+        return Err(RegistryStartError::Topic(format!(
+            "retention would delete schemas from topic '{name}'; run '{fix}'"
+        )));
     }
     Ok(Store::open(client, topic.tp(partition)).await?)
 }
@@ -182,13 +223,15 @@ async fn log_warnings(config: &RegistryServerConfig, store: &Store) {
         tracing::warn!(target: "klog::registry", "the registry does not apply the stored config {entry}");
     }
     drop(state);
-    let has_authorizer = match store.client.admin().describe_acls().await.map_err(|error| error.code()) {
-        Ok(_) | Err(Some(ErrorCode::ClusterAuthorizationFailed)) => true,
-        Err(Some(ErrorCode::SecurityDisabled)) => false,
-        Err(_) => return,
-    };
+    let has_authorizer =
+        match store.client.admin().describe_acls().await.map_err(|error| error.code()) {
+            Ok(_) | Err(Some(ErrorCode::ClusterAuthorizationFailed)) => true,
+            Err(Some(ErrorCode::SecurityDisabled)) => false,
+            Err(_) => return,
+        };
     if has_authorizer && !config.authorizes && !config.read_only {
-        let fix = "to apply them, start it with --authorize, or pass --registry-authorize to 'klog serve' or 'klog cluster up'";
+        let fix = "to apply them, start it with --authorize, or pass --registry-authorize to 'klog \
+             serve' or 'klog cluster up'";
         tracing::warn!(target: "klog::registry", "the brokers have ACLs, but every user of the registry can change every subject; {fix}");
     } else if !has_authorizer && config.authorizes {
         tracing::warn!(target: "klog::registry", "the brokers have no authorizer, so every user of the registry is allowed everything");
@@ -198,17 +241,29 @@ async fn log_warnings(config: &RegistryServerConfig, store: &Store) {
 async fn create_topic(client: &Client, config: &RegistryServerConfig) -> Result<(), ClientError> {
     let replicas = config.replicas.unwrap_or(client.cluster().brokers.len().clamp(1, 3) as i16);
     // If an acknowledged record were lost, its id would be given out again.
-    let mut configs = vec![("cleanup.policy", "compact"), ("unclean.leader.election.enable", "false"), ("flush.messages", "1")];
+    let mut configs = vec![
+        ("cleanup.policy", "compact"),
+        ("unclean.leader.election.enable", "false"),
+        ("flush.messages", "1"),
+    ];
     configs.extend((replicas >= 3).then_some(("min.insync.replicas", "2")));
-    let configs = configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map();
-    let topic = NewTopic { name: config.topic.to_string(), partitions: Some(1), replicas: Some(replicas), configs, ..NewTopic::default() };
+    let configs =
+        configs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map();
+    let topic = NewTopic {
+        name: config.topic.to_string(),
+        partitions: Some(1),
+        replicas: Some(replicas),
+        configs,
+        ..NewTopic::default()
+    };
     match client.admin().create_topics(&[topic], false).await?.pop() {
         Some((_, Err(error))) if error.code() != Some(ErrorCode::TopicAlreadyExists) => Err(error),
         _ => Ok(()),
     }
 }
 
-/// Overrides the properties on which the write protocol depends. A profile may have set them for other purposes.
+/// Overrides the properties on which the write protocol depends. A profile may have set them for
+/// other purposes.
 fn store_config(mut config: ClientConfig) -> ClientConfig {
     let defaults = ClientConfig::default();
     config.producer = defaults.producer;

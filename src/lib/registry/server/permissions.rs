@@ -1,7 +1,8 @@
-//! Authorizes a request as its caller. A subject follows the ACLs of its topic, which the brokers evaluate.
+//! Authorizes a request as its caller. A subject follows the ACLs of its topic, which the brokers
+//! evaluate.
 //!
-//! Handlers cannot wait for the brokers. A check that lacks its resource's operations fails and notes the resource.
-//! The router then fetches what is missing, and runs the handler again.
+//! Handlers cannot wait for the brokers. A check that lacks its resource's operations fails and
+//! notes the resource. The router then fetches what is missing, and runs the handler again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,14 +41,23 @@ impl Permissions {
 
     /// Checks an operation on a subject, a context or the global scope.
     pub fn require(&self, operation: AclOperation, scope: Subject<'_>) -> ApiResult<()> {
-        let Some((operation, resource)) = requirement(operation, scope.name()) else { return Ok(()) };
-        let allows = |grants: &Mutex<Grants>| lock(grants).get(&resource).map(|operations| operations.contains(&operation));
-        match allows(&self.fetched).or_else(|| allows(self.caller.grants()).filter(|is_allowed| *is_allowed)) {
+        let Some((operation, resource)) = requirement(operation, scope.name()) else {
+            return Ok(());
+        };
+        let allows = |grants: &Mutex<Grants>| {
+            lock(grants).get(&resource).map(|operations| operations.contains(&operation))
+        };
+        match allows(&self.fetched)
+            .or_else(|| allows(self.caller.grants()).filter(|is_allowed| *is_allowed))
+        {
             Some(true) => return Ok(()),
             Some(false) => (),
             None => _ = lock(&self.missing).insert(resource.clone()),
         }
-        Err(Code::Denied.with(format!("not authorized: the request needs the ACL operation '{}' on {resource}", operation.name())))
+        Err(Code::Denied.with(format!(
+            "not authorized: the request needs the ACL operation '{}' on {resource}",
+            operation.name()
+        )))
     }
 
     /// Fetches the operations that checks have lacked. Returns false if they lacked none.
@@ -56,19 +66,24 @@ impl Permissions {
         if missing.is_empty() {
             return Ok(false);
         }
-        let unavailable = |error: ClientError| Code::Store.with(format!("cannot check the ACLs: {error}"));
+        let unavailable =
+            |error: ClientError| Code::Store.with(format!("cannot check the ACLs: {error}"));
         let (client, _permit) = authenticator.connect_as(&self.caller).await?;
         let admin = client.admin();
         let mut topics = Vec::new();
         let mut grants = Grants::new();
         for resource in missing {
             match resource {
-                Resource::Cluster => _ = grants.insert(resource, admin.cluster_operations().await.map_err(unavailable)?),
+                Resource::Cluster => {
+                    _ = grants
+                        .insert(resource, admin.cluster_operations().await.map_err(unavailable)?)
+                }
                 Resource::Topic(name) => topics.push(name),
             }
         }
         if !topics.is_empty() {
-            let mut by_name = BTreeMap::from_iter(admin.topic_operations(&topics).await.map_err(unavailable)?);
+            let mut by_name =
+                BTreeMap::from_iter(admin.topic_operations(&topics).await.map_err(unavailable)?);
             for name in topics {
                 let operations = by_name.remove(name.as_str()).unwrap_or_default();
                 grants.insert(Resource::Topic(name), operations);
@@ -86,13 +101,19 @@ impl Permissions {
 
 /// Returns `None` if every authenticated user may do it.
 fn requirement(operation: AclOperation, subject: &str) -> Option<(AclOperation, Resource)> {
-    let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key")).and_then(|name| TopicName::new(name).ok());
-    // The other subjects hold types that several topics share, which all of their clients must read.
+    let topic = subject
+        .strip_suffix("-value")
+        .or_else(|| subject.strip_suffix("-key"))
+        .and_then(|name| TopicName::new(name).ok());
+    // The other subjects hold types that several topics share, which all of their clients must
+    // read.
     if topic.is_none() && operation == AclOperation::Describe {
         return None;
     }
     let topic = topic.or_else(|| TopicName::new(subject).ok());
-    Some(topic.map_or((AclOperation::Alter, Resource::Cluster), |topic| (operation, Resource::Topic(topic))))
+    Some(topic.map_or((AclOperation::Alter, Resource::Cluster), |topic| {
+        (operation, Resource::Topic(topic))
+    }))
 }
 
 impl fmt::Display for Resource {

@@ -10,7 +10,8 @@ use super::guid;
 use crate::registry::model::{Guid, SchemaText, SubjectVersion, integer, split_context, string};
 use crate::schema::SchemaType;
 
-/// The header that saves parsing a stored schema to compare it. Change the name whenever `Schema::identity` changes.
+/// The header that saves parsing a stored schema to compare it. Change the name whenever
+/// `Schema::identity` changes.
 pub const FINGERPRINT_HEADER: &[u8] = b"klog.fingerprint.2";
 
 /// A record key. An empty subject is the global scope, which is stored as null.
@@ -22,7 +23,8 @@ pub enum Key {
     DeleteSubject(String),
     /// Removes soft-deleted versions. Read, but never written.
     ClearSubject(String),
-    /// The highest id ever used in a context. This is klog's own record, with a key type that other registries ignore.
+    /// The highest id ever used in a context. This is klog's own record, with a key type that other
+    /// registries ignore.
     LastId(String),
     /// Also stands for key types that do not affect the state, such as `CONTEXT`.
     Noop,
@@ -62,7 +64,8 @@ pub struct StoredVersion {
     pub version: i32,
     pub id: i32,
     pub guid: Guid,
-    /// Also resolves to this version: its [`guid::legacy`], or Confluent's GUID if `guid` is the legacy one.
+    /// Also resolves to this version: its [`guid::legacy`], or Confluent's GUID if `guid` is the
+    /// legacy one.
     pub other_guid: Option<Guid>,
     pub deleted: bool,
     pub definition: Definition,
@@ -70,7 +73,8 @@ pub struct StoredVersion {
 
 impl Key {
     pub fn decode(bytes: &[u8]) -> Result<Key, String> {
-        let key: Value = serde_json::from_slice(bytes).map_err(|error| format!("the key is not JSON: {error}"))?;
+        let key: Value = serde_json::from_slice(bytes)
+            .map_err(|error| format!("the key is not JSON: {error}"))?;
         let subject = key["subject"].as_str().unwrap_or_default().to_owned();
         Ok(match string(&key, "keytype")?.as_str() {
             "SCHEMA" => Key::Schema(subject, integer(&key, "version")?),
@@ -86,16 +90,27 @@ impl Key {
     pub fn encode(&self) -> String {
         let (key_type, subject) = match self {
             Key::Schema(subject, version) => {
-                return format!(r#"{{"keytype":"SCHEMA","subject":{},"version":{version},"magic":1}}"#, json!(subject));
+                return format!(
+                    r#"{{"keytype":"SCHEMA","subject":{},"version":{version},"magic":1}}"#,
+                    json!(subject)
+                );
             }
-            Key::LastId(context) => return format!(r#"{{"keytype":"NOOP","magic":0,"lastIdOfContext":{}}}"#, json!(context)),
+            Key::LastId(context) => {
+                return format!(
+                    r#"{{"keytype":"NOOP","magic":0,"lastIdOfContext":{}}}"#,
+                    json!(context)
+                );
+            }
             Key::Noop => return r#"{"keytype":"NOOP","magic":0}"#.to_owned(),
             Key::Setting(Setting::Config, subject) => ("CONFIG", subject),
             Key::Setting(Setting::Mode, subject) => ("MODE", subject),
             Key::DeleteSubject(subject) => ("DELETE_SUBJECT", subject),
             Key::ClearSubject(subject) => ("CLEAR_SUBJECT", subject),
         };
-        format!(r#"{{"keytype":"{key_type}","subject":{},"magic":0}}"#, json!((!subject.is_empty()).then_some(subject)))
+        format!(
+            r#"{{"keytype":"{key_type}","subject":{},"magic":0}}"#,
+            json!((!subject.is_empty()).then_some(subject))
+        )
     }
 }
 
@@ -108,13 +123,19 @@ impl Record {
 impl Definition {
     /// Takes the metadata and the rules from `object`.
     pub fn new(text: SchemaText, object: &Value) -> Definition {
-        Definition { text, metadata: object["metadata"].clone(), rule_set: object["ruleSet"].clone(), fingerprint: OnceLock::new() }
+        Definition {
+            text,
+            metadata: object["metadata"].clone(),
+            rule_set: object["ruleSet"].clone(),
+            fingerprint: OnceLock::new(),
+        }
     }
 }
 
 impl StoredVersion {
     pub fn decode(value: &Value, fingerprint: Option<&[u8]>) -> Result<StoredVersion, String> {
-        let SubjectVersion { subject, version, id, guid, deleted, text } = SubjectVersion::from_json(value)?;
+        let SubjectVersion { subject, version, id, guid, deleted, text } =
+            SubjectVersion::from_json(value)?;
         let mut definition = Definition::new(text, value);
         if let Some(fingerprint) = fingerprint {
             definition.fingerprint = Some(String::from_utf8_lossy(fingerprint).into_owned()).into();
@@ -122,7 +143,11 @@ impl StoredVersion {
         let from_md5 = || STANDARD.decode(value["md5"].as_str()?).ok()?.try_into().ok().map(Guid);
         let guid = guid.or_else(from_md5).unwrap_or_else(|| guid::of(&definition, ""));
         let hashes = guid::legacy(&definition).map(|legacy| [legacy, guid::of(&definition, "")]);
-        let other_guid = hashes.filter(|hashes| hashes.contains(&guid)).into_iter().flatten().find(|hash| *hash != guid);
+        let other_guid = hashes
+            .filter(|hashes| hashes.contains(&guid))
+            .into_iter()
+            .flatten()
+            .find(|hash| *hash != guid);
         Ok(StoredVersion { subject, version, id, guid, other_guid, deleted, definition })
     }
 
@@ -138,9 +163,13 @@ impl StoredVersion {
     pub fn to_json(&self) -> Value {
         let Definition { text, metadata, rule_set, .. } = &self.definition;
         let mut object = text.to_json();
-        (object["subject"], object["version"], object["id"]) = (json!(self.subject), json!(self.version), json!(self.id));
+        (object["subject"], object["version"], object["id"]) =
+            (json!(self.subject), json!(self.version), json!(self.id));
         (object["guid"], object["deleted"]) = (json!(self.guid.to_string()), json!(self.deleted));
-        for (field, value) in [("metadata", metadata), ("ruleSet", rule_set)].into_iter().filter(|(_, value)| !value.is_null()) {
+        for (field, value) in [("metadata", metadata), ("ruleSet", rule_set)]
+            .into_iter()
+            .filter(|(_, value)| !value.is_null())
+        {
             object[field] = value.clone();
         }
         object
@@ -148,9 +177,15 @@ impl StoredVersion {
 
     pub fn to_record(&self) -> Record {
         let mut value = self.to_json();
-        if let (SchemaType::Avro, Some(fields)) = (self.definition.text.schema_type, value.as_object_mut()) {
+        if let (SchemaType::Avro, Some(fields)) =
+            (self.definition.text.schema_type, value.as_object_mut())
+        {
             fields.remove("schemaType");
         }
-        Record { key: self.key(), value: Some(value), fingerprint: self.definition.fingerprint.get().cloned().flatten() }
+        Record {
+            key: self.key(),
+            value: Some(value),
+            fingerprint: self.definition.fingerprint.get().cloned().flatten(),
+        }
     }
 }

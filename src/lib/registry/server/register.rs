@@ -20,17 +20,28 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     }
     for field in ["schemaTagsToAdd", "schemaTagsToRemove"] {
         if request.body[field].as_array().is_some_and(|tags| !tags.is_empty()) {
-            return Err(invalid(format!("'{field}' is not supported; write the tags into the schema or its metadata")));
+            return Err(invalid(format!(
+                "'{field}' is not supported; write the tags into the schema or its metadata"
+            )));
         }
     }
     let mut live = state.versions(&subject, false);
     // A request without a schema changes only the metadata or the rules.
-    let unchanged = live.last().filter(|_| request.body["schema"].as_str().unwrap_or_default().trim().is_empty());
-    let text = unchanged.map_or_else(|| schema_of(request), |latest| Ok(latest.definition.text.clone()))?;
+    let unchanged = live
+        .last()
+        .filter(|_| request.body["schema"].as_str().unwrap_or_default().trim().is_empty());
+    let text = unchanged
+        .map_or_else(|| schema_of(request), |latest| Ok(latest.definition.text.clone()))?;
     let mut candidate = Candidate::new(state, request, &subject, text)?;
 
     // 0 means "not set". So does a negative id, but version -1 is the latest or the next.
-    let number = |field| if request.body[field].is_null() { Ok(0) } else { integer(&request.body, field).map_err(invalid) };
+    let number = |field| {
+        if request.body[field].is_null() {
+            Ok(0)
+        } else {
+            integer(&request.body, field).map_err(invalid)
+        }
+    };
     let id = number("id").map(|id| (id > 0).then_some(id))?;
     let version = match number("version")? {
         -1 => Some(Version::Latest),
@@ -41,10 +52,14 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
         Some(Version::Number(number)) => Some(number),
         None => None,
     };
-    live.retain(|stored| id.is_none_or(|id| id == stored.id) && wanted_version.is_none_or(|version| version == stored.version));
+    live.retain(|stored| {
+        id.is_none_or(|id| id == stored.id)
+            && wanted_version.is_none_or(|version| version == stored.version)
+    });
 
     let is_import = settings::effective(state, Setting::Mode, &subject)["mode"] == "IMPORT";
-    let mut existing = candidate.find_in(&live).filter(|_| is_import || !candidate.config_adds_metadata());
+    let mut existing =
+        candidate.find_in(&live).filter(|_| is_import || !candidate.config_adds_metadata());
     if existing.is_none() && !is_import {
         candidate.inherit();
         existing = candidate.find_in(&live);
@@ -57,8 +72,16 @@ pub fn register(state: &State, request: &Request) -> ApiResult<Reply> {
     let stored = match (is_import, id) {
         (true, Some(id)) => candidate.import(id, version)?,
         (false, None) => candidate.append(version)?,
-        (true, None) => return Err(Code::NotPermitted.with("a new schema needs an 'id' in IMPORT mode; set one or switch to READWRITE")),
-        (false, Some(_)) => return Err(Code::NotPermitted.with("an 'id' can be chosen only in IMPORT mode; see PUT /mode")),
+        (true, None) => {
+            return Err(Code::NotPermitted.with(
+                "a new schema needs an 'id' in IMPORT mode; set one or switch to READWRITE",
+            ));
+        }
+        (false, Some(_)) => {
+            return Err(
+                Code::NotPermitted.with("an 'id' can be chosen only in IMPORT mode; see PUT /mode")
+            );
+        }
     };
     Reply::after(vec![stored.to_record()], formatted(state, request, &stored)?)
 }
@@ -67,8 +90,11 @@ pub fn lookup(state: &State, request: &Request) -> ApiResult<Reply> {
     let found = state.search_contexts(&request.subject(state), &|subject| {
         let versions = state.subject(subject, request.flag("deleted"))?;
         let candidate = Candidate::new(state, request, subject, schema_of(request)?)?;
-        let not_found = || Code::SchemaNotFound.with(format!("Schema not found in subject '{subject}'"));
-        candidate.find_in(&versions).ok_or_else(|| candidate.parsed().err().unwrap_or_else(not_found))
+        let not_found =
+            || Code::SchemaNotFound.with(format!("Schema not found in subject '{subject}'"));
+        candidate
+            .find_in(&versions)
+            .ok_or_else(|| candidate.parsed().err().unwrap_or_else(not_found))
     })?;
     request.require(AclOperation::Describe, &found.subject)?;
     Reply::json(formatted(state, request, found)?)
@@ -82,13 +108,18 @@ pub fn check(state: &State, request: &Request) -> ApiResult<Reply> {
     if !is_registered {
         candidate.validate()?;
     }
-    let previous = match request.path.contains_key("version").then(|| request.version()).transpose()? {
-        // Registering it again would succeed.
-        None if is_registered => Vec::new(),
-        None => live,
-        Some(Version::Latest) => live.last().copied().into_iter().collect(),
-        Some(version) => vec![state.version(&subject, version, false).map_err(|error| Code::VersionNotFound.with(error.message))?],
-    };
+    let previous =
+        match request.path.contains_key("version").then(|| request.version()).transpose()? {
+            // Registering it again would succeed.
+            None if is_registered => Vec::new(),
+            None => live,
+            Some(Version::Latest) => live.last().copied().into_iter().collect(),
+            Some(version) => vec![
+                state
+                    .version(&subject, version, false)
+                    .map_err(|error| Code::VersionNotFound.with(error.message))?,
+            ],
+        };
     candidate.inherit();
     let reasons = candidate.incompatibilities(&previous)?;
     let mut response = json!({ "is_compatible": reasons.is_empty() });

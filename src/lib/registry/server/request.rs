@@ -9,7 +9,9 @@ use super::permissions::Permissions;
 use super::record::{Record, StoredVersion};
 use super::state::State;
 use crate::client::AclOperation;
-use crate::registry::model::{DEFAULT_CONTEXT, Reference, Subject, Version, qualify, split_context};
+use crate::registry::model::{
+    DEFAULT_CONTEXT, Reference, Subject, Version, qualify, split_context,
+};
 
 const SUBJECT_BYTES_MAX: usize = 1024;
 /// Replaces a name that the caller did not send and may not list.
@@ -59,7 +61,10 @@ impl Request {
 
     /// Puts `subject` into the context of a `/contexts/NAME` path prefix.
     pub fn qualify(&self, subject: &str) -> String {
-        let name = self.path.get("context").map_or("", |name| name.trim_matches(':').trim_start_matches('.'));
+        let name = self
+            .path
+            .get("context")
+            .map_or("", |name| name.trim_matches(':').trim_start_matches('.'));
         // The context in the path may contain colons, so the joined name is parsed like any other.
         qualify(DEFAULT_CONTEXT, &qualify(&format!("{DEFAULT_CONTEXT}{name}"), subject))
     }
@@ -82,20 +87,39 @@ impl Request {
             return Ok(());
         }
         // An alias has a config of its own.
-        let scope = if self.operation == AclOperation::AlterConfigs { self.scope() } else { self.subject(state) };
+        let scope = if self.operation == AclOperation::AlterConfigs {
+            self.scope()
+        } else {
+            self.subject(state)
+        };
         // All checks run, so that one request to the brokers fetches what they lack.
-        let checks = [self.require(AclOperation::Describe, &self.scope()), self.require(self.operation, &scope)];
+        let checks = [
+            self.require(AclOperation::Describe, &self.scope()),
+            self.require(self.operation, &scope),
+        ];
         checks.into_iter().collect()
     }
 
-    /// Fails unless the caller may read the `references` of a schema in `subject`, and all that they reference in turn.
-    pub fn require_references(&self, state: &State, subject: &str, references: &[Reference]) -> ApiResult<()> {
+    /// Fails unless the caller may read the `references` of a schema in `subject`, and all that
+    /// they reference in turn.
+    pub fn require_references(
+        &self,
+        state: &State,
+        subject: &str,
+        references: &[Reference],
+    ) -> ApiResult<()> {
         if self.permissions.is_none() {
             return Ok(());
         }
-        let resolve = |parent: &str, reference: &Reference| (qualify(split_context(parent).0, &reference.subject), reference.version);
-        let mut pending: Vec<(String, i32)> = references.iter().map(|reference| resolve(subject, reference)).collect();
-        let direct: Vec<_> = pending.iter().map(|(target, _)| self.require(AclOperation::Describe, target)).collect();
+        let resolve = |parent: &str, reference: &Reference| {
+            (qualify(split_context(parent).0, &reference.subject), reference.version)
+        };
+        let mut pending: Vec<(String, i32)> =
+            references.iter().map(|reference| resolve(subject, reference)).collect();
+        let direct: Vec<_> = pending
+            .iter()
+            .map(|(target, _)| self.require(AclOperation::Describe, target))
+            .collect();
         let mut visited = BTreeSet::new();
         let mut is_readable = true;
         while let Some((target, number)) = pending.pop() {
@@ -108,11 +132,23 @@ impl Request {
                 _ => state.version(&target, Version::Number(number), true),
             };
             if let Ok(stored) = found {
-                pending.extend(stored.definition.text.references.iter().map(|reference| resolve(&target, reference)));
+                pending.extend(
+                    stored
+                        .definition
+                        .text
+                        .references
+                        .iter()
+                        .map(|reference| resolve(&target, reference)),
+                );
             }
         }
         direct.into_iter().collect::<ApiResult<()>>()?;
-        if is_readable { Ok(()) } else { Err(Code::Denied.with(format!("not authorized: the schema depends on {HIDDEN_SUBJECT}"))) }
+        if is_readable {
+            Ok(())
+        } else {
+            Err(Code::Denied
+                .with(format!("not authorized: the schema depends on {HIDDEN_SUBJECT}")))
+        }
     }
 
     /// Names a version in a message, if the caller may read it.
@@ -126,7 +162,9 @@ impl Request {
 
     /// Fails unless the caller may apply `operation` to a subject, a context or the global scope.
     pub fn require(&self, operation: AclOperation, scope: &str) -> ApiResult<()> {
-        self.permissions.as_ref().map_or(Ok(()), |permissions| permissions.require(operation, Subject::parse(DEFAULT_CONTEXT, scope)))
+        self.permissions.as_ref().map_or(Ok(()), |permissions| {
+            permissions.require(operation, Subject::parse(DEFAULT_CONTEXT, scope))
+        })
     }
 
     pub fn may_read(&self, subject: &str) -> bool {
@@ -137,17 +175,24 @@ impl Request {
         self.param("version").parse().map_err(|why: String| Code::InvalidVersion.with(why))
     }
 
-    /// Responds with the part of `items` that `offset` and `limit` select. A negative limit is no limit.
+    /// Responds with the part of `items` that `offset` and `limit` select. A negative limit is no
+    /// limit.
     pub fn page(&self, items: impl IntoIterator<Item: Into<Value>>) -> ApiResult<Reply> {
         let offset = self.count("offset")?.unwrap_or(0);
         let limit = self.count("limit")?.filter(|limit| *limit > 0);
-        Reply::json(items.into_iter().skip(offset).take(limit.unwrap_or(usize::MAX)).collect::<Value>())
+        Reply::json(
+            items.into_iter().skip(offset).take(limit.unwrap_or(usize::MAX)).collect::<Value>(),
+        )
     }
 
     fn count(&self, name: &str) -> ApiResult<Option<usize>> {
         match self.param(name) {
             "" => Ok(None),
-            text => Ok(text.parse::<i64>().map_err(|_| Code::BadRequest.with(format!("'{name}' must be an integer")))?.try_into().ok()),
+            text => Ok(text
+                .parse::<i64>()
+                .map_err(|_| Code::BadRequest.with(format!("'{name}' must be an integer")))?
+                .try_into()
+                .ok()),
         }
     }
 }
@@ -155,7 +200,9 @@ impl Request {
 /// Checks a name before it is stored.
 pub fn check_subject(subject: &str) -> ApiResult<()> {
     if subject.len() > SUBJECT_BYTES_MAX || subject.contains(char::is_control) {
-        return Err(Code::InvalidSubject.with(format!("a subject has at most {SUBJECT_BYTES_MAX} bytes and no control characters")));
+        return Err(Code::InvalidSubject.with(format!(
+            "a subject has at most {SUBJECT_BYTES_MAX} bytes and no control characters"
+        )));
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! The table of routes, and what every request passes through: the browser guard, authentication, body limits and read-only mode.
+//! The table of routes, and what every request passes through: the browser guard, authentication,
+//! body limits and read-only mode.
 
 use std::sync::Arc;
 
@@ -25,7 +26,8 @@ const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bounds the memory of request bodies.
 const CONCURRENT_BODIES_MAX: usize = 64;
 
-/// A handler finds further subjects to check only through an alias, or if the state changes between its runs.
+/// A handler finds further subjects to check only through an alias, or if the state changes between
+/// its runs.
 const PERMISSION_FETCHES_MAX: usize = 8;
 
 const GET: MethodFilter = MethodFilter::GET;
@@ -33,7 +35,8 @@ const POST: MethodFilter = MethodFilter::POST;
 const PUT: MethodFilter = MethodFilter::PUT;
 const DELETE: MethodFilter = MethodFilter::DELETE;
 
-/// The operation is what the caller needs on the subject or scope in the path. Adding a version also needs `Write`.
+/// The operation is what the caller needs on the subject or scope in the path. Adding a version
+/// also needs `Write`.
 type Route = (MethodFilter, &'static str, AclOperation, Handler);
 
 /// Routes whose successful responses do not go out of date, so they need no request to the brokers.
@@ -93,25 +96,37 @@ pub struct AccessPolicy {
 }
 
 pub fn router(store: Arc<Store>, policy: AccessPolicy, is_loopback: bool) -> Router {
-    let api = Arc::new(Api { store, writer: Writer::default(), policy, is_loopback, bodies: Semaphore::new(CONCURRENT_BODIES_MAX) });
-    let ok = |body: String| ([(header::CONTENT_TYPE, CONTENT_TYPE), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")], body);
+    let api = Arc::new(Api {
+        store,
+        writer: Writer::default(),
+        policy,
+        is_loopback,
+        bodies: Semaphore::new(CONCURRENT_BODIES_MAX),
+    });
+    let ok = |body: String| {
+        ([(header::CONTENT_TYPE, CONTENT_TYPE), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")], body)
+    };
     let mut router = Router::new().route("/", get(move || async move { ok("{}".to_owned()) }));
     for (routes, is_immutable) in [(IMMUTABLE_ROUTES, true), (ROUTES, false)] {
         for &(method, path, operation, handler) in routes {
             let api = Arc::clone(&api);
-            let route =
-                on(
-                    method,
-                    move |request| async move { api.serve(operation, handler, is_immutable, request).await.map(|reply| ok(reply.body)) },
-                );
-            for path in [path.to_owned(), format!("{path}/"), format!("/contexts/{{context}}{path}")] {
+            let route = on(method, move |request| async move {
+                api.serve(operation, handler, is_immutable, request)
+                    .await
+                    .map(|reply| ok(reply.body))
+            });
+            for path in
+                [path.to_owned(), format!("{path}/"), format!("/contexts/{{context}}{path}")]
+            {
                 router = router.route(&path, route.clone());
             }
         }
     }
     router
         .fallback(async || Code::UnknownRoute.with("HTTP 404 Not Found"))
-        .method_not_allowed_fallback(async || Code::MethodNotAllowed.with("HTTP 405 Method Not Allowed"))
+        .method_not_allowed_fallback(async || {
+            Code::MethodNotAllowed.with("HTTP 405 Method Not Allowed")
+        })
 }
 
 impl Api {
@@ -129,11 +144,16 @@ impl Api {
             None => None,
         };
         let permissions = caller.filter(|_| self.policy.authorizes).map(Permissions::new);
-        let path: RawPathParams = head.extract().await.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
-        let path = path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map();
-        let Query(query) = Query::try_from_uri(&head.uri).map_err(|error| Code::BadRequest.with(error.body_text()))?;
+        let path: RawPathParams =
+            head.extract().await.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
+        let path =
+            path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map();
+        let Query(query) = Query::try_from_uri(&head.uri)
+            .map_err(|error| Code::BadRequest.with(error.body_text()))?;
         let (_permit, body) = match head.method {
-            Method::POST | Method::PUT => (self.bodies.acquire().await.ok(), read_body(&head.headers, body).await?),
+            Method::POST | Method::PUT => {
+                (self.bodies.acquire().await.ok(), read_body(&head.headers, body).await?)
+            }
             _ => (None, Value::Null),
         };
         let request = Arc::new(Request { path, query, body, operation, permissions });
@@ -141,7 +161,8 @@ impl Api {
         let is_immutable = is_immutable && request.param("subject").is_empty();
         for _ in 0..PERMISSION_FETCHES_MAX {
             let reply = self.dry_run(handler, is_immutable, &head.method, &request).await;
-            if let (Some(permissions), Some(authenticator)) = (&request.permissions, &self.policy.authenticator)
+            if let (Some(permissions), Some(authenticator)) =
+                (&request.permissions, &self.policy.authenticator)
                 && permissions.fetch_missing(authenticator).await?
             {
                 continue;
@@ -149,45 +170,76 @@ impl Api {
             // Most registrations repeat a known schema, and need no transaction.
             return match reply? {
                 reply if reply.records.is_empty() => Ok(reply),
-                _ if self.policy.read_only => Err(Code::NotPermitted.with("this registry instance was started read-only")),
+                _ if self.policy.read_only => {
+                    Err(Code::NotPermitted.with("this registry instance was started read-only"))
+                }
                 _ => self.writer.write(&self.store, handler, &request).await,
             };
         }
-        Err(Code::Store.with("cannot check the ACLs, because the subjects keep changing; try again"))
+        Err(Code::Store
+            .with("cannot check the ACLs, because the subjects keep changing; try again"))
     }
 
     /// Runs a handler without writing its records.
-    async fn dry_run(&self, handler: Handler, is_immutable: bool, method: &Method, request: &Arc<Request>) -> ApiResult<Reply> {
+    async fn dry_run(
+        &self,
+        handler: Handler,
+        is_immutable: bool,
+        method: &Method,
+        request: &Arc<Request>,
+    ) -> ApiResult<Reply> {
         if is_immutable && let Ok(reply) = self.store.run(handler, request).await {
             return Ok(reply);
         }
-        if method.is_safe() { self.store.run_or_stale(handler, request).await } else { self.store.run_current(handler, request).await }
+        if method.is_safe() {
+            self.store.run_or_stale(handler, request).await
+        } else {
+            self.store.run_current(handler, request).await
+        }
     }
 
-    /// Browsers add `Origin` to every POST, PUT and DELETE, even to what DNS rebinding has made the page's own origin.
-    /// A rebound GET has no `Origin`, but a foreign `Host`. Other clients may use any host name.
+    /// Browsers add `Origin` to every POST, PUT and DELETE, even to what DNS rebinding has made the
+    /// page's own origin. A rebound GET has no `Origin`, but a foreign `Host`. Other clients may
+    /// use any host name.
     fn reject_web_pages(&self, headers: &HeaderMap) -> ApiResult<()> {
-        let is_browser = headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
+        let is_browser = headers
+            .get(header::USER_AGENT)
+            .is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"));
         if headers.contains_key(header::ORIGIN) {
-            return Err(Code::Forbidden.with("requests with an Origin header are rejected, so that web pages cannot use the registry"));
+            return Err(Code::Forbidden.with(
+                "requests with an Origin header are rejected, so that web pages cannot use the \
+                 registry",
+            ));
         }
         if self.is_loopback && is_browser && !crate::http::is_local_host(headers) {
-            return Err(Code::Forbidden.with("a browser must address this registry as localhost or by IP address"));
+            return Err(Code::Forbidden
+                .with("a browser must address this registry as localhost or by IP address"));
         }
         Ok(())
     }
 }
 
 async fn read_body(headers: &HeaderMap, body: Body) -> ApiResult<Value> {
-    let too_large = |_| Code::BodyTooLarge.with(format!("the request body is incomplete or exceeds {} MiB", BODY_BYTES_MAX >> 20));
+    let too_large = |_| {
+        Code::BodyTooLarge
+            .with(format!("the request body is incomplete or exceeds {} MiB", BODY_BYTES_MAX >> 20))
+    };
     let bytes = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(too_large)?;
     // These are the types that an HTML form cannot send.
-    let content_type = headers.get(header::CONTENT_TYPE).map_or(Ok(CONTENT_TYPE), |value| value.to_str()).unwrap_or_default();
-    let media_type = content_type.split([';', ',']).next().unwrap_or_default().trim().to_ascii_lowercase();
+    let content_type = headers
+        .get(header::CONTENT_TYPE)
+        .map_or(Ok(CONTENT_TYPE), |value| value.to_str())
+        .unwrap_or_default();
+    let media_type =
+        content_type.split([';', ',']).next().unwrap_or_default().trim().to_ascii_lowercase();
     if !media_type.ends_with("json") && media_type != "application/octet-stream" {
-        return Err(Code::UnsupportedMediaType.with(format!("set the Content-Type header to application/json or {CONTENT_TYPE}")));
+        return Err(Code::UnsupportedMediaType
+            .with(format!("set the Content-Type header to application/json or {CONTENT_TYPE}")));
     }
     // serde_json rejects nesting beyond 128 levels.
-    let object = serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes));
-    object.map(Value::Object).map_err(|error| Code::BadRequest.with(format!("the request body is not a JSON object: {error}")))
+    let object =
+        serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes));
+    object.map(Value::Object).map_err(|error| {
+        Code::BadRequest.with(format!("the request body is not a JSON object: {error}"))
+    })
 }

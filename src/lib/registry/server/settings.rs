@@ -1,4 +1,5 @@
-//! Handlers for `/config` and `/mode`. A subject inherits both from its context and then from the global scope.
+//! Handlers for `/config` and `/mode`. A subject inherits both from its context and then from the
+//! global scope.
 
 use serde_json::{Value, json};
 
@@ -34,8 +35,10 @@ pub fn effective(state: &State, setting: Setting, scope: &str) -> Value {
 pub fn check_writable(state: &State, scope: &str) -> ApiResult<()> {
     match effective(state, Setting::Mode, scope)["mode"].as_str().unwrap_or_default() {
         "READWRITE" | "IMPORT" => Ok(()),
-        mode if scope.is_empty() => Err(Code::NotPermitted.with(format!("the registry is in {mode} mode; change it with PUT /mode"))),
-        mode => Err(Code::NotPermitted.with(format!("subject '{scope}' is in {mode} mode; change it with PUT /mode"))),
+        mode if scope.is_empty() => Err(Code::NotPermitted
+            .with(format!("the registry is in {mode} mode; change it with PUT /mode"))),
+        mode => Err(Code::NotPermitted
+            .with(format!("subject '{scope}' is in {mode} mode; change it with PUT /mode"))),
     }
 }
 
@@ -54,14 +57,22 @@ pub fn put_config(state: &State, request: &Request) -> ApiResult<Reply> {
     let mut config = json!({});
     let mut accepted = json!({});
     copy_fields(state.setting(Setting::Config, &scope), &mut config);
-    // Some clients use one type for requests and responses, so they send the level under both of its names.
-    for (field, value) in request.body.as_object().into_iter().flatten().filter(|(field, value)| *field != LEVEL || !value.is_null()) {
+    // Some clients use one type for requests and responses, so they send the level under both of
+    // its names.
+    for (field, value) in request
+        .body
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(field, value)| *field != LEVEL || !value.is_null())
+    {
         let key = if field == "compatibility" { LEVEL } else { field };
         config[key] = if value.is_null() { Value::Null } else { checked_config(key, value)? };
         accepted[if key == LEVEL { "compatibility" } else { key }] = config[key].clone();
     }
     if accepted == json!({}) {
-        return Err(Code::InvalidCompatibility.with("the request sets no key; to set the level, use 'compatibility'"));
+        return Err(Code::InvalidCompatibility
+            .with("the request sets no key; to set the level, use 'compatibility'"));
     }
     let mut stored = json!({});
     copy_fields(Some(&config), &mut stored);
@@ -72,8 +83,11 @@ pub fn put_config(state: &State, request: &Request) -> ApiResult<Reply> {
 pub fn ignored_configs(state: &State) -> Vec<String> {
     let mut ignored = Vec::new();
     for (scope, config) in state.configs() {
-        let entries =
-            config.as_object().into_iter().flatten().filter(|(key, value)| !value.is_null() && !RECORD_FIELDS.contains(&key.as_str()));
+        let entries = config
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|(key, value)| !value.is_null() && !RECORD_FIELDS.contains(&key.as_str()));
         for (key, value) in entries.filter(|(key, value)| checked_config(key, value).is_err()) {
             ignored.push(format!("{key}={value} in /config/{scope}"));
         }
@@ -89,8 +103,13 @@ pub fn put_mode(state: &State, request: &Request) -> ApiResult<Reply> {
         request.require(AclOperation::Alter, "")?;
     }
     let starts_import = mode == "IMPORT" && effective(state, Setting::Mode, &scope)["mode"] != mode;
-    if starts_import && !request.flag("force") && state.in_scope(&scope).any(|stored| !stored.deleted) {
-        return Err(Code::NotPermitted.with("cannot switch to IMPORT mode because schemas exist; add ?force=true to import anyway"));
+    if starts_import
+        && !request.flag("force")
+        && state.in_scope(&scope).any(|stored| !stored.deleted)
+    {
+        return Err(Code::NotPermitted.with(
+            "cannot switch to IMPORT mode because schemas exist; add ?force=true to import anyway",
+        ));
     }
     put(Setting::Mode, scope, json!({ "mode": mode }), json!({ "mode": mode }))
 }
@@ -106,7 +125,9 @@ pub fn delete_mode(state: &State, request: &Request) -> ApiResult<Reply> {
 
 /// Returns the record that removes a setting, if it is set.
 pub fn tombstone(state: &State, setting: Setting, scope: &str) -> Option<Record> {
-    state.setting(setting, scope).map(|_| Record::new(Key::Setting(setting, scope.to_owned()), None))
+    state
+        .setting(setting, scope)
+        .map(|_| Record::new(Key::Setting(setting, scope.to_owned()), None))
 }
 
 fn get(state: &State, request: &Request, setting: Setting, if_unset: Code) -> ApiResult<Value> {
@@ -114,9 +135,14 @@ fn get(state: &State, request: &Request, setting: Setting, if_unset: Code) -> Ap
     if request.param("subject").is_empty() || request.flag("defaultToGlobal") {
         return Ok(effective(state, setting, &scope));
     }
-    let own =
-        state.setting(setting, &scope).ok_or_else(|| if_unset.with(format!("subject '{scope}' does not override the global setting")))?;
-    let mut result = if setting == Setting::Config { json!({ LEVEL: effective(state, setting, &scope)[LEVEL] }) } else { json!({}) };
+    let own = state.setting(setting, &scope).ok_or_else(|| {
+        if_unset.with(format!("subject '{scope}' does not override the global setting"))
+    })?;
+    let mut result = if setting == Setting::Config {
+        json!({ LEVEL: effective(state, setting, &scope)[LEVEL] })
+    } else {
+        json!({})
+    };
     copy_fields(Some(own), &mut result);
     Ok(result)
 }
@@ -147,18 +173,44 @@ fn copy_fields(stored: Option<&Value>, target: &mut Value) {
 fn checked_config(key: &str, value: &Value) -> ApiResult<Value> {
     let unsupported = |reason: String| Err(Code::InvalidCompatibility.with(reason));
     let (is_valid, expected) = match key {
-        LEVEL => return one_of(value, &COMPATIBILITY_LEVELS, Code::InvalidCompatibility).map(Value::from),
-        POLICY => return one_of(value, &["STRICT", "LENIENT"], Code::InvalidCompatibility).map(Value::from),
-        "validateRules" if value == true => return unsupported("'validateRules' must be false: klog does not validate rules".to_owned()),
+        LEVEL => {
+            return one_of(value, &COMPATIBILITY_LEVELS, Code::InvalidCompatibility)
+                .map(Value::from);
+        }
+        POLICY => {
+            return one_of(value, &["STRICT", "LENIENT"], Code::InvalidCompatibility)
+                .map(Value::from);
+        }
+        "validateRules" if value == true => {
+            return unsupported(
+                "'validateRules' must be false: klog does not validate rules".to_owned(),
+            );
+        }
         "alias" | "compatibilityGroup" => (value.is_string(), "a string"),
-        "normalize" | "validateFields" | "validateNewSchemas" | "validateRules" => (value.is_boolean(), "a boolean"),
-        "defaultMetadata" | "overrideMetadata" | "defaultRuleSet" | "overrideRuleSet" => (value.is_object(), "an object"),
-        _ => return unsupported(format!("unsupported config key '{key:.100}'; to set the level, use 'compatibility'")),
+        "normalize" | "validateFields" | "validateNewSchemas" | "validateRules" => {
+            (value.is_boolean(), "a boolean")
+        }
+        "defaultMetadata" | "overrideMetadata" | "defaultRuleSet" | "overrideRuleSet" => {
+            (value.is_object(), "an object")
+        }
+        _ => {
+            return unsupported(format!(
+                "unsupported config key '{key:.100}'; to set the level, use 'compatibility'"
+            ));
+        }
     };
-    if is_valid { Ok(value.clone()) } else { Err(Code::BadRequest.with(format!("'{key}' must be {expected}"))) }
+    if is_valid {
+        Ok(value.clone())
+    } else {
+        Err(Code::BadRequest.with(format!("'{key}' must be {expected}")))
+    }
 }
 
 fn one_of(value: &Value, names: &[&'static str], code: Code) -> ApiResult<&'static str> {
-    let known = names.iter().find(|name| value.as_str().is_some_and(|text| name.eq_ignore_ascii_case(text)));
-    known.copied().ok_or_else(|| code.with(format!("invalid value {value}: expected one of {}", names.join(", "))))
+    let known = names
+        .iter()
+        .find(|name| value.as_str().is_some_and(|text| name.eq_ignore_ascii_case(text)));
+    known.copied().ok_or_else(|| {
+        code.with(format!("invalid value {value}: expected one of {}", names.join(", ")))
+    })
 }

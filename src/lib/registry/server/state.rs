@@ -1,4 +1,5 @@
-//! The registry's contents, as a function of the committed records. Applying a record never parses its schema.
+//! The registry's contents, as a function of the committed records. Applying a record never parses
+//! its schema.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,13 +21,19 @@ pub struct State {
     settings: BTreeMap<(Setting, String), Value>,
     /// The highest id of each context, including hard-deleted schemas.
     last_ids: BTreeMap<String, i32>,
-    /// Keys that other software has spelled differently. Compaction would keep their records under a newer one of ours.
+    /// Keys that other software has spelled differently. Compaction would keep their records under
+    /// a newer one of ours.
     other_spellings: BTreeMap<Key, BTreeSet<Vec<u8>>>,
 }
 
 impl State {
     /// Applies a committed record. An error says why it was skipped.
-    pub fn apply(&mut self, raw_key: &[u8], value: Option<&[u8]>, fingerprint: Option<&[u8]>) -> Result<(), String> {
+    pub fn apply(
+        &mut self,
+        raw_key: &[u8],
+        value: Option<&[u8]>,
+        fingerprint: Option<&[u8]>,
+    ) -> Result<(), String> {
         let key = Key::decode(raw_key)?;
         if key == Key::Noop {
             return Ok(());
@@ -36,28 +43,48 @@ impl State {
             spellings.remove(raw_key);
             spellings.extend(value.map(|_| raw_key.to_vec()));
         }
-        let value = value.filter(|bytes| !bytes.is_empty()).map(|bytes| serde_json::from_slice(bytes).map(Value::Object));
-        match (key, value.transpose().map_err(|error| format!("the value is not a JSON object: {error}"))?) {
+        let value = value
+            .filter(|bytes| !bytes.is_empty())
+            .map(|bytes| serde_json::from_slice(bytes).map(Value::Object));
+        match (
+            key,
+            value
+                .transpose()
+                .map_err(|error| format!("the value is not a JSON object: {error}"))?,
+        ) {
             (Key::Schema(subject, version), Some(value)) => {
                 // The id stays reserved even if the schema is of an unknown type.
                 self.reserve_id(split_context(&subject).0, integer(&value, "id")?);
-                self.insert(StoredVersion { subject, version, ..StoredVersion::decode(&value, fingerprint)? });
+                self.insert(StoredVersion {
+                    subject,
+                    version,
+                    ..StoredVersion::decode(&value, fingerprint)?
+                });
             }
             (Key::Schema(subject, version), None) => self.remove(&(subject, version)),
-            (Key::Setting(setting, scope), Some(value)) => drop(self.settings.insert((setting, scope), value)),
+            (Key::Setting(setting, scope), Some(value)) => {
+                drop(self.settings.insert((setting, scope), value))
+            }
             (Key::Setting(setting, scope), None) => drop(self.settings.remove(&(setting, scope))),
             (Key::DeleteSubject(subject), Some(value)) => {
-                for (_, sequence) in self.by_subject.range((subject.clone(), i32::MIN)..=(subject, integer(&value, "version")?)) {
+                for (_, sequence) in self
+                    .by_subject
+                    .range((subject.clone(), i32::MIN)..=(subject, integer(&value, "version")?))
+                {
                     self.versions.entry(*sequence).and_modify(|stored| stored.deleted = true);
                 }
             }
             (Key::ClearSubject(scope), Some(_)) => {
                 let cleared = self.in_scope(&scope).filter(|stored| stored.deleted);
-                let cleared: Vec<_> = cleared.map(|stored| (stored.subject.clone(), stored.version)).collect();
+                let cleared: Vec<_> =
+                    cleared.map(|stored| (stored.subject.clone(), stored.version)).collect();
                 cleared.iter().for_each(|key| self.remove(key));
             }
-            (Key::LastId(context), Some(value)) => self.reserve_id(&context, integer(&value, "id")?),
-            (Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::LastId(_), None) | (Key::Noop, _) => (),
+            (Key::LastId(context), Some(value)) => {
+                self.reserve_id(&context, integer(&value, "id")?)
+            }
+            (Key::DeleteSubject(_) | Key::ClearSubject(_) | Key::LastId(_), None)
+            | (Key::Noop, _) => (),
         }
         Ok(())
     }
@@ -74,52 +101,90 @@ impl State {
 
     /// The versions of a subject, or of a whole context if `scope` names no subject.
     pub fn in_scope<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = &'a StoredVersion> {
-        self.all().filter(move |stored| stored.subject == scope || (stored.context(), "") == split_context(scope))
+        self.all().filter(move |stored| {
+            stored.subject == scope || (stored.context(), "") == split_context(scope)
+        })
     }
 
     /// A subject's versions in ascending order. `deleted` includes soft-deleted ones.
     pub fn versions(&self, subject: &str, deleted: bool) -> Vec<&StoredVersion> {
-        let range = self.by_subject.range((subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX));
-        range.map(|(_, sequence)| &self.versions[sequence]).filter(|stored| deleted || !stored.deleted).collect()
+        let range =
+            self.by_subject.range((subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX));
+        range
+            .map(|(_, sequence)| &self.versions[sequence])
+            .filter(|stored| deleted || !stored.deleted)
+            .collect()
     }
 
     /// Like [`State::versions`], but fails if there are none.
     pub fn subject(&self, subject: &str, deleted: bool) -> ApiResult<Vec<&StoredVersion>> {
         let versions = self.versions(subject, deleted);
-        if versions.is_empty() { Err(Code::SubjectNotFound.with(format!("Subject '{subject}' not found"))) } else { Ok(versions) }
+        if versions.is_empty() {
+            Err(Code::SubjectNotFound.with(format!("Subject '{subject}' not found")))
+        } else {
+            Ok(versions)
+        }
     }
 
-    pub fn version(&self, subject: &str, version: Version, deleted: bool) -> ApiResult<&StoredVersion> {
+    pub fn version(
+        &self,
+        subject: &str,
+        version: Version,
+        deleted: bool,
+    ) -> ApiResult<&StoredVersion> {
         let found = self
             .subject(subject, deleted)?
             .into_iter()
             .rfind(|stored| [Version::Latest, Version::Number(stored.version)].contains(&version));
-        found.ok_or_else(|| Code::VersionNotFound.with(format!("Version {version} not found in subject '{subject}'")))
+        found.ok_or_else(|| {
+            Code::VersionNotFound
+                .with(format!("Version {version} not found in subject '{subject}'"))
+        })
     }
 
-    /// Runs `find` on `subject`. If the default context has no such subject, also tries that name in each other context.
-    pub fn search_contexts<T>(&self, subject: &str, find: &dyn Fn(&str) -> ApiResult<T>) -> ApiResult<T> {
+    /// Runs `find` on `subject`. If the default context has no such subject, also tries that name
+    /// in each other context.
+    pub fn search_contexts<T>(
+        &self,
+        subject: &str,
+        find: &dyn Fn(&str) -> ApiResult<T>,
+    ) -> ApiResult<T> {
         find(subject).or_else(|error| {
-            let is_absent = split_context(subject).0 == DEFAULT_CONTEXT && self.versions(subject, true).is_empty();
-            self.last_ids.keys().filter(|_| is_absent).find_map(|context| find(&qualify(context, subject)).ok()).ok_or(error)
+            let is_absent = split_context(subject).0 == DEFAULT_CONTEXT
+                && self.versions(subject, true).is_empty();
+            self.last_ids
+                .keys()
+                .filter(|_| is_absent)
+                .find_map(|context| find(&qualify(context, subject)).ok())
+                .ok_or(error)
         })
     }
 
     /// The versions that have this id in any context, oldest record first.
     pub fn with_id(&self, id: i32) -> impl Iterator<Item = &StoredVersion> {
-        self.by_id.range((id, 0)..=(id, Sequence::MAX)).map(|(_, sequence)| &self.versions[sequence])
+        self.by_id
+            .range((id, 0)..=(id, Sequence::MAX))
+            .map(|(_, sequence)| &self.versions[sequence])
     }
 
     pub fn with_guid(&self, guid: Guid) -> impl Iterator<Item = &StoredVersion> {
-        self.by_guid.range((guid, 0)..=(guid, Sequence::MAX)).map(|(_, sequence)| &self.versions[sequence])
+        self.by_guid
+            .range((guid, 0)..=(guid, Sequence::MAX))
+            .map(|(_, sequence)| &self.versions[sequence])
     }
 
     /// The versions that reference `target`. `deleted` includes soft-deleted ones.
-    pub fn referrers<'a>(&'a self, target: &'a StoredVersion, deleted: bool) -> impl Iterator<Item = &'a StoredVersion> {
+    pub fn referrers<'a>(
+        &'a self,
+        target: &'a StoredVersion,
+        deleted: bool,
+    ) -> impl Iterator<Item = &'a StoredVersion> {
         self.all().filter(move |stored| deleted || !stored.deleted).filter(|stored| {
             let mut references = stored.definition.text.references.iter();
-            references
-                .any(|reference| reference.version == target.version && qualify(stored.context(), &reference.subject) == target.subject)
+            references.any(|reference| {
+                reference.version == target.version
+                    && qualify(stored.context(), &reference.subject) == target.subject
+            })
         })
     }
 
@@ -134,7 +199,10 @@ impl State {
 
     /// The scopes that have a config, with that config.
     pub fn configs(&self) -> impl Iterator<Item = (&str, &Value)> {
-        self.settings.iter().filter(|((setting, _), _)| *setting == Setting::Config).map(|((_, scope), config)| (scope.as_str(), config))
+        self.settings
+            .iter()
+            .filter(|((setting, _), _)| *setting == Setting::Config)
+            .map(|((_, scope), config)| (scope.as_str(), config))
     }
 
     /// The subject that `subject` is an alias of.
@@ -158,12 +226,16 @@ impl State {
         let sequence = self.versions.last_key_value().map_or(0, |(last, _)| last + 1);
         self.by_subject.insert(key, sequence);
         self.by_id.insert((stored.id, sequence));
-        self.by_guid.extend(stored.other_guid.into_iter().chain([stored.guid]).map(|guid| (guid, sequence)));
+        self.by_guid.extend(
+            stored.other_guid.into_iter().chain([stored.guid]).map(|guid| (guid, sequence)),
+        );
         self.versions.insert(sequence, stored);
     }
 
     fn remove(&mut self, key: &(String, i32)) {
-        let Some((sequence, stored)) = self.by_subject.remove(key).and_then(|sequence| self.versions.remove_entry(&sequence)) else {
+        let Some((sequence, stored)) =
+            self.by_subject.remove(key).and_then(|sequence| self.versions.remove_entry(&sequence))
+        else {
             return;
         };
         self.by_id.remove(&(stored.id, sequence));

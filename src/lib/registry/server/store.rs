@@ -11,7 +11,9 @@ use super::error::{ApiResult, Code};
 use super::record::FINGERPRINT_HEADER;
 use super::request::{Handler, Reply, Request};
 use super::state::State;
-use crate::client::{Client, ClientError, Cluster, Consumer, Event, Fetched, Isolation, OffsetSpec, Position};
+use crate::client::{
+    Client, ClientError, Cluster, Consumer, Event, Fetched, Isolation, OffsetSpec, Position,
+};
 use crate::types::{Offset, TopicPartition};
 
 /// Bounds the threads and the memory that parse schemas.
@@ -36,7 +38,8 @@ pub struct Store {
 pub struct Progress {
     /// The next offset to read.
     pub position: Offset,
-    /// The number of committed records that were read. Unlike `position`, it ignores markers and aborted transactions.
+    /// The number of committed records that were read. Unlike `position`, it ignores markers and
+    /// aborted transactions.
     pub revision: u64,
     /// The writer's last barrier, until it is read as committed.
     pub unconfirmed: Option<Offset>,
@@ -50,7 +53,12 @@ impl Store {
         let position = list_offset(&client, &tp, OffsetSpec::Earliest).await?;
         let end = list_offset(&client, &tp, OffsetSpec::Latest).await?;
         let state = Arc::new(RwLock::with_max_readers(State::default(), CONCURRENT_HANDLERS_MAX));
-        let progress = watch::Sender::new(Progress { position, revision: 0, unconfirmed: None, failure: None });
+        let progress = watch::Sender::new(Progress {
+            position,
+            revision: 0,
+            unconfirmed: None,
+            failure: None,
+        });
         Ok((Store { cluster: client.cluster(), client, tp, state, progress }, end))
     }
 
@@ -59,12 +67,15 @@ impl Store {
         let state = Arc::clone(&self.state).read_owned().await;
         let request = Arc::clone(request);
         let run = move || request.authorize(&state).and_then(|()| handler(&state, &request));
-        tokio::task::spawn_blocking(run).await.map_err(|error| Code::Internal.with(error.to_string()))?
+        tokio::task::spawn_blocking(run)
+            .await
+            .map_err(|error| Code::Internal.with(error.to_string()))?
     }
 
     /// Runs a read after catching up with what other instances have committed.
     ///
-    /// Without the brokers, only a success is served from memory: "not found" could be wrong, and clients cache it.
+    /// Without the brokers, only a success is served from memory: "not found" could be wrong, and
+    /// clients cache it.
     pub async fn run_or_stale(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
         let is_current = matches!(timeout(STALE_READ_AFTER, self.sync()).await, Ok(Ok(())));
         let reply = self.run(handler, request).await;
@@ -76,14 +87,20 @@ impl Store {
 
     /// Runs a handler after catching up, or fails.
     pub async fn run_current(&self, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
-        let timed_out = |_| Code::Store.with(format!("cannot read {}: the brokers did not respond in time", self.tp));
+        let timed_out = |_| {
+            Code::Store
+                .with(format!("cannot read {}: the brokers did not respond in time", self.tp))
+        };
         timeout(SYNC_TIMEOUT, self.sync()).await.map_err(timed_out)??;
         self.run(handler, request).await
     }
 
     async fn sync(&self) -> ApiResult<()> {
         let end = list_offset(&self.client, &self.tp, OffsetSpec::Latest).await;
-        self.reach(end.map_err(|error| Code::Store.with(format!("cannot read {}: {error}", self.tp)))?).await
+        self.reach(
+            end.map_err(|error| Code::Store.with(format!("cannot read {}: {error}", self.tp)))?,
+        )
+        .await
     }
 
     /// Waits until all records before `end` are applied.
@@ -92,14 +109,23 @@ impl Store {
     }
 
     /// Waits for a condition. Fails if the topic cannot be read.
-    pub async fn wait_for(&self, condition: &(dyn Fn(&Progress) -> bool + Sync)) -> ApiResult<Progress> {
+    pub async fn wait_for(
+        &self,
+        condition: &(dyn Fn(&Progress) -> bool + Sync),
+    ) -> ApiResult<Progress> {
         let mut changes = self.progress.subscribe();
-        let progress =
-            changes.wait_for(|progress| progress.failure.is_some() || condition(progress)).await.expect("the store has the sender");
-        progress.failure.as_ref().map_or_else(|| Ok(progress.clone()), |failure| Err(Code::Store.with(failure)))
+        let progress = changes
+            .wait_for(|progress| progress.failure.is_some() || condition(progress))
+            .await
+            .expect("the store has the sender");
+        progress
+            .failure
+            .as_ref()
+            .map_or_else(|| Ok(progress.clone()), |failure| Err(Code::Store.with(failure)))
     }
 
-    /// Reads the topic until it loses records. The state is then the only copy of them, so it is kept and no longer changed.
+    /// Reads the topic until it loses records. The state is then the only copy of them, so it is
+    /// kept and no longer changed.
     pub async fn follow(self: Arc<Self>) {
         loop {
             match self.consume().await {
@@ -108,8 +134,12 @@ impl Store {
             }
             tokio::time::sleep(FETCH_BACKOFF).await;
         }
-        let advice = "this instance is read-only and still serves the old schemas: export them, then restart it";
-        self.set_failure(Some(format!("topic '{}' was recreated or truncated; {advice}", self.tp.topic)));
+        let advice = "this instance is read-only and still serves the old schemas: export them, \
+             then restart it";
+        self.set_failure(Some(format!(
+            "topic '{}' was recreated or truncated; {advice}",
+            self.tp.topic
+        )));
     }
 
     /// Returns `Ok` if the topic was recreated or truncated.
@@ -120,7 +150,11 @@ impl Store {
         loop {
             match consumer.poll(FETCH_BACKOFF).await? {
                 Some(
-                    Event::Remade(_) | Event::Failed { error: ClientError::OffsetOutOfRange { .. } | ClientError::Truncated { .. }, .. },
+                    Event::Remade(_)
+                    | Event::Failed {
+                        error: ClientError::OffsetOutOfRange { .. } | ClientError::Truncated { .. },
+                        ..
+                    },
                 ) => {
                     return Ok(());
                 }
@@ -154,14 +188,26 @@ impl Store {
     }
 
     fn set_failure(&self, failure: Option<String>) {
-        let is_new = self.progress.send_if_modified(|progress| std::mem::replace(&mut progress.failure, failure.clone()) != failure);
+        let is_new = self.progress.send_if_modified(|progress| {
+            std::mem::replace(&mut progress.failure, failure.clone()) != failure
+        });
         if let Some(failure) = failure.filter(|_| is_new) {
             tracing::error!(target: "klog::registry", "{failure}");
         }
     }
 }
 
-async fn list_offset(client: &Client, tp: &TopicPartition, spec: OffsetSpec) -> Result<Offset, ClientError> {
-    let mut listed = client.admin().list_offsets(&[(tp.clone(), spec)], Isolation::ReadCommitted).await?;
-    Ok(listed.pop().map(|(_, result)| result).transpose()?.and_then(|listed| listed.offset).unwrap_or(Offset::ZERO))
+async fn list_offset(
+    client: &Client,
+    tp: &TopicPartition,
+    spec: OffsetSpec,
+) -> Result<Offset, ClientError> {
+    let mut listed =
+        client.admin().list_offsets(&[(tp.clone(), spec)], Isolation::ReadCommitted).await?;
+    Ok(listed
+        .pop()
+        .map(|(_, result)| result)
+        .transpose()?
+        .and_then(|listed| listed.offset)
+        .unwrap_or(Offset::ZERO))
 }

@@ -1,9 +1,12 @@
 //! Commits a handler's records so that writes from all instances are serializable.
 //!
-//! All instances share one transactional id, so the coordinator allows one open transaction among them. A write:
+//! All instances share one transactional id, so the coordinator allows one open transaction among
+//! them. A write:
 //!
-//! 1. begins a transaction, fencing the previous writer if there was another, and appends a `NOOP` record as a barrier;
-//! 2. waits until the state includes everything before the barrier, and runs the handler on that state;
+//! 1. begins a transaction, fencing the previous writer if there was another, and appends a `NOOP`
+//!    record as a barrier;
+//! 2. waits until the state includes everything before the barrier, and runs the handler on that
+//!    state;
 //! 3. appends the handler's records and commits.
 //!
 //! If another instance starts in between, the transaction is aborted and the write starts again.
@@ -28,7 +31,8 @@ const YIELD_MS: std::ops::Range<u64> = 400..800;
 
 #[derive(Default)]
 pub struct Writer {
-    /// The producer of the last write and the revision after it. At any other revision, another instance has fenced it.
+    /// The producer of the last write and the revision after it. At any other revision, another
+    /// instance has fenced it.
     idle: Mutex<Option<(Producer, u64)>>,
 }
 
@@ -48,14 +52,21 @@ enum AttemptError {
 }
 
 impl Writer {
-    pub async fn write(&self, store: &Store, handler: Handler, request: &Arc<Request>) -> ApiResult<Reply> {
+    pub async fn write(
+        &self,
+        store: &Store,
+        handler: Handler,
+        request: &Arc<Request>,
+    ) -> ApiResult<Reply> {
         let mut write = PendingWrite { store, handler, request, in_doubt: None, last_error: None };
         if let Ok(result) = timeout(WRITE_TIMEOUT, Box::pin(self.retry(&mut write))).await {
             return result;
         }
-        let outcome = if write.in_doubt.is_some() { "may still take effect" } else { "changed nothing" };
+        let outcome =
+            if write.in_doubt.is_some() { "may still take effect" } else { "changed nothing" };
         let cause = write.last_error.map(|error| format!(": {error}")).unwrap_or_default();
-        let needs = format!("{} and __transaction_state need leaders and enough replicas", store.tp.topic);
+        let needs =
+            format!("{} and __transaction_state need leaders and enough replicas", store.tp.topic);
         Err(Code::Timeout.with(format!("the write timed out and {outcome}{cause}; {needs}")))
     }
 
@@ -64,7 +75,8 @@ impl Writer {
         let store = write.store;
         loop {
             let revision = store.wait_for(&|_| true).await?.revision;
-            let producer = idle.take().filter(|(_, after)| *after == revision).map(|(producer, _)| producer);
+            let producer =
+                idle.take().filter(|(_, after)| *after == revision).map(|(producer, _)| producer);
             match write.attempt(producer).await {
                 Ok((producer, result)) => {
                     *idle = Some((producer, store.progress.borrow().revision));
@@ -76,26 +88,38 @@ impl Writer {
                     write.last_error = error;
                 }
             }
-            let _ = timeout(Duration::from_millis(fastrand::u64(YIELD_MS)), store.wait_for(&|progress| progress.revision > revision)).await;
+            let _ = timeout(
+                Duration::from_millis(fastrand::u64(YIELD_MS)),
+                store.wait_for(&|progress| progress.revision > revision),
+            )
+            .await;
         }
     }
 }
 
 impl PendingWrite<'_> {
-    /// A failed attempt drops its producer. The next producer, or the transaction timeout, aborts what it left open.
-    async fn attempt(&mut self, producer: Option<Producer>) -> Result<(Producer, ApiResult<Reply>), AttemptError> {
+    /// A failed attempt drops its producer. The next producer, or the transaction timeout, aborts
+    /// what it left open.
+    async fn attempt(
+        &mut self,
+        producer: Option<Producer>,
+    ) -> Result<(Producer, ApiResult<Reply>), AttemptError> {
         let store = self.store;
         let name = &self.store.tp.topic;
         let producer = match producer {
             Some(producer) => producer,
-            None => Producer::transactional(&store.client, &format!("klog-registry-{name}"), |_| ()).await?,
+            None => {
+                Producer::transactional(&store.client, &format!("klog-registry-{name}"), |_| ())
+                    .await?
+            }
         };
         let mut topic = producer.topic(name).await?;
         topic.pin(store.cluster.topic_id(name));
         producer.begin().await?;
         let barrier = send(&mut topic, Key::Noop.encode().as_bytes(), None).await?;
         let progress = store.wait_for(&|progress| progress.position >= barrier).await?;
-        // A read_committed consumer cannot pass an open transaction, so this one is aborted or in another log.
+        // A read_committed consumer cannot pass an open transaction, so this one is aborted or in
+        // another log.
         if progress.position != barrier {
             return Err(AttemptError::Retry(None));
         }
@@ -105,7 +129,8 @@ impl PendingWrite<'_> {
         };
         let mut reply = match result {
             Ok(reply) if !reply.records.is_empty() => reply,
-            // The result does not depend on this transaction. If the commit fails, so does the producer's next attempt.
+            // The result does not depend on this transaction. If the commit fails, so does the
+            // producer's next attempt.
             result => {
                 let _ = producer.commit().await;
                 return Ok((producer, result));
@@ -113,7 +138,8 @@ impl PendingWrite<'_> {
         };
         let mut last = barrier;
         for record in std::mem::take(&mut reply.records) {
-            let other_spellings: Vec<Vec<u8>> = store.state.read().await.other_spellings(&record.key).cloned().collect();
+            let other_spellings: Vec<Vec<u8>> =
+                store.state.read().await.other_spellings(&record.key).cloned().collect();
             for key in other_spellings {
                 send(&mut topic, &key, None).await?;
             }
@@ -124,17 +150,38 @@ impl PendingWrite<'_> {
         producer.commit().await?;
         // Once this instance has read the records, every other instance can.
         let progress = store.wait_for(&|progress| progress.position > last).await?;
-        if progress.unconfirmed.is_some() { Err(AttemptError::Retry(None)) } else { Ok((producer, Ok(reply))) }
+        if progress.unconfirmed.is_some() {
+            Err(AttemptError::Retry(None))
+        } else {
+            Ok((producer, Ok(reply)))
+        }
     }
 }
 
 /// Appends `record` under `key`, or a tombstone, and returns its offset.
-async fn send(topic: &mut TopicWriter, key: &[u8], record: Option<&Record>) -> Result<Offset, AttemptError> {
+async fn send(
+    topic: &mut TopicWriter,
+    key: &[u8],
+    record: Option<&Record>,
+) -> Result<Offset, AttemptError> {
     let value = record.and_then(|record| record.value.as_ref()).map(Value::to_string);
-    let header = record.and_then(|record| Some(Header { key: FINGERPRINT_HEADER, value: Some(record.fingerprint.as_ref()?.as_bytes()) }));
+    let header = record.and_then(|record| {
+        Some(Header {
+            key: FINGERPRINT_HEADER,
+            value: Some(record.fingerprint.as_ref()?.as_bytes()),
+        })
+    });
     let value = value.as_deref().map(str::as_bytes);
     let headers = header.as_slice();
-    let (_, stored) = topic.send(&NewRecord { key: Some(key), value, headers, timestamp: None, partition: PartitionIndex::new(0) }).await?;
+    let (_, stored) = topic
+        .send(&NewRecord {
+            key: Some(key),
+            value,
+            headers,
+            timestamp: None,
+            partition: PartitionIndex::new(0),
+        })
+        .await?;
     stored.base_offset.ok_or(AttemptError::Retry(None))
 }
 
@@ -145,16 +192,26 @@ impl From<ApiError> for AttemptError {
 }
 
 impl From<ClientError> for AttemptError {
-    /// Brokers report fencing with many different codes, so everything is retried that is not known to be permanent.
+    /// Brokers report fencing with many different codes, so everything is retried that is not known
+    /// to be permanent.
     fn from(error: ClientError) -> AttemptError {
         match (&error, error.code()) {
-            (ClientError::RecordTooLarge { .. }, _) | (_, Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)) => {
-                Code::SchemaTooLarge.with(format!("the schema exceeds the topic's max.message.bytes: {error}")).into()
+            (ClientError::RecordTooLarge { .. }, _)
+            | (_, Some(ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)) => {
+                Code::SchemaTooLarge
+                    .with(format!("the schema exceeds the topic's max.message.bytes: {error}"))
+                    .into()
             }
             (ClientError::Unsupported { .. } | ClientError::Login { .. }, _)
-            | (_, Some(ErrorCode::TopicAuthorizationFailed | ErrorCode::TransactionalIdAuthorizationFailed)) => {
-                Code::Store.with(format!("the registry cannot write to the brokers: {error}")).into()
-            }
+            | (
+                _,
+                Some(
+                    ErrorCode::TopicAuthorizationFailed
+                    | ErrorCode::TransactionalIdAuthorizationFailed,
+                ),
+            ) => Code::Store
+                .with(format!("the registry cannot write to the brokers: {error}"))
+                .into(),
             _ => AttemptError::Retry(Some(error)),
         }
     }

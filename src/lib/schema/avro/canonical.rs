@@ -1,4 +1,5 @@
-//! Rewrites a valid Avro schema in the spelling of Java's `Schema.toString()`, which Confluent's registry stores.
+//! Rewrites a valid Avro schema in the spelling of Java's `Schema.toString()`, which Confluent's
+//! registry stores.
 //!
 //! Unlike Avro's Parsing Canonical Form, it keeps docs, defaults, aliases and custom properties.
 
@@ -29,7 +30,9 @@ pub(super) fn text(mut json: Json, order: PropertyOrder) -> String {
 
 fn schema(json: &mut Json, enclosing: &str, order: PropertyOrder) {
     match json {
-        Json::Array(branches) => branches.iter_mut().for_each(|branch| schema(branch, enclosing, order)),
+        Json::Array(branches) => {
+            branches.iter_mut().for_each(|branch| schema(branch, enclosing, order))
+        }
         Json::Object(_) => object(json, enclosing, order),
         _ => shorten(json, enclosing),
     }
@@ -38,14 +41,20 @@ fn schema(json: &mut Json, enclosing: &str, order: PropertyOrder) {
 fn object(json: &mut Json, enclosing: &str, order: PropertyOrder) {
     let text = |key| json.get(key).and_then(Json::as_str);
     let keys: &[&str] = match text("type") {
-        Some("record" | "error") => &["type", "name", "namespace", "doc", "fields", CUSTOM, "aliases"],
-        Some("enum") => &["type", "name", "namespace", "doc", "symbols", "default", CUSTOM, "aliases"],
+        Some("record" | "error") => {
+            &["type", "name", "namespace", "doc", "fields", CUSTOM, "aliases"]
+        }
+        Some("enum") => {
+            &["type", "name", "namespace", "doc", "symbols", "default", CUSTOM, "aliases"]
+        }
         Some("fixed") => &["type", "name", "namespace", "doc", "size", CUSTOM, "aliases"],
         Some("array") => &["type", "items", CUSTOM],
         Some("map") => &["type", "values", CUSTOM],
         _ => &["type", CUSTOM],
     };
-    let name = text("name").filter(|_| keys.contains(&"name")).map(|name| split_name(name, text("namespace").unwrap_or(enclosing)));
+    let name = text("name")
+        .filter(|_| keys.contains(&"name"))
+        .map(|name| split_name(name, text("namespace").unwrap_or(enclosing)));
     let namespace = name.map_or(enclosing, |name| name.0).to_owned();
     let simple = name.map(|name| name.1.to_owned());
     let Json::Object(members) = json else { return };
@@ -60,7 +69,9 @@ fn object(json: &mut Json, enclosing: &str, order: PropertyOrder) {
     for (key, value) in members.iter_mut().filter(|(key, _)| keys.contains(&&**key)) {
         match (&**key, value) {
             ("type" | "items" | "values", value) => schema(value, &namespace, order),
-            ("fields", Json::Array(fields)) => fields.iter_mut().for_each(|json| field(json, &namespace, order)),
+            ("fields", Json::Array(fields)) => {
+                fields.iter_mut().for_each(|json| field(json, &namespace, order))
+            }
             ("aliases", Json::Array(aliases)) => {
                 aliases.iter_mut().for_each(|alias| shorten(alias, &namespace));
                 sort_aliases(aliases, order);
@@ -85,7 +96,8 @@ fn field(json: &mut Json, namespace: &str, order: PropertyOrder) {
     }
 }
 
-/// Puts members in the order of `keys`. Drops those that a later one overrides and those that state a default.
+/// Puts members in the order of `keys`. Drops those that a later one overrides and those that state
+/// a default.
 fn arrange(members: &mut Vec<Member>, keys: &[&str]) {
     let position = |key: &str| keys.iter().position(|known| *known == key);
     let is_default = |key: &str, value: &Json| match key {
@@ -96,7 +108,9 @@ fn arrange(members: &mut Vec<Member>, keys: &[&str]) {
     };
     let mut seen = HashSet::new();
     members.reverse();
-    members.retain(|(key, value)| seen.insert(key.clone()) && !(is_default(key, value) && position(key).is_some()));
+    members.retain(|(key, value)| {
+        seen.insert(key.clone()) && !(is_default(key, value) && position(key).is_some())
+    });
     members.reverse();
     members.sort_by_key(|(key, _)| position(key).or_else(|| position(CUSTOM)));
 }

@@ -1,4 +1,5 @@
-//! Checks Avro's schema resolution rules. The verdicts and their kinds are those of Java's `SchemaCompatibility`.
+//! Checks Avro's schema resolution rules. The verdicts and their kinds are those of Java's
+//! `SchemaCompatibility`.
 
 use std::ops::ControlFlow;
 
@@ -9,7 +10,12 @@ use crate::schema::comparison::{Comparison, Reasons};
 use crate::schema::error::excerpt;
 
 pub(super) fn check(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incompatibility> {
-    let mut checker = Checker { reader, writer, comparison: Comparison::default(), defaults: Defaults::new(reader) };
+    let mut checker = Checker {
+        reader,
+        writer,
+        comparison: Comparison::default(),
+        defaults: Defaults::new(reader),
+    };
     let reasons = checker.compare(reader.root, writer.root);
     checker.comparison.finish("", reasons)
 }
@@ -32,7 +38,13 @@ impl Checker<'_> {
         if self.names_match(reader, writer) == Some(false) {
             let new = excerpt(reader.label());
             let old = excerpt(writer.label());
-            reasons.add("NAME_MISMATCH", "/name", format_args!("the reader's type '{new}' has no alias for the writer's name '{old}'"));
+            reasons.add(
+                "NAME_MISMATCH",
+                "/name",
+                format_args!(
+                    "the reader's type '{new}' has no alias for the writer's name '{old}'"
+                ),
+            );
         }
         match (reader, writer) {
             (_, Type::Union(union)) => {
@@ -42,12 +54,24 @@ impl Checker<'_> {
                 }
             }
             (Type::Union(union), _) => reasons = self.any_branch(union, writer_id),
-            (Type::Array(reader), Type::Array(writer)) => reasons.nest("/items", self.compare(*reader, *writer)),
-            (Type::Map(reader), Type::Map(writer)) => reasons.nest("/values", self.compare(*reader, *writer)),
-            (Type::Record(_, reader), Type::Record(_, writer)) => self.fields(reader, writer, &mut reasons),
-            (Type::Enum(_, reader), Type::Enum(_, writer)) => self.symbols(reader, writer, &mut reasons),
+            (Type::Array(reader), Type::Array(writer)) => {
+                reasons.nest("/items", self.compare(*reader, *writer))
+            }
+            (Type::Map(reader), Type::Map(writer)) => {
+                reasons.nest("/values", self.compare(*reader, *writer))
+            }
+            (Type::Record(_, reader), Type::Record(_, writer)) => {
+                self.fields(reader, writer, &mut reasons)
+            }
+            (Type::Enum(_, reader), Type::Enum(_, writer)) => {
+                self.symbols(reader, writer, &mut reasons)
+            }
             (Type::Fixed(_, reader, _), Type::Fixed(_, writer, _)) if reader != writer => {
-                reasons.add("FIXED_SIZE_MISMATCH", "/size", format_args!("the reader's size is {reader} and the writer's is {writer}"));
+                reasons.add(
+                    "FIXED_SIZE_MISMATCH",
+                    "/size",
+                    format_args!("the reader's size is {reader} and the writer's is {writer}"),
+                );
             }
             (Type::Fixed(..), Type::Fixed(..))
             | (Type::Null, Type::Null)
@@ -60,7 +84,11 @@ impl Checker<'_> {
             _ => {
                 let reader = self.reader.describe(reader);
                 let writer = self.writer.describe(writer);
-                reasons.add("TYPE_MISMATCH", "", format_args!("the reader's {reader} cannot read the writer's {writer}"));
+                reasons.add(
+                    "TYPE_MISMATCH",
+                    "",
+                    format_args!("the reader's {reader} cannot read the writer's {writer}"),
+                );
             }
         }
         self.comparison.leave((reader_id, writer_id), reasons)
@@ -71,12 +99,17 @@ impl Checker<'_> {
         let (Name { full, aliases }, writer) = match (reader, writer) {
             (Type::Record(reader, _), Type::Record(writer, _))
             | (Type::Enum(reader, _), Type::Enum(writer, _))
-            | (Type::Fixed(reader, ..), Type::Fixed(writer, ..)) => (reader, split_name(&writer.full, "")),
+            | (Type::Fixed(reader, ..), Type::Fixed(writer, ..)) => {
+                (reader, split_name(&writer.full, ""))
+            }
             _ => return None,
         };
         self.comparison.spend(1 + aliases.len());
         let (namespace, simple) = split_name(full, "");
-        Some(simple == writer.1 || aliases.iter().any(|alias| split_name(alias, namespace) == writer))
+        Some(
+            simple == writer.1
+                || aliases.iter().any(|alias| split_name(alias, namespace) == writer),
+        )
     }
 
     fn any_branch(&mut self, union: &Union, writer_id: TypeId) -> Reasons {
@@ -95,7 +128,10 @@ impl Checker<'_> {
                 details = reasons;
             }
         }
-        let message = format!("no branch of the reader's union can read the writer's {}", self.writer.describe(writer));
+        let message = format!(
+            "no branch of the reader's union can read the writer's {}",
+            self.writer.describe(writer)
+        );
         let mut reasons = Reasons::one("MISSING_UNION_BRANCH", message);
         reasons.nest("", details);
         reasons
@@ -108,10 +144,17 @@ impl Checker<'_> {
             }
             let name = &field.name;
             let path = format_args!("/fields/{at}");
-            let mut sources = field.aliases.iter().chain([name]).filter_map(|name| writer.by_name.get(name));
+            let mut sources =
+                field.aliases.iter().chain([name]).filter_map(|name| writer.by_name.get(name));
             match sources.next() {
                 Some(first) if sources.any(|other| other != first) => {
-                    reasons.add("NAME_MISMATCH", path, format_args!("the reader's field '{name}' matches several of the writer's fields"));
+                    reasons.add(
+                        "NAME_MISMATCH",
+                        path,
+                        format_args!(
+                            "the reader's field '{name}' matches several of the writer's fields"
+                        ),
+                    );
                 }
                 Some(source) => {
                     let inner = self.compare(field.type_id, writer.fields[*source].type_id);
@@ -119,9 +162,13 @@ impl Checker<'_> {
                 }
                 None if self.defaults.is_valid(field) => (),
                 None => {
-                    let default =
-                        field.default.as_ref().map_or("no default".to_owned(), |text| format!("the invalid default {}", excerpt(text)));
-                    let message = format_args!("the reader's field '{name}' has {default} and is missing from the writer's schema");
+                    let default = field.default.as_ref().map_or("no default".to_owned(), |text| {
+                        format!("the invalid default {}", excerpt(text))
+                    });
+                    let message = format_args!(
+                        "the reader's field '{name}' has {default} and is missing from the \
+                         writer's schema"
+                    );
                     reasons.add("READER_FIELD_MISSING_DEFAULT_VALUE", path, message);
                 }
             }
@@ -130,9 +177,17 @@ impl Checker<'_> {
 
     fn symbols(&mut self, reader: &Enum, writer: &Enum, reasons: &mut Reasons) {
         self.comparison.spend(writer.symbols.len());
-        let missing: Vec<&str> = writer.symbols.iter().map(String::as_str).filter(|symbol| !reader.by_name.contains_key(*symbol)).collect();
+        let missing: Vec<&str> = writer
+            .symbols
+            .iter()
+            .map(String::as_str)
+            .filter(|symbol| !reader.by_name.contains_key(*symbol))
+            .collect();
         if !missing.is_empty() && !reader.has_default {
-            let message = format!("the reader's enum has no default and lacks the symbols {}", excerpt(&missing.join(", ")));
+            let message = format!(
+                "the reader's enum has no default and lacks the symbols {}",
+                excerpt(&missing.join(", "))
+            );
             reasons.add("MISSING_ENUM_SYMBOLS", "/symbols", message);
         }
     }

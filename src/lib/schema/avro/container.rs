@@ -18,7 +18,8 @@ const READ_BYTES: usize = 64 << 10;
 
 /// Reads a container file, after its four magic bytes, as one line of JSON for each record.
 ///
-/// The inner reader may fail with [`ErrorKind::WouldBlock`] at any point. The read can then be retried.
+/// The inner reader may fail with [`ErrorKind::WouldBlock`] at any point. The read can then be
+/// retried.
 pub struct ContainerReader<R> {
     reader: R,
     /// The bytes that were read but do not yet form a complete header or block.
@@ -59,7 +60,14 @@ enum ParseError {
 impl<R: Read> ContainerReader<R> {
     /// Wraps a reader that is positioned after the magic bytes.
     pub fn new(reader: R) -> ContainerReader<R> {
-        ContainerReader { reader, unparsed: Vec::new(), header: None, block: Block::default(), records_count: 0, lines: Cursor::default() }
+        ContainerReader {
+            reader,
+            unparsed: Vec::new(),
+            header: None,
+            block: Block::default(),
+            records_count: 0,
+            lines: Cursor::default(),
+        }
     }
 
     /// Decodes the next record into `lines`, or parses the next header or block.
@@ -69,15 +77,22 @@ impl<R: Read> ContainerReader<R> {
             Some(header) if self.block.records_left > 0 => {
                 let mut line = std::mem::take(&mut self.lines).into_inner();
                 line.clear();
-                let decoded = decode_first(&header.schema, &self.block.data[self.block.position..], &mut line);
-                self.block.position += decoded.map_err(|error| invalid(format!("a record is corrupt: {error}")))?;
+                let decoded = decode_first(
+                    &header.schema,
+                    &self.block.data[self.block.position..],
+                    &mut line,
+                );
+                self.block.position +=
+                    decoded.map_err(|error| invalid(format!("a record is corrupt: {error}")))?;
                 self.block.records_left -= 1;
                 self.records_count += 1;
                 line.push(b'\n');
                 self.lines = Cursor::new(line);
                 return Ok(());
             }
-            Some(_) if self.block.position < self.block.data.len() => return Err(invalid("a block has data after its last record")),
+            Some(_) if self.block.position < self.block.data.len() => {
+                return Err(invalid("a block has data after its last record"));
+            }
             Some(header) => self.block = input.block(header)?,
             None => self.header = Some(input.header()?),
         }
@@ -95,7 +110,11 @@ impl<R: Read> ContainerReader<R> {
     }
 
     fn error(&self, reason: &str) -> io::Error {
-        let position = if self.records_count == 0 { String::new() } else { format!(" after record {}", self.records_count) };
+        let position = if self.records_count == 0 {
+            String::new()
+        } else {
+            format!(" after record {}", self.records_count)
+        };
         io::Error::new(ErrorKind::InvalidData, format!("Avro container file{position}: {reason}"))
     }
 }
@@ -114,11 +133,17 @@ impl<R: Read> Read for ContainerReader<R> {
                 // The next call meets the same error.
                 Err(_) if count > 0 => return Ok(count),
                 Err(ParseError::Invalid(reason)) => return Err(self.error(&reason)),
-                Err(ParseError::Incomplete) if self.unparsed.len() > BLOCK_BYTES_MAX => return Err(self.error(&too_large())),
+                Err(ParseError::Incomplete) if self.unparsed.len() > BLOCK_BYTES_MAX => {
+                    return Err(self.error(&too_large()));
+                }
                 Err(ParseError::Incomplete) => {
                     if !self.fill()? {
                         let is_complete = self.header.is_some() && self.unparsed.is_empty();
-                        return if is_complete { Ok(0) } else { Err(self.error("the file is truncated")) };
+                        return if is_complete {
+                            Ok(0)
+                        } else {
+                            Err(self.error("the file is truncated"))
+                        };
                     }
                 }
             }
@@ -157,11 +182,18 @@ impl<'a> Input<'a> {
             b"zstandard" => Codec::Zstandard,
             other => {
                 let name = excerpt(&String::from_utf8_lossy(other));
-                return Err(invalid(format!("the codec '{name}' is not supported; rewrite the file with deflate, snappy or zstandard")));
+                return Err(invalid(format!(
+                    "the codec '{name}' is not supported; rewrite the file with deflate, snappy \
+                     or zstandard"
+                )));
             }
         };
         let schema = AvroSchema::parse(&String::from_utf8_lossy(schema), &[], Origin::Registered);
-        Ok(Header { schema: schema.map_err(|error| invalid(format!("the schema is invalid: {error}")))?, codec, sync_marker })
+        Ok(Header {
+            schema: schema.map_err(|error| invalid(format!("the schema is invalid: {error}")))?,
+            codec,
+            sync_marker,
+        })
     }
 
     fn block(&mut self, header: &Header) -> Result<Block, ParseError> {
@@ -171,7 +203,10 @@ impl<'a> Input<'a> {
         if self.take(SYNC_BYTES)? != header.sync_marker {
             return Err(invalid("a block does not end in the sync marker"));
         }
-        let data = header.codec.decompress(compressed).map_err(|error| invalid(format!("cannot decompress a block: {error}")))?;
+        let data = header
+            .codec
+            .decompress(compressed)
+            .map_err(|error| invalid(format!("cannot decompress a block: {error}")))?;
         Ok(Block { data, position: 0, records_left })
     }
 
@@ -212,14 +247,20 @@ impl Codec {
             Codec::Deflate => read(&mut flate2::read::DeflateDecoder::new(block)),
             Codec::Zstandard => read(&mut zstd::Decoder::new(block)?),
             Codec::Snappy => {
-                let (compressed, checksum) = block.split_last_chunk().ok_or_else(|| io::Error::other("the checksum is missing"))?;
+                let (compressed, checksum) = block
+                    .split_last_chunk()
+                    .ok_or_else(|| io::Error::other("the checksum is missing"))?;
                 if snap::raw::decompress_len(compressed)? > BLOCK_BYTES_MAX {
                     return Err(io::Error::other(too_large()));
                 }
                 let data = snap::raw::Decoder::new().decompress_vec(compressed)?;
                 let mut crc = flate2::Crc::new();
                 crc.update(&data);
-                if crc.sum() == u32::from_be_bytes(*checksum) { Ok(data) } else { Err(io::Error::other("the checksum does not match")) }
+                if crc.sum() == u32::from_be_bytes(*checksum) {
+                    Ok(data)
+                } else {
+                    Err(io::Error::other("the checksum does not match"))
+                }
             }
         }
     }

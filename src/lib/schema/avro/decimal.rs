@@ -1,4 +1,5 @@
-//! Exact conversion between decimal text and the big-endian two's complement integers of Avro decimals.
+//! Exact conversion between decimal text and the big-endian two's complement integers of Avro
+//! decimals.
 
 use crate::schema::json::write_scalar;
 
@@ -17,7 +18,11 @@ pub(in crate::schema) struct Decimal {
 impl Decimal {
     fn new(is_negative: bool, mut digits: Vec<u8>, scale: i32) -> Option<Decimal> {
         digits.drain(..digits.iter().take_while(|digit| **digit == b'0').count());
-        (digits.len() <= DIGITS_MAX).then_some(Decimal { is_negative: is_negative && !digits.is_empty(), digits, scale })
+        (digits.len() <= DIGITS_MAX).then_some(Decimal {
+            is_negative: is_negative && !digits.is_empty(),
+            digits,
+            scale,
+        })
     }
 
     pub fn parse(text: &str) -> Option<Decimal> {
@@ -37,7 +42,9 @@ impl Decimal {
         let mut digits = Vec::new();
         match bytes.len() {
             ..=16 => {
-                let value = bytes.iter().fold(-i128::from(is_negative), |value, byte| value << 8 | i128::from(*byte));
+                let value = bytes
+                    .iter()
+                    .fold(-i128::from(is_negative), |value, byte| value << 8 | i128::from(*byte));
                 write_scalar(value.unsigned_abs(), &mut digits);
             }
             17..=BYTES_MAX => {
@@ -60,10 +67,14 @@ impl Decimal {
         self.scale
     }
 
-    /// Returns the same number with `scale` fraction digits, or `None` if that needs rounding or too many digits.
+    /// Returns the same number with `scale` fraction digits, or `None` if that needs rounding or
+    /// too many digits.
     pub fn rescale(mut self, scale: i32) -> Option<Decimal> {
         if !self.digits.is_empty() {
-            let len = usize::try_from(self.digits.len() as i64 + i64::from(scale) - i64::from(self.scale)).ok()?;
+            let len = usize::try_from(
+                self.digits.len() as i64 + i64::from(scale) - i64::from(self.scale),
+            )
+            .ok()?;
             if len > DIGITS_MAX || self.digits.iter().skip(len).any(|digit| *digit != b'0') {
                 return None;
             }
@@ -83,7 +94,10 @@ impl Decimal {
         if self.is_negative {
             negate(&mut bytes);
         }
-        let redundant = bytes.windows(2).take_while(|pair| matches!(pair, [0, 0..=0x7f] | [0xff, 0x80..=0xff])).count();
+        let redundant = bytes
+            .windows(2)
+            .take_while(|pair| matches!(pair, [0, 0..=0x7f] | [0xff, 0x80..=0xff]))
+            .count();
         bytes.split_off(redundant.min(bytes.len() - len_min))
     }
 
@@ -93,7 +107,10 @@ impl Decimal {
             out.push(b'-');
         }
         let fraction_len = usize::try_from(self.scale).ok().filter(|len| *len <= DIGITS_MAX);
-        out.resize(out.len() + (fraction_len.unwrap_or(0) + 1).saturating_sub(self.digits.len()), b'0');
+        out.resize(
+            out.len() + (fraction_len.unwrap_or(0) + 1).saturating_sub(self.digits.len()),
+            b'0',
+        );
         out.extend_from_slice(&self.digits);
         match fraction_len {
             Some(0) => (),
@@ -114,7 +131,9 @@ fn negate(bytes: &mut [u8]) {
 }
 
 /// Converts digits, most significant first, from one radix to another.
-fn convert<const FROM: u32, const TO: u32>(digits: impl Iterator<Item = u8>) -> impl Iterator<Item = u8> {
+fn convert<const FROM: u32, const TO: u32>(
+    digits: impl Iterator<Item = u8>,
+) -> impl Iterator<Item = u8> {
     let mut converted: Vec<u8> = Vec::new();
     for digit in digits {
         let mut carry = u32::from(digit);

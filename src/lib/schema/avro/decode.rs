@@ -1,23 +1,39 @@
 //! Converts Avro's binary encoding to JSON text in one pass.
 
 use super::decimal::Decimal;
-use super::{AvroSchema, Binary, DURATION_PARTS, JsonKind, OutputLimit, Record, Temporal, Type, TypeId, Union};
+use super::{
+    AvroSchema, Binary, DURATION_PARTS, JsonKind, OutputLimit, Record, Temporal, Type, TypeId,
+    Union,
+};
 use crate::schema::DataError;
 use crate::schema::error::excerpt;
 use crate::schema::json::{close, write_scalar};
 
-pub(super) fn decode(schema: &AvroSchema, payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
-    let mut decoder = Decoder { schema, input: Input(payload), limit: OutputLimit::new(payload, out), out };
+pub(super) fn decode(
+    schema: &AvroSchema,
+    payload: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), DataError> {
+    let mut decoder =
+        Decoder { schema, input: Input(payload), limit: OutputLimit::new(payload, out), out };
     decoder.value(schema.root, 0).map_err(|error| *error)?;
     match decoder.input.0.len() {
         0 => Ok(()),
-        left => Err(DataError::new(format!("a payload of {} bytes", payload.len() - left), format!("{} bytes", payload.len()))),
+        left => Err(DataError::new(
+            format!("a payload of {} bytes", payload.len() - left),
+            format!("{} bytes", payload.len()),
+        )),
     }
 }
 
 /// Converts the first of several concatenated values, and returns its length.
-pub(super) fn decode_first(schema: &AvroSchema, values: &[u8], out: &mut Vec<u8>) -> Result<usize, DataError> {
-    let mut decoder = Decoder { schema, input: Input(values), limit: OutputLimit::new(values, out), out };
+pub(super) fn decode_first(
+    schema: &AvroSchema,
+    values: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<usize, DataError> {
+    let mut decoder =
+        Decoder { schema, input: Input(values), limit: OutputLimit::new(values, out), out };
     decoder.value(schema.root, 0).map_err(|error| *error)?;
     Ok(values.len() - decoder.input.0.len())
 }
@@ -53,7 +69,9 @@ impl Decoder<'_> {
         self.limit.check(self.out, depth)?;
         let avro_type = self.schema.get(id);
         self.typed(avro_type, depth + 1).map_err(|failure| match failure {
-            Failure::Found(found) => Box::new(DataError::new(self.schema.describe(avro_type), found)),
+            Failure::Found(found) => {
+                Box::new(DataError::new(self.schema.describe(avro_type), found))
+            }
             Failure::Nested(error) => error,
         })
     }
@@ -75,7 +93,9 @@ impl Decoder<'_> {
             Type::String => write_scalar(input.string()?, out),
             Type::Bytes(binary) => return write_binary(input.bytes()?, *binary, out),
             Type::Fixed(_, size, binary) => return write_binary(input.take(*size)?, *binary, out),
-            Type::Enum(_, enumeration) => write_scalar(input.choice(&enumeration.symbols)?.as_str(), out),
+            Type::Enum(_, enumeration) => {
+                write_scalar(input.choice(&enumeration.symbols)?.as_str(), out)
+            }
             Type::Record(_, record) => return self.record(record, depth),
             Type::Array(items) => return self.array(*items, depth),
             Type::Map(values) => return self.map(*values, depth),
@@ -88,7 +108,8 @@ impl Decoder<'_> {
         self.out.push(b'{');
         for field in &record.fields {
             write_name(&field.name, self.out);
-            self.value(field.type_id, depth).map_err(|error| Failure::Nested(error.in_field(&field.name).into()))?;
+            self.value(field.type_id, depth)
+                .map_err(|error| Failure::Nested(error.in_field(&field.name).into()))?;
             self.out.push(b',');
         }
         close(b'}', self.out);
@@ -100,7 +121,8 @@ impl Decoder<'_> {
         let mut left = 0;
         let mut index = 0;
         while self.input.next_item(&mut left)? {
-            self.value(items, depth).map_err(|error| Failure::Nested(error.in_item(index).into()))?;
+            self.value(items, depth)
+                .map_err(|error| Failure::Nested(error.in_item(index).into()))?;
             self.out.push(b',');
             index += 1;
         }
@@ -115,7 +137,8 @@ impl Decoder<'_> {
             let key = self.input.string()?;
             write_scalar(key, self.out);
             self.out.push(b':');
-            self.value(values, depth).map_err(|error| Failure::Nested(error.in_field(key).into()))?;
+            self.value(values, depth)
+                .map_err(|error| Failure::Nested(error.in_field(key).into()))?;
             self.out.push(b',');
         }
         close(b'}', self.out);
@@ -139,17 +162,22 @@ impl Decoder<'_> {
     }
 }
 
-/// Returns whether the encoder could take this particular value for a wrapper or for another branch.
+/// Returns whether the encoder could take this particular value for a wrapper or for another
+/// branch.
 fn is_misleading(union: &Union, branch: &Type, printed: &[u8]) -> bool {
     match branch {
-        Type::Record(_, record) => matches!(record.fields.as_slice(), [only] if union.by_label.contains_key(&only.name)),
+        Type::Record(_, record) => {
+            matches!(record.fields.as_slice(), [only] if union.by_label.contains_key(&only.name))
+        }
         Type::Map(_) => {
-            let first_key = serde_json::Deserializer::from_slice(&printed[1..]).into_iter::<String>().next();
+            let first_key =
+                serde_json::Deserializer::from_slice(&printed[1..]).into_iter::<String>().next();
             matches!(first_key, Some(Ok(key)) if union.by_label.contains_key(&key))
         }
         _ => {
             let is_unusual = printed.starts_with(b"\"") != (branch.json_kind() == JsonKind::String);
-            is_unusual && union.branches.len() > 1 + usize::from(union.by_label.contains_key("null"))
+            is_unusual
+                && union.branches.len() > 1 + usize::from(union.by_label.contains_key("null"))
         }
     }
 }
@@ -177,9 +205,11 @@ fn write_float(value: impl Into<f64> + serde::Serialize + Copy, out: &mut Vec<u8
 }
 
 fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), Failure> {
-    let hex = |byte: u8| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)]);
+    let hex =
+        |byte: u8| [byte >> 4, byte & 15].map(|nibble| b"0123456789abcdef"[usize::from(nibble)]);
     match binary {
-        // One character per byte, as in Avro's JSON encoding. The encoder could not tell Base64 from that.
+        // One character per byte, as in Avro's JSON encoding. The encoder could not tell Base64
+        // from that.
         Binary::Plain | Binary::InvalidDecimal => {
             out.push(b'"');
             for &byte in bytes {
@@ -192,14 +222,17 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
             out.push(b'"');
         }
         Binary::Decimal { precision, scale } => {
-            let decimal = Decimal::from_bytes(bytes, scale as i32).ok_or_else(|| found(format_args!("{} bytes", bytes.len())))?;
+            let decimal = Decimal::from_bytes(bytes, scale as i32)
+                .ok_or_else(|| found(format_args!("{} bytes", bytes.len())))?;
             let start = out.len();
             decimal.write(out);
             if decimal.precision() > precision {
                 return Err(found(excerpt(&String::from_utf8_lossy(&out[start..]))));
             }
         }
-        Binary::BigDecimal => big_decimal(bytes).ok_or_else(|| found("a malformed or overlong number"))?.write(out),
+        Binary::BigDecimal => {
+            big_decimal(bytes).ok_or_else(|| found("a malformed or overlong number"))?.write(out)
+        }
         Binary::Uuid => {
             out.push(b'"');
             for (at, byte) in bytes.iter().enumerate() {
@@ -266,10 +299,14 @@ impl<'a> Input<'a> {
 
     fn choice<'t, T>(&mut self, choices: &'t [T]) -> Result<&'t T, Failure> {
         let index = self.long()?;
-        usize::try_from(index).ok().and_then(|index| choices.get(index)).ok_or_else(|| found(format_args!("index {index}")))
+        usize::try_from(index)
+            .ok()
+            .and_then(|index| choices.get(index))
+            .ok_or_else(|| found(format_args!("index {index}")))
     }
 
-    /// Returns whether an array or a map has another item. `left` counts the unread items of the current block.
+    /// Returns whether an array or a map has another item. `left` counts the unread items of the
+    /// current block.
     fn next_item(&mut self, left: &mut u64) -> Result<bool, Failure> {
         if *left == 0 {
             let count = self.long()?;

@@ -2,23 +2,37 @@
 
 use super::decimal::Decimal;
 use super::decode::big_decimal;
-use super::{AvroSchema, Binary, DURATION_PARTS, Field, JsonKind, OutputLimit, Record, Temporal, Type, TypeId, Union};
+use super::{
+    AvroSchema, Binary, DURATION_PARTS, Field, JsonKind, OutputLimit, Record, Temporal, Type,
+    TypeId, Union,
+};
 use crate::schema::error::{UNKNOWN_FIELD, excerpt};
 use crate::schema::json::{Json, Member, boolean_cell};
 use crate::schema::{DataError, Scalars};
 
-/// Trying union branches and expanding defaults can take exponential time, so the work is limited by the size of the input.
+/// Trying union branches and expanding defaults can take exponential time, so the work is limited
+/// by the size of the input.
 const STEPS_MIN: usize = 500_000;
 const STEPS_PER_BYTE: usize = 32;
 
 type Result<T = ()> = std::result::Result<T, DataError>;
 
-pub(super) fn encode(schema: &AvroSchema, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result {
+pub(super) fn encode(
+    schema: &AvroSchema,
+    json: &[u8],
+    scalars: Scalars,
+    out: &mut Vec<u8>,
+) -> Result {
     let source = match scalars {
         Scalars::Typed => Source::Json,
         Scalars::CsvCells => Source::Cell,
     };
-    let mut encoder = Encoder { schema, limit: OutputLimit::new(json, out), steps_left: STEPS_MIN + STEPS_PER_BYTE * json.len(), out };
+    let mut encoder = Encoder {
+        schema,
+        limit: OutputLimit::new(json, out),
+        steps_left: STEPS_MIN + STEPS_PER_BYTE * json.len(),
+        out,
+    };
     encoder.value(schema.root, &Json::parse_data(json)?, source, 0)
 }
 
@@ -45,20 +59,32 @@ struct Encoder<'a> {
 impl Encoder<'_> {
     fn value(&mut self, id: TypeId, json: &Json, source: Source, depth: usize) -> Result {
         self.limit.check(self.out, depth).inspect_err(|_| self.steps_left = 0)?;
-        self.spend(1 + if let Json::Number(text) = json { text.len() } else { json.as_str().map_or(0, str::len) } / 8)?;
+        self.spend(
+            1 + if let Json::Number(text) = json {
+                text.len()
+            } else {
+                json.as_str().map_or(0, str::len)
+            } / 8,
+        )?;
         let avro_type = self.schema.get(id);
         match (avro_type, json) {
             (Type::Union(union), _) => self.union(avro_type, union, json, source, depth + 1),
-            (Type::Record(name, record), Json::Object(members)) => self.record(&name.full, record, members, source, depth + 1),
-            (Type::Array(item_type), Json::Array(items)) => {
-                self.block(items.len(), |this, at| this.value(*item_type, &items[at], source, depth + 1).map_err(|error| error.in_item(at)))
+            (Type::Record(name, record), Json::Object(members)) => {
+                self.record(&name.full, record, members, source, depth + 1)
             }
-            (Type::Map(value_type), Json::Object(members)) => self.block(members.len(), |this, at| {
-                let (key, value) = &members[at];
-                this.spend(key.len() / 8)?;
-                write_bytes(key.as_bytes(), this.out);
-                this.value(*value_type, value, source, depth + 1).map_err(|error| error.in_field(key))
+            (Type::Array(item_type), Json::Array(items)) => self.block(items.len(), |this, at| {
+                this.value(*item_type, &items[at], source, depth + 1)
+                    .map_err(|error| error.in_item(at))
             }),
+            (Type::Map(value_type), Json::Object(members)) => {
+                self.block(members.len(), |this, at| {
+                    let (key, value) = &members[at];
+                    this.spend(key.len() / 8)?;
+                    write_bytes(key.as_bytes(), this.out);
+                    this.value(*value_type, value, source, depth + 1)
+                        .map_err(|error| error.in_field(key))
+                })
+            }
             _ if scalar(avro_type, json, source, self.out).is_some() => Ok(()),
             _ => match embedded_json(json, source) {
                 Some(embedded) => self.value(id, &embedded, Source::Json, depth),
@@ -78,21 +104,37 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn record(&mut self, name: &str, record: &Record, members: &[Member], source: Source, depth: usize) -> Result {
+    fn record(
+        &mut self,
+        name: &str,
+        record: &Record,
+        members: &[Member],
+        source: Source,
+        depth: usize,
+    ) -> Result {
         self.spend(record.fields.len() / 8)?;
         let mut values = vec![None; record.fields.len()];
         for (at, (key, value)) in members.iter().enumerate() {
             self.spend(1 + key.len() / 8)?;
             let is_in_order = record.fields.get(at).is_some_and(|field| field.name == *key);
-            let Some(at) = is_in_order.then_some(at).or_else(|| record.by_name.get(&**key).copied()) else {
-                return Err(DataError::new(format!("a field of record {}", excerpt(name)), UNKNOWN_FIELD).in_field(key));
+            let Some(at) =
+                is_in_order.then_some(at).or_else(|| record.by_name.get(&**key).copied())
+            else {
+                return Err(DataError::new(
+                    format!("a field of record {}", excerpt(name)),
+                    UNKNOWN_FIELD,
+                )
+                .in_field(key));
             };
             if values[at].replace(value).is_some() {
                 return Err(DataError::new("one value", "a duplicate key").in_field(key));
             }
         }
         for (field, value) in record.fields.iter().zip(values) {
-            let takes_empty = matches!(self.schema.get(field.type_id), Type::String | Type::Bytes(Binary::Plain) | Type::Union(_));
+            let takes_empty = matches!(
+                self.schema.get(field.type_id),
+                Type::String | Type::Bytes(Binary::Plain) | Type::Union(_)
+            );
             match value.filter(|value| takes_empty || !is_empty_cell(value, source)) {
                 Some(value) => self.value(field.type_id, value, source, depth),
                 None => self.absent(field, depth),
@@ -106,14 +148,28 @@ impl Encoder<'_> {
     fn absent(&mut self, field: &Field, depth: usize) -> Result {
         let text = field.default.as_deref().unwrap_or("null");
         self.spend(text.len() / 8)?;
-        self.value(field.type_id, &Json::parse_data(text.as_bytes())?, Source::Default, depth).map_err(|error| match field.default {
-            _ if self.steps_left == 0 => error,
-            Some(_) => DataError { found: format!("no value, and the schema's default {} is invalid", excerpt(text)), ..error },
-            None => DataError { found: "no value".to_owned(), ..error },
-        })
+        self.value(field.type_id, &Json::parse_data(text.as_bytes())?, Source::Default, depth)
+            .map_err(|error| match field.default {
+                _ if self.steps_left == 0 => error,
+                Some(_) => DataError {
+                    found: format!(
+                        "no value, and the schema's default {} is invalid",
+                        excerpt(text)
+                    ),
+                    ..error
+                },
+                None => DataError { found: "no value".to_owned(), ..error },
+            })
     }
 
-    fn union(&mut self, union_type: &Type, union: &Union, json: &Json, source: Source, depth: usize) -> Result {
+    fn union(
+        &mut self,
+        union_type: &Type,
+        union: &Union,
+        json: &Json,
+        source: Source,
+        depth: usize,
+    ) -> Result {
         self.spend(union.branches.len() / 8)?;
         if is_empty_cell(json, source)
             && let Some(null) = union.by_label.get("null")
@@ -122,20 +178,32 @@ impl Encoder<'_> {
         }
         let mut errors = Vec::new();
         // In a nullable text column, a cell that looks like a wrapper is still text.
-        let embedded = embedded_json(json, source).filter(|_| union.branches.len() > 2 || !union.by_label.contains_key("null"));
+        let embedded = embedded_json(json, source)
+            .filter(|_| union.branches.len() > 2 || !union.by_label.contains_key("null"));
         if let [(label, inner)] = embedded.as_ref().unwrap_or(json).members()
             && source != Source::Default
             && let Some(at) = union.by_label.get(&**label)
         {
-            match self.branch(union, *at, inner, if inner.as_str().is_some() { Source::Wrapped } else { Source::Json }, depth)? {
+            match self.branch(
+                union,
+                *at,
+                inner,
+                if inner.as_str().is_some() { Source::Wrapped } else { Source::Json },
+                depth,
+            )? {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(error),
             }
         }
-        let source = if source == Source::Json && json.as_str().is_some() { Source::Unwrapped } else { source };
+        let source = if source == Source::Json && json.as_str().is_some() {
+            Source::Unwrapped
+        } else {
+            source
+        };
         let is_wrapped = !errors.is_empty();
         let schema = self.schema;
-        let is_same_kind = |at: &usize| schema.get(union.branches[*at].type_id).json_kind() == kind_of(json);
+        let is_same_kind =
+            |at: &usize| schema.get(union.branches[*at].type_id).json_kind() == kind_of(json);
         let mut candidates: Vec<usize> = (0..union.branches.len()).collect();
         if source != Source::Default {
             candidates.copy_from_slice(&union.preference);
@@ -144,18 +212,30 @@ impl Encoder<'_> {
         for (tried, at) in candidates.iter().enumerate() {
             match self.branch(union, *at, json, source, depth)? {
                 Ok(()) if source == Source::Default => return Ok(()),
-                Ok(()) => return self.check_one_record(union, &candidates[tried..], json, source, depth),
+                Ok(()) => {
+                    return self.check_one_record(union, &candidates[tried..], json, source, depth);
+                }
                 Err(error) if !is_wrapped && !error.path.is_empty() => errors.push(error),
                 Err(_) => (),
             }
         }
         // The branch that knows the fields and matches most deeply is probably the intended one.
-        let closest = errors.into_iter().rev().max_by_key(|error| (error.path.matches(['.', '[']).count(), error.found != UNKNOWN_FIELD));
+        let closest = errors.into_iter().rev().max_by_key(|error| {
+            (error.path.matches(['.', '[']).count(), error.found != UNKNOWN_FIELD)
+        });
         Err(closest.unwrap_or_else(|| self.mismatch(union_type, json, source)))
     }
 
-    /// Fails if the first of `candidates`, which matched, is a record and another record matches too.
-    fn check_one_record(&mut self, union: &Union, candidates: &[usize], json: &Json, source: Source, depth: usize) -> Result {
+    /// Fails if the first of `candidates`, which matched, is a record and another record matches
+    /// too.
+    fn check_one_record(
+        &mut self,
+        union: &Union,
+        candidates: &[usize],
+        json: &Json,
+        source: Source,
+        depth: usize,
+    ) -> Result {
         let schema = self.schema;
         let mut types = candidates.iter().map(|at| (*at, schema.get(union.branches[*at].type_id)));
         let Some((_, Type::Record(first, _))) = types.next() else { return Ok(()) };
@@ -164,14 +244,25 @@ impl Encoder<'_> {
                 let first = excerpt(&first.full);
                 let other = excerpt(other.label());
                 let expected = format!("a union wrapper such as {{\"{first}\": ...}}");
-                return Err(DataError::new(expected, format!("an object that matches both {first} and {other}")));
+                return Err(DataError::new(
+                    expected,
+                    format!("an object that matches both {first} and {other}"),
+                ));
             }
         }
         Ok(())
     }
 
-    /// Writes a branch, or nothing if the value does not match it. The outer error is an exceeded limit, which ends the search.
-    fn branch(&mut self, union: &Union, at: usize, json: &Json, source: Source, depth: usize) -> Result<Result> {
+    /// Writes a branch, or nothing if the value does not match it. The outer error is an exceeded
+    /// limit, which ends the search.
+    fn branch(
+        &mut self,
+        union: &Union,
+        at: usize,
+        json: &Json,
+        source: Source,
+        depth: usize,
+    ) -> Result<Result> {
         let start = self.out.len();
         write_long(at as i64, self.out);
         match self.value(union.branches[at].type_id, json, source, depth) {
@@ -183,29 +274,53 @@ impl Encoder<'_> {
     fn spend(&mut self, steps: usize) -> Result {
         self.steps_left = self.steps_left.saturating_sub(steps);
         if self.steps_left == 0 {
-            return Err(DataError::new("union wrappers and explicit field values", "too many union branches to try or defaults to expand"));
+            return Err(DataError::new(
+                "union wrappers and explicit field values",
+                "too many union branches to try or defaults to expand",
+            ));
         }
         Ok(())
     }
 
     fn mismatch(&self, expected: &Type, json: &Json, source: Source) -> DataError {
         let types = match expected {
-            Type::Union(union) => union.branches.iter().map(|branch| self.schema.get(branch.type_id)).collect(),
+            Type::Union(union) => {
+                union.branches.iter().map(|branch| self.schema.get(branch.type_id)).collect()
+            }
             _ => vec![expected],
         };
         let doubt = |avro_type: &Type| match avro_type {
-            Type::Long(Some(temporal)) => doubt_unit(*temporal, exact_integer(numeral(json, source)?)?, source),
+            Type::Long(Some(temporal)) => {
+                doubt_unit(*temporal, exact_integer(numeral(json, source)?)?, source)
+            }
             _ => None,
         };
         if let Some(doubt) = types.into_iter().find_map(doubt) {
-            return DataError::new(self.schema.describe(expected), format!("{} ({doubt})", json.describe()));
+            return DataError::new(
+                self.schema.describe(expected),
+                format!("{} ({doubt})", json.describe()),
+            );
         }
-        let is_decimal = matches!(expected, Type::Bytes(_) | Type::Fixed(..)) && expected.json_kind() == JsonKind::Number;
+        let is_decimal = matches!(expected, Type::Bytes(_) | Type::Fixed(..))
+            && expected.json_kind() == JsonKind::Number;
         let hint = match json.as_str() {
-            Some(_) if matches!(expected, Type::Bytes(Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::InvalidDecimal)) => "",
-            Some(_) if source != Source::Cell && is_decimal => " (write it as a number, without quotes)",
-            Some(text) if source != Source::Cell && Decimal::parse(text).is_some() => " (a string, not a number)",
-            Some(_) if matches!(expected, Type::Bytes(Binary::Plain)) => " (each character is one byte, from \\u0000 to \\u00ff)",
+            Some(_)
+                if matches!(
+                    expected,
+                    Type::Bytes(Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::InvalidDecimal)
+                ) =>
+            {
+                ""
+            }
+            Some(_) if source != Source::Cell && is_decimal => {
+                " (write it as a number, without quotes)"
+            }
+            Some(text) if source != Source::Cell && Decimal::parse(text).is_some() => {
+                " (a string, not a number)"
+            }
+            Some(_) if matches!(expected, Type::Bytes(Binary::Plain)) => {
+                " (each character is one byte, from \\u0000 to \\u00ff)"
+            }
             _ => "",
         };
         DataError::new(self.schema.describe(expected), json.describe() + hint)
@@ -229,16 +344,24 @@ fn is_empty_cell(json: &Json, source: Source) -> bool {
 
 /// Parses a CSV cell that holds an array or an object.
 fn embedded_json<'a>(json: &'a Json, source: Source) -> Option<Json<'a>> {
-    Json::parse(json.as_str().filter(|cell| source == Source::Cell && cell.trim_start().starts_with(['[', '{']))?).ok()
+    Json::parse(
+        json.as_str()
+            .filter(|cell| source == Source::Cell && cell.trim_start().starts_with(['[', '{']))?,
+    )
+    .ok()
 }
 
-/// Writes a value of a type that contains no other types. Returns `None` and writes nothing if it does not match.
+/// Writes a value of a type that contains no other types. Returns `None` and writes nothing if it
+/// does not match.
 fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> Option<()> {
     let cell = json.as_str().filter(|_| source == Source::Cell).map(str::trim);
     let number = numeral(json, source);
     let integer = |temporal: &Option<Temporal>| {
-        let count =
-            || exact_integer(number?).filter(|count| temporal.is_none_or(|temporal| doubt_unit(temporal, *count, source).is_none()));
+        let count = || {
+            exact_integer(number?).filter(|count| {
+                temporal.is_none_or(|temporal| doubt_unit(temporal, *count, source).is_none())
+            })
+        };
         temporal.and_then(|temporal| temporal.parse(json.as_str()?.trim())).or_else(count)
     };
     let non_finite = json.as_str().filter(|text| matches!(*text, "NaN" | "Infinity" | "-Infinity"));
@@ -246,20 +369,39 @@ fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> O
         (Type::Null, Json::Null) => (),
         (Type::Boolean, Json::Bool(value)) => out.push(u8::from(*value)),
         (Type::Boolean, _) => out.push(u8::from(boolean_cell(cell?)?)),
-        // A number in a date or time column is more likely a spreadsheet's serial number than Avro's count.
+        // A number in a date or time column is more likely a spreadsheet's serial number than
+        // Avro's count.
         (Type::Int(Some(temporal)), _) if cell.is_some() => write_long(temporal.parse(cell?)?, out),
         (Type::Int(temporal), _) => write_long(i32::try_from(integer(temporal)?).ok()?.into(), out),
         (Type::Long(temporal), _) => write_long(integer(temporal)?, out),
         (Type::Float, _) => {
-            out.extend(non_finite.or(number)?.parse::<f32>().ok().filter(|value| value.is_finite() || non_finite.is_some())?.to_le_bytes());
+            out.extend(
+                non_finite
+                    .or(number)?
+                    .parse::<f32>()
+                    .ok()
+                    .filter(|value| value.is_finite() || non_finite.is_some())?
+                    .to_le_bytes(),
+            );
         }
         (Type::Double, _) => {
-            out.extend(non_finite.or(number)?.parse::<f64>().ok().filter(|value| value.is_finite() || non_finite.is_some())?.to_le_bytes());
+            out.extend(
+                non_finite
+                    .or(number)?
+                    .parse::<f64>()
+                    .ok()
+                    .filter(|value| value.is_finite() || non_finite.is_some())?
+                    .to_le_bytes(),
+            );
         }
         (Type::String, Json::String(text)) => write_bytes(text.as_bytes(), out),
-        (Type::Enum(_, enumeration), Json::String(symbol)) => write_long(*enumeration.by_name.get(cell.unwrap_or(symbol))? as i64, out),
+        (Type::Enum(_, enumeration), Json::String(symbol)) => {
+            write_long(*enumeration.by_name.get(cell.unwrap_or(symbol))? as i64, out)
+        }
         (Type::Bytes(logical), _) => write_bytes(&binary(*logical, None, json, source)?, out),
-        (Type::Fixed(_, size, logical), _) => out.extend(binary(*logical, Some(*size), json, source)?),
+        (Type::Fixed(_, size, logical), _) => {
+            out.extend(binary(*logical, Some(*size), json, source)?)
+        }
         _ => return None,
     }
     Some(())
@@ -267,7 +409,11 @@ fn scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> O
 
 /// Returns the text of a JSON number or a CSV cell.
 fn numeral<'a>(json: &'a Json, source: Source) -> Option<&'a str> {
-    if let Json::Number(text) = json { Some(text) } else { json.as_str().filter(|_| source == Source::Cell).map(str::trim) }
+    if let Json::Number(text) = json {
+        Some(text)
+    } else {
+        json.as_str().filter(|_| source == Source::Cell).map(str::trim)
+    }
 }
 
 fn exact_integer(text: &str) -> Option<i64> {
@@ -287,24 +433,38 @@ fn doubt_unit(temporal: Temporal, count: i64, source: Source) -> Option<String> 
 fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> Option<Vec<u8>> {
     let Json::String(text) = json else { return readable(logical, size, json) };
     let raw: Option<Vec<u8>> = text.chars().map(|c| u8::try_from(c).ok()).collect();
-    let raw = raw.filter(|raw| size.is_none_or(|size| size == raw.len())).filter(|raw| match logical {
-        Binary::Plain => true,
-        _ if source == Source::Cell => false,
-        Binary::InvalidDecimal => matches!(source, Source::Wrapped | Source::Default) || Decimal::parse(text.trim()).is_none(),
-        Binary::Uuid | Binary::Duration => true,
-        _ if source == Source::Unwrapped || raw.is_empty() && source != Source::Default => false,
-        Binary::Decimal { precision, .. } => Decimal::from_bytes(raw, 0).is_some_and(|decimal| decimal.precision() <= precision),
-        Binary::BigDecimal => big_decimal(raw).is_some(),
-    });
-    if matches!(logical, Binary::Plain | Binary::InvalidDecimal) || (source == Source::Default && raw.is_some()) {
+    let raw =
+        raw.filter(|raw| size.is_none_or(|size| size == raw.len())).filter(|raw| match logical {
+            Binary::Plain => true,
+            _ if source == Source::Cell => false,
+            Binary::InvalidDecimal => {
+                matches!(source, Source::Wrapped | Source::Default)
+                    || Decimal::parse(text.trim()).is_none()
+            }
+            Binary::Uuid | Binary::Duration => true,
+            _ if source == Source::Unwrapped || raw.is_empty() && source != Source::Default => {
+                false
+            }
+            Binary::Decimal { precision, .. } => {
+                Decimal::from_bytes(raw, 0).is_some_and(|decimal| decimal.precision() <= precision)
+            }
+            Binary::BigDecimal => big_decimal(raw).is_some(),
+        });
+    if matches!(logical, Binary::Plain | Binary::InvalidDecimal)
+        || (source == Source::Default && raw.is_some())
+    {
         return raw;
     }
     let Some(raw) = raw else { return readable(logical, size, json) };
     if matches!(logical, Binary::Uuid | Binary::Duration) {
-        return Some(raw).filter(|raw| source == Source::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~')));
+        return Some(raw).filter(|raw| {
+            source == Source::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~'))
+        });
     }
-    // The string may be text or the bytes of Avro's JSON encoding, where "12" is 125.94 at scale 2. If in doubt, it is rejected.
-    let has_fraction = raw.windows(3).any(|three| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']));
+    // The string may be text or the bytes of Avro's JSON encoding, where "12" is 125.94 at scale 2.
+    // If in doubt, it is rejected.
+    let has_fraction =
+        raw.windows(3).any(|three| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']));
     match source {
         Source::Wrapped => (!has_fraction).then_some(raw),
         _ if has_fraction && Decimal::parse(text).is_some() => readable(logical, size, json),
@@ -312,24 +472,31 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
     }
 }
 
-/// Returns false for Latin-1 that could be a word or a formatted number, even with a stray control character.
+/// Returns false for Latin-1 that could be a word or a formatted number, even with a stray control
+/// character.
 fn is_clearly_binary(raw: &[u8]) -> bool {
     let has_digit = raw.iter().any(u8::is_ascii_digit);
-    let has_number = raw.windows(2).any(|pair| matches!(pair, [b'0'..=b'9' | b'.' | b',', b'0'..=b'9']));
+    let has_number =
+        raw.windows(2).any(|pair| matches!(pair, [b'0'..=b'9' | b'.' | b',', b'0'..=b'9']));
     // A euro sign in the wrong encoding becomes a non-ASCII control character.
     let is_control = |c: char| c.is_control() && !c.is_whitespace() && (c.is_ascii() || !has_digit);
     let is_sign_extended = matches!(raw, [0, 0, ..] | [0xff, 0xff, ..]);
-    is_sign_extended || (!has_number && raw.iter().any(|byte| *byte == 0xff || is_control(char::from(*byte))))
+    is_sign_extended
+        || (!has_number && raw.iter().any(|byte| *byte == 0xff || is_control(char::from(*byte))))
 }
 
 /// Converts the readable form of a logical type.
 fn readable(logical: Binary, size: Option<usize>, json: &Json) -> Option<Vec<u8>> {
-    let decimal = || Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()?.trim() });
+    let decimal =
+        || Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()?.trim() });
     let mut bytes = Vec::new();
     match logical {
         Binary::Plain | Binary::InvalidDecimal => return None,
         Binary::Decimal { precision, scale } => {
-            bytes = decimal()?.rescale(scale as i32).filter(|decimal| decimal.precision() <= precision)?.to_bytes(size.unwrap_or(1));
+            bytes = decimal()?
+                .rescale(scale as i32)
+                .filter(|decimal| decimal.precision() <= precision)?
+                .to_bytes(size.unwrap_or(1));
         }
         Binary::BigDecimal => {
             let decimal = decimal()?;
@@ -337,7 +504,9 @@ fn readable(logical: Binary, size: Option<usize>, json: &Json) -> Option<Vec<u8>
             write_long(decimal.scale().into(), &mut bytes);
         }
         Binary::Uuid => {
-            let text = json.as_str().filter(|text| text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && !text.starts_with('+'))?;
+            let text = json.as_str().filter(|text| {
+                text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && !text.starts_with('+')
+            })?;
             bytes.extend(u128::from_str_radix(&text.replace('-', ""), 16).ok()?.to_be_bytes());
         }
         Binary::Duration if json.members().len() != DURATION_PARTS.len() => return None,

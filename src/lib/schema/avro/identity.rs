@@ -1,6 +1,7 @@
 //! Computes a key that is equal for Avro schemas that parse to the same types.
 //!
-//! Java's serializers send a schema as Avro's parser prints it: with references inlined, numbers respelled and some attributes dropped.
+//! Java's serializers send a schema as Avro's parser prints it: with references inlined, numbers
+//! respelled and some attributes dropped.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -9,12 +10,24 @@ use crate::schema::json::Json;
 use crate::types::CollectMap as _;
 
 /// The keys of a type that are either part of [`Type`] or dropped by Java's parser.
-const TYPE_KEYS: &[&str] = &["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values"];
+const TYPE_KEYS: &[&str] = &[
+    "type",
+    "name",
+    "namespace",
+    "doc",
+    "aliases",
+    "fields",
+    "symbols",
+    "size",
+    "items",
+    "values",
+];
 const FIELD_KEYS: &[&str] = &["type", "name", "doc", "aliases", "order"];
 
 type Attributes<'a> = BTreeMap<&'a str, String>;
 
-/// Lists the types in the order in which they are reached from the root, so it does not matter which document defines them.
+/// Lists the types in the order in which they are reached from the root, so it does not matter
+/// which document defines them.
 pub(super) fn of(schema: &AvroSchema) -> String {
     let mut reached = vec![schema.root];
     let mut positions = HashMap::from([(schema.root, 0)]);
@@ -28,13 +41,26 @@ pub(super) fn of(schema: &AvroSchema) -> String {
         };
         let parts: Vec<String> = match schema.get(id) {
             Type::Array(child) | Type::Map(child) => vec![position(*child).to_string()],
-            Type::Union(union) => union.branches.iter().map(|branch| position(branch.type_id).to_string()).collect(),
-            Type::Record(_, record) => {
-                record.fields.iter().map(|field| format!("{:?} {} {}", field.name, position(field.type_id), field.attributes)).collect()
+            Type::Union(union) => {
+                union.branches.iter().map(|branch| position(branch.type_id).to_string()).collect()
             }
+            Type::Record(_, record) => record
+                .fields
+                .iter()
+                .map(|field| {
+                    format!("{:?} {} {}", field.name, position(field.type_id), field.attributes)
+                })
+                .collect(),
             Type::Enum(_, enumeration) => enumeration.symbols.clone(),
             Type::Fixed(_, size, _) => vec![size.to_string()],
-            Type::Null | Type::Boolean | Type::Int(_) | Type::Long(_) | Type::Float | Type::Double | Type::Bytes(_) | Type::String => {
+            Type::Null
+            | Type::Boolean
+            | Type::Int(_)
+            | Type::Long(_)
+            | Type::Float
+            | Type::Double
+            | Type::Bytes(_)
+            | Type::String => {
                 vec![]
             }
         };
@@ -47,9 +73,17 @@ pub(super) fn of(schema: &AvroSchema) -> String {
 pub(super) fn type_attributes(json: &Json, parsed: &Type) -> String {
     let mut attributes = custom(json, TYPE_KEYS);
     if let Type::Record(name, _) | Type::Enum(name, _) | Type::Fixed(name, ..) = parsed {
-        let aliases: BTreeSet<_> = name.aliases.iter().map(|alias| split_name(alias, split_name(&name.full, "").0)).collect();
+        let aliases: BTreeSet<_> = name
+            .aliases
+            .iter()
+            .map(|alias| split_name(alias, split_name(&name.full, "").0))
+            .collect();
         attributes.insert("aliases", format!("{aliases:?}"));
-        attributes.extend(["type", "doc"].into_iter().filter_map(|key| Some((key, json.get(key)?.as_str()?.to_owned()))));
+        attributes.extend(
+            ["type", "doc"]
+                .into_iter()
+                .filter_map(|key| Some((key, json.get(key)?.as_str()?.to_owned()))),
+        );
     }
     format!("{attributes:?}")
 }
@@ -62,24 +96,47 @@ pub(super) fn field_attributes(json: &Json, field_type: &Type, aliases: &[String
     attributes.insert("order", text("order").unwrap_or("ascending").to_lowercase());
     attributes.extend(text("doc").map(|doc| ("doc", doc.to_owned())));
     if matches!(field_type, Type::Float | Type::Double) {
-        let number = if let Some(Json::Number(number)) = json.get("default") { Some(*number) } else { text("default") };
-        attributes.extend(number.and_then(|number| number.parse::<f64>().ok()).map(|number| ("default", format!("{number:?}"))));
+        let number = if let Some(Json::Number(number)) = json.get("default") {
+            Some(*number)
+        } else {
+            text("default")
+        };
+        attributes.extend(
+            number
+                .and_then(|number| number.parse::<f64>().ok())
+                .map(|number| ("default", format!("{number:?}"))),
+        );
     }
     format!("{attributes:?}")
 }
 
 fn custom<'a>(json: &'a Json, known: &[&str]) -> Attributes<'a> {
-    json.members().iter().filter(|(key, _)| !known.contains(&&**key)).map(|(key, value)| (&**key, spelling(value))).collect_map()
+    json.members()
+        .iter()
+        .filter(|(key, _)| !known.contains(&&**key))
+        .map(|(key, value)| (&**key, spelling(value)))
+        .collect_map()
 }
 
 /// Sorts keys, and writes a number with a fraction or an exponent as the double that it stands for.
 fn spelling(json: &Json) -> String {
     match json {
         Json::Number("-0") => "0".to_owned(),
-        Json::Number(text) if text.contains(['.', 'e', 'E']) => format!("{:?}", text.parse::<f64>().unwrap_or(f64::NAN)),
-        Json::Array(items) => format!("[{}]", items.iter().map(spelling).collect::<Vec<_>>().join(",")),
+        Json::Number(text) if text.contains(['.', 'e', 'E']) => {
+            format!("{:?}", text.parse::<f64>().unwrap_or(f64::NAN))
+        }
+        Json::Array(items) => {
+            format!("[{}]", items.iter().map(spelling).collect::<Vec<_>>().join(","))
+        }
         Json::Object(_) => {
-            format!("{{{}}}", custom(json, &[]).iter().map(|(key, value)| format!("{key:?}:{value}")).collect::<Vec<_>>().join(","))
+            format!(
+                "{{{}}}",
+                custom(json, &[])
+                    .iter()
+                    .map(|(key, value)| format!("{key:?}:{value}"))
+                    .collect::<Vec<_>>()
+                    .join(",")
+            )
         }
         Json::Null | Json::Bool(_) | Json::Number(_) | Json::String(_) => json.to_text(),
     }

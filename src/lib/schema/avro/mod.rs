@@ -1,7 +1,8 @@
 //! Avro schemas as a table of types, which the codec and the compatibility check walk.
 //!
-//! The `apache-avro` crate does not fit here. Its schema model drops the properties of primitive types, such as
-//! `avro.java.string` and `connect.name`, which a registry must keep. Its decoder builds a tree for every value.
+//! The `apache-avro` crate does not fit here. Its schema model drops the properties of primitive
+//! types, such as `avro.java.string` and `connect.name`, which a registry must keep. Its decoder
+//! builds a tree for every value.
 
 mod canonical;
 mod columns;
@@ -19,7 +20,10 @@ use std::collections::HashMap;
 
 use super::error::excerpt;
 use super::json::{DEPTH_MAX, Json, without_comments};
-use super::{CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars, Schema, SchemaError};
+use super::{
+    CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars,
+    Schema, SchemaError,
+};
 use canonical::PropertyOrder;
 use temporal::Temporal;
 
@@ -36,19 +40,31 @@ pub(super) struct AvroSchema {
 }
 
 impl AvroSchema {
-    pub fn parse(text: &str, references: &[ResolvedReference], origin: Origin) -> Result<AvroSchema, SchemaError> {
+    pub fn parse(
+        text: &str,
+        references: &[ResolvedReference],
+        origin: Origin,
+    ) -> Result<AvroSchema, SchemaError> {
         let mut parser = parse::Parser::new();
         for reference in references {
             Json::parse_schema(&without_comments(&reference.text))
                 .and_then(|json| parser.document(&json, Origin::Registered))
-                .map_err(|error| error.within(format_args!("reference '{}'", excerpt(&reference.name))))?;
+                .map_err(|error| {
+                    error.within(format_args!("reference '{}'", excerpt(&reference.name)))
+                })?;
         }
         let text = without_comments(text);
         let json = Json::parse_schema(&text)?;
         let root = parser.document(&json, origin)?;
         let stored = canonical::text(json.clone(), PropertyOrder::AsWritten);
         let normalized = canonical::text(json, PropertyOrder::Sorted);
-        Ok(AvroSchema { types: parser.types, attributes: parser.attributes, root, stored, normalized })
+        Ok(AvroSchema {
+            types: parser.types,
+            attributes: parser.attributes,
+            root,
+            stored,
+            normalized,
+        })
     }
 
     fn get(&self, id: TypeId) -> &Type {
@@ -58,27 +74,36 @@ impl AvroSchema {
     /// Describes a type for a message.
     fn describe(&self, avro_type: &Type) -> String {
         const LISTED_MAX: usize = 20;
-        const NO_NUMBERS: &str = "the decimal takes no numbers, because its schema needs a precision, and a scale from 0 to the precision";
+        const NO_NUMBERS: &str = "the decimal takes no numbers, because its schema needs a \
+             precision, and a scale from 0 to the precision";
         let label = excerpt(avro_type.label());
         match avro_type {
             Type::Int(Some(temporal)) | Type::Long(Some(temporal)) => temporal.describe(),
-            Type::Bytes(Binary::Decimal { precision, scale }) | Type::Fixed(_, _, Binary::Decimal { precision, scale }) => {
+            Type::Bytes(Binary::Decimal { precision, scale })
+            | Type::Fixed(_, _, Binary::Decimal { precision, scale }) => {
                 format!("decimal({precision},{scale})")
             }
             Type::Bytes(Binary::InvalidDecimal) => format!("bytes ({NO_NUMBERS})"),
-            Type::Fixed(_, size, Binary::InvalidDecimal) => format!("fixed {label} of {size} bytes ({NO_NUMBERS})"),
+            Type::Fixed(_, size, Binary::InvalidDecimal) => {
+                format!("fixed {label} of {size} bytes ({NO_NUMBERS})")
+            }
             Type::Bytes(Binary::BigDecimal) => "big-decimal".to_owned(),
             Type::Fixed(_, _, Binary::Uuid) => "uuid".to_owned(),
-            Type::Fixed(_, _, Binary::Duration) => format!("duration (an object with {})", DURATION_PARTS.join(", ")),
+            Type::Fixed(_, _, Binary::Duration) => {
+                format!("duration (an object with {})", DURATION_PARTS.join(", "))
+            }
             Type::Fixed(_, size, _) => format!("fixed {label} of {size} bytes"),
             Type::Record(..) => format!("record {label}"),
             Type::Enum(_, Enum { symbols, .. }) if symbols.len() <= LISTED_MAX => {
                 format!("enum {label} ({})", excerpt(&symbols.join(", ")))
             }
             Type::Enum(..) => format!("enum {label}"),
-            Type::Union(union) if (1..=LISTED_MAX).contains(&union.branches.len()) => {
-                union.branches.iter().map(|branch| self.describe(self.get(branch.type_id))).collect::<Vec<_>>().join(" or ")
-            }
+            Type::Union(union) if (1..=LISTED_MAX).contains(&union.branches.len()) => union
+                .branches
+                .iter()
+                .map(|branch| self.describe(self.get(branch.type_id)))
+                .collect::<Vec<_>>()
+                .join(" or "),
             _ => label,
         }
     }
@@ -97,7 +122,11 @@ impl Format for AvroSchema {
         identity::of(self)
     }
 
-    fn incompatibilities(&self, _: CompatibilityPolicy, writer: &Schema) -> Option<Vec<Incompatibility>> {
+    fn incompatibilities(
+        &self,
+        _: CompatibilityPolicy,
+        writer: &Schema,
+    ) -> Option<Vec<Incompatibility>> {
         Some(compatibility::check(self, writer.downcast()?))
     }
 
@@ -119,11 +148,19 @@ impl Schema {
     pub fn check_defaults(&self) -> Result<(), SchemaError> {
         let Some(schema) = self.downcast::<AvroSchema>() else { return Ok(()) };
         let mut defaults = defaults::Defaults::new(schema);
-        let mut fields = schema.types.iter().flat_map(|known| if let Type::Record(_, record) = known { &record.fields[..] } else { &[] });
-        fields.find(|field| field.default.is_some() && !defaults.is_valid(field)).map_or(Ok(()), |field| {
-            let expected = schema.describe(schema.get(field.type_id));
-            Err(SchemaError::new(format!("the default of field '{}' is not a valid {expected}", excerpt(&field.name))))
-        })
+        let mut fields = schema.types.iter().flat_map(|known| {
+            if let Type::Record(_, record) = known { &record.fields[..] } else { &[] }
+        });
+        fields.find(|field| field.default.is_some() && !defaults.is_valid(field)).map_or(
+            Ok(()),
+            |field| {
+                let expected = schema.describe(schema.get(field.type_id));
+                Err(SchemaError::new(format!(
+                    "the default of field '{}' is not a valid {expected}",
+                    excerpt(&field.name)
+                )))
+            },
+        )
     }
 }
 
@@ -166,13 +203,16 @@ impl Type {
         }
     }
 
-    /// Returns what values normally print as. NaN, infinities and out-of-range times are the exceptions.
+    /// Returns what values normally print as. NaN, infinities and out-of-range times are the
+    /// exceptions.
     fn json_kind(&self) -> JsonKind {
         match self {
             Type::Null => JsonKind::Null,
             Type::Boolean => JsonKind::Bool,
             Type::Int(None) | Type::Long(None) | Type::Float | Type::Double => JsonKind::Number,
-            Type::Int(Some(_)) | Type::Long(Some(_)) | Type::String | Type::Enum(..) => JsonKind::String,
+            Type::Int(Some(_)) | Type::Long(Some(_)) | Type::String | Type::Enum(..) => {
+                JsonKind::String
+            }
             Type::Array(_) => JsonKind::Array,
             Type::Map(_) | Type::Record(..) | Type::Union(_) => JsonKind::Object,
             Type::Bytes(binary) | Type::Fixed(_, _, binary) => match binary {
@@ -202,7 +242,8 @@ enum Binary {
         precision: usize,
         scale: usize,
     },
-    /// Declared as a decimal, but without a valid precision and scale. Its values are bytes, and never the text of a number.
+    /// Declared as a decimal, but without a valid precision and scale. Its values are bytes, and
+    /// never the text of a number.
     InvalidDecimal,
     BigDecimal,
     Uuid,
@@ -215,7 +256,8 @@ struct Name {
     aliases: Vec<String>,
 }
 
-/// Returns the namespace and the simple name of `name`, which is in `namespace` unless it has a dot.
+/// Returns the namespace and the simple name of `name`, which is in `namespace` unless it has a
+/// dot.
 fn split_name<'a>(name: &'a str, namespace: &'a str) -> (&'a str, &'a str) {
     name.rsplit_once('.').unwrap_or((namespace, name))
 }
@@ -230,7 +272,8 @@ struct Field {
     name: String,
     aliases: Vec<String>,
     type_id: TypeId,
-    /// JSON text. It is checked only when used, because registries hold many schemas with invalid defaults.
+    /// JSON text. It is checked only when used, because registries hold many schemas with invalid
+    /// defaults.
     default: Option<String>,
     /// See [`identity::field_attributes`].
     attributes: String,
@@ -245,7 +288,8 @@ struct Enum {
 struct Union {
     branches: Vec<Branch>,
     by_label: HashMap<String, usize>,
-    /// The indexes of the branches, in the order in which to try them for a value without a wrapper.
+    /// The indexes of the branches, in the order in which to try them for a value without a
+    /// wrapper.
     preference: Vec<usize>,
 }
 
@@ -255,7 +299,8 @@ struct Branch {
     is_ambiguous: bool,
 }
 
-/// Bounds the conversion of one value. Zero-width types and defaults let a few bytes stand for any amount of output.
+/// Bounds the conversion of one value. Zero-width types and defaults let a few bytes stand for any
+/// amount of output.
 struct OutputLimit {
     start: usize,
     bytes_max: usize,
@@ -263,7 +308,10 @@ struct OutputLimit {
 
 impl OutputLimit {
     fn new(input: &[u8], out: &[u8]) -> OutputLimit {
-        OutputLimit { start: out.len(), bytes_max: input.len().saturating_mul(128).clamp(4 << 20, 256 << 20) }
+        OutputLimit {
+            start: out.len(),
+            bytes_max: input.len().saturating_mul(128).clamp(4 << 20, 256 << 20),
+        }
     }
 
     #[inline]
@@ -272,7 +320,10 @@ impl OutputLimit {
             return Err(DataError::new(format!("at most {DEPTH_MAX} levels of nesting"), "more"));
         }
         if out.len() - self.start > self.bytes_max {
-            return Err(DataError::new(format!("a value that expands to at most {} MiB", self.bytes_max >> 20), "a larger one"));
+            return Err(DataError::new(
+                format!("a value that expands to at most {} MiB", self.bytes_max >> 20),
+                "a larger one",
+            ));
         }
         Ok(())
     }

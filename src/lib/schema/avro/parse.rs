@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use super::decimal::{BYTES_MAX, DIGITS_MAX, Decimal};
-use super::{Binary, Branch, Enum, Field, Name, Record, Temporal, Type, TypeId, Union, identity, split_name};
+use super::{
+    Binary, Branch, Enum, Field, Name, Record, Temporal, Type, TypeId, Union, identity, split_name,
+};
 use crate::schema::error::excerpt;
 use crate::schema::json::Json;
 use crate::schema::{Origin, SchemaError};
@@ -30,10 +32,18 @@ pub(super) struct Parser {
 
 impl Parser {
     pub fn new() -> Parser {
-        Parser { types: vec![], attributes: vec![], by_name: HashMap::new(), document_start: 0, origin: Origin::New, types_count: 0 }
+        Parser {
+            types: vec![],
+            attributes: vec![],
+            by_name: HashMap::new(),
+            document_start: 0,
+            origin: Origin::New,
+            types_count: 0,
+        }
     }
 
-    /// Adds a document, which may use the named types of those before it, and returns its top-level type.
+    /// Adds a document, which may use the named types of those before it, and returns its top-level
+    /// type.
     pub fn document(&mut self, json: &Json, origin: Origin) -> Result<TypeId> {
         self.document_start = self.types.len();
         self.origin = origin;
@@ -51,10 +61,14 @@ impl Parser {
             Json::Object(_) => match string(json, "type")? {
                 "array" => Type::Array(self.schema(required(json, "items")?, namespace)?),
                 "map" => Type::Map(self.schema(required(json, "values")?, namespace)?),
-                kind @ ("record" | "error" | "enum" | "fixed") => return self.definition(kind, json, namespace),
+                kind @ ("record" | "error" | "enum" | "fixed") => {
+                    return self.definition(kind, json, namespace);
+                }
                 name => return self.type_named(name, json, namespace),
             },
-            Json::Null | Json::Bool(_) | Json::Number(_) => return Err(invalid("type", "a quoted name, an object or an array", json)),
+            Json::Null | Json::Bool(_) | Json::Number(_) => {
+                return Err(invalid("type", "a quoted name, an object or an array", json));
+            }
         };
         Ok(self.push(json, parsed))
     }
@@ -69,30 +83,53 @@ impl Parser {
         if let Some(parsed) = primitive(name, json) {
             return Ok(self.push(json, parsed));
         }
-        self.by_name.get(&full_name(name, namespace)).or_else(|| self.by_name.get(name)).copied().ok_or_else(|| {
-            let fix = match name {
-                "record" | "enum" | "fixed" | "array" | "map" => format!("write it as a nested object: {{\"type\": \"{name}\", ...}}"),
-                _ => "use a primitive type, define the type before its first use, or add a reference".to_owned(),
-            };
-            SchemaError::new(format!("unknown type '{}'; {fix}", excerpt(name)))
-        })
+        self.by_name
+            .get(&full_name(name, namespace))
+            .or_else(|| self.by_name.get(name))
+            .copied()
+            .ok_or_else(|| {
+                let fix = match name {
+                    "record" | "enum" | "fixed" | "array" | "map" => {
+                        format!("write it as a nested object: {{\"type\": \"{name}\", ...}}")
+                    }
+                    _ => "use a primitive type, define the type before its first use, or add a \
+                     reference"
+                        .to_owned(),
+                };
+                SchemaError::new(format!("unknown type '{}'; {fix}", excerpt(name)))
+            })
     }
 
     fn definition(&mut self, kind: &str, json: &Json, enclosing: &str) -> Result<TypeId> {
-        let full = full_name(string(json, "name")?, json.get("namespace").and_then(Json::as_str).unwrap_or(enclosing));
+        let full = full_name(
+            string(json, "name")?,
+            json.get("namespace").and_then(Json::as_str).unwrap_or(enclosing),
+        );
         let (namespace, simple) = split_name(&full, "");
-        // Namespaces are not held to the syntax of names: connectors derive them from topic names, which may have hyphens.
+        // Namespaces are not held to the syntax of names: connectors derive them from topic names,
+        // which may have hyphens.
         check_name(simple, self.origin)?;
         check_length(&full)?;
-        if primitive(&full, json).is_some() || self.by_name.get(&full).is_some_and(|id| *id >= self.document_start) {
-            return Err(SchemaError::new(format!("type '{}' is already defined; refer to it by name", excerpt(&full))));
+        if primitive(&full, json).is_some()
+            || self.by_name.get(&full).is_some_and(|id| *id >= self.document_start)
+        {
+            return Err(SchemaError::new(format!(
+                "type '{}' is already defined; refer to it by name",
+                excerpt(&full)
+            )));
         }
         let name = Name { full: full.clone(), aliases: aliases(json)? };
         let parsed = match kind {
-            "enum" => Type::Enum(name, enumeration(json, self.origin).map_err(|error| error.within(format_args!("enum '{simple}'")))?),
+            "enum" => Type::Enum(
+                name,
+                enumeration(json, self.origin)
+                    .map_err(|error| error.within(format_args!("enum '{simple}'")))?,
+            ),
             "fixed" => {
                 let size = required(json, "size")?;
-                let size = size.as_usize().ok_or_else(|| invalid("size", "a non-negative integer", size))?;
+                let size = size
+                    .as_usize()
+                    .ok_or_else(|| invalid("size", "a non-negative integer", size))?;
                 Type::Fixed(name, size, binary(json, Some(size)))
             }
             _ => Type::Record(name, Record::default()),
@@ -112,23 +149,39 @@ impl Parser {
     fn record(&mut self, json: &Json, namespace: &str) -> Result<Record> {
         let mut fields = Vec::new();
         for field in array(json, "fields")? {
-            let name = string(field, "name").map_err(|error| error.within(format_args!("field {}", fields.len() + 1)))?;
-            fields.push(self.field(name, field, namespace).map_err(|error| error.within(format_args!("field '{}'", excerpt(name))))?);
+            let name = string(field, "name")
+                .map_err(|error| error.within(format_args!("field {}", fields.len() + 1)))?;
+            fields.push(
+                self.field(name, field, namespace)
+                    .map_err(|error| error.within(format_args!("field '{}'", excerpt(name))))?,
+            );
         }
-        Ok(Record { by_name: index("field", fields.iter().map(|field| field.name.as_str()))?, fields })
+        Ok(Record {
+            by_name: index("field", fields.iter().map(|field| field.name.as_str()))?,
+            fields,
+        })
     }
 
     fn field(&mut self, name: &str, json: &Json, namespace: &str) -> Result<Field> {
         check_name(name, self.origin)?;
         if let Some(order) = json.get("order").filter(|_| self.origin == Origin::New)
-            && !matches!(order.as_str().map(str::to_lowercase).as_deref(), Some("ascending" | "descending" | "ignore"))
+            && !matches!(
+                order.as_str().map(str::to_lowercase).as_deref(),
+                Some("ascending" | "descending" | "ignore")
+            )
         {
             return Err(invalid("order", "ascending, descending or ignore", order));
         }
         let type_id = self.schema(required(json, "type")?, namespace)?;
         let aliases = aliases(json)?;
         let attributes = identity::field_attributes(json, &self.types[type_id], &aliases);
-        Ok(Field { name: name.to_owned(), aliases, type_id, default: json.get("default").map(Json::to_text), attributes })
+        Ok(Field {
+            name: name.to_owned(),
+            aliases,
+            type_id,
+            default: json.get("default").map(Json::to_text),
+            attributes,
+        })
     }
 
     fn union(&mut self, members: &[Json], namespace: &str) -> Result<Type> {
@@ -145,17 +198,23 @@ impl Parser {
         let mut preference: Vec<usize> = (0..ids.len()).collect();
         preference.order_by_key(|at| rank(&self.types[ids[*at]]));
         Ok(Type::Union(Union {
-            branches: ids.iter().map(|&type_id| Branch { type_id, is_ambiguous: kind_counts[kind(type_id)] > 1 }).collect(),
+            branches: ids
+                .iter()
+                .map(|&type_id| Branch { type_id, is_ambiguous: kind_counts[kind(type_id)] > 1 })
+                .collect(),
             by_label: index("union branch", ids.iter().map(|id| self.types[*id].label()))?,
             preference,
         }))
     }
 }
 
-/// Orders union branches so that exact and specific types come before those that round or accept anything.
+/// Orders union branches so that exact and specific types come before those that round or accept
+/// anything.
 fn rank(branch: &Type) -> u8 {
     match branch {
-        Type::Float | Type::Bytes(Binary::Plain | Binary::InvalidDecimal) | Type::Fixed(_, _, Binary::Plain | Binary::InvalidDecimal) => 2,
+        Type::Float
+        | Type::Bytes(Binary::Plain | Binary::InvalidDecimal)
+        | Type::Fixed(_, _, Binary::Plain | Binary::InvalidDecimal) => 2,
         Type::Double | Type::String | Type::Map(_) => 1,
         _ => 0,
     }
@@ -181,8 +240,11 @@ fn binary(json: &Json, size: Option<usize>) -> Binary {
     let decimal = || {
         let precision = digits_count(json.get("precision")?)?;
         let scale = json.get("scale").map_or(Some(0), digits_count)?;
-        let digits_max = size.map_or(DIGITS_MAX, |size| ((8.0 * size as f64 - 1.0) * std::f64::consts::LOG10_2) as usize);
-        ((1..=digits_max.min(DIGITS_MAX)).contains(&precision) && scale <= precision).then_some(Binary::Decimal { precision, scale })
+        let digits_max = size.map_or(DIGITS_MAX, |size| {
+            ((8.0 * size as f64 - 1.0) * std::f64::consts::LOG10_2) as usize
+        });
+        ((1..=digits_max.min(DIGITS_MAX)).contains(&precision) && scale <= precision)
+            .then_some(Binary::Decimal { precision, scale })
     };
     match (json.get("logicalType").and_then(Json::as_str), size) {
         (Some("decimal"), None | Some(..=BYTES_MAX)) => decimal().unwrap_or(Binary::InvalidDecimal),
@@ -190,14 +252,19 @@ fn binary(json: &Json, size: Option<usize>) -> Binary {
         (Some("decimal" | "big-decimal"), Some(_)) => Binary::InvalidDecimal,
         (Some("uuid"), Some(16)) => Binary::Uuid,
         (Some("duration"), Some(12)) => Binary::Duration,
-        _ if json.get("connect.name").and_then(Json::as_str) == Some(CONNECT_DECIMAL) => Binary::InvalidDecimal,
+        _ if json.get("connect.name").and_then(Json::as_str) == Some(CONNECT_DECIMAL) => {
+            Binary::InvalidDecimal
+        }
         _ => Binary::Plain,
     }
 }
 
 /// Also accepts `"9"` and `9.0`.
 fn digits_count(json: &Json) -> Option<usize> {
-    Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()? })?.into_integer()?.try_into().ok()
+    Decimal::parse(if let Json::Number(text) = json { text } else { json.as_str()? })?
+        .into_integer()?
+        .try_into()
+        .ok()
 }
 
 fn enumeration(json: &Json, origin: Origin) -> Result<Enum> {
@@ -230,22 +297,32 @@ fn full_name(name: &str, namespace: &str) -> String {
     }
 }
 
-/// Accepts the letters of all scripts, as Avro's Java library does. Some registries do not check names at all.
+/// Accepts the letters of all scripts, as Avro's Java library does. Some registries do not check
+/// names at all.
 /// An accepted name needs no escaping in JSON.
 fn check_name(name: &str, origin: Origin) -> Result<()> {
     let is_accepted = match origin {
-        Origin::New => name.starts_with(|c: char| !c.is_numeric()) && name.chars().all(|c| c.is_alphanumeric() || c == '_'),
+        Origin::New => {
+            name.starts_with(|c: char| !c.is_numeric())
+                && name.chars().all(|c| c.is_alphanumeric() || c == '_')
+        }
         Origin::Registered => !name.contains(|c: char| c.is_control() || c == '"' || c == '\\'),
     };
     if is_accepted {
         return check_length(name);
     }
-    Err(SchemaError::new(format!("invalid name '{}'; use letters, digits and '_', and do not start with a digit", excerpt(name))))
+    Err(SchemaError::new(format!(
+        "invalid name '{}'; use letters, digits and '_', and do not start with a digit",
+        excerpt(name)
+    )))
 }
 
 fn check_length(name: &str) -> Result<()> {
     if name.len() > NAME_BYTES_MAX {
-        return Err(SchemaError::new(format!("name '{}' is longer than {NAME_BYTES_MAX} bytes", excerpt(name))));
+        return Err(SchemaError::new(format!(
+            "name '{}' is longer than {NAME_BYTES_MAX} bytes",
+            excerpt(name)
+        )));
     }
     Ok(())
 }

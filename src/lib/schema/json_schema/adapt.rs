@@ -1,4 +1,5 @@
-//! Rewrites what Confluent's registry accepts, although the specification does not, into a form that the validator accepts.
+//! Rewrites what Confluent's registry accepts, although the specification does not, into a form
+//! that the validator accepts.
 //!
 //! Only the parsed document changes. The registry stores and serves the text as it was sent.
 
@@ -9,17 +10,32 @@ use serde_json::{Map, Value, json};
 
 use super::java_pattern;
 
-const NOT_IN_FRAGMENT: &AsciiSet =
-    &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'[').add(b'\\').add(b']').add(b'^').add(b'`').add(b'{').add(b'|').add(b'}');
-const COUNTS: [&str; 6] = ["minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"];
+const NOT_IN_FRAGMENT: &AsciiSet = &CONTROLS
+    .add(b' ')
+    .add(b'"')
+    .add(b'<')
+    .add(b'>')
+    .add(b'[')
+    .add(b'\\')
+    .add(b']')
+    .add(b'^')
+    .add(b'`')
+    .add(b'{')
+    .add(b'|')
+    .add(b'}');
+const COUNTS: [&str; 6] =
+    ["minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties"];
 
 type Keywords = Map<String, Value>;
 
 pub(super) fn adapt(document: &mut Value) {
     for_each_schema(document, &mut |schema| {
-        replace_java_patterns(schema, |pattern| java_pattern::translate(pattern).unwrap_or_else(|| pattern.to_owned()));
+        replace_java_patterns(schema, |pattern| {
+            java_pattern::translate(pattern).unwrap_or_else(|| pattern.to_owned())
+        });
         adapt_lists(schema);
-        let lacks_bound = |keyword: &str| !schema.contains_key(&keyword["exclusive".len()..].to_lowercase());
+        let lacks_bound =
+            |keyword: &str| !schema.contains_key(&keyword["exclusive".len()..].to_lowercase());
         let is_meaningless = |keyword: &str, value: &Value| match keyword {
             "examples" => !value.is_array(),
             "$comment" => !value.is_string(),
@@ -27,8 +43,11 @@ pub(super) fn adapt(document: &mut Value) {
             "exclusiveMinimum" | "exclusiveMaximum" => value.is_boolean() && lacks_bound(keyword),
             _ => COUNTS.contains(&keyword) && value.as_i64().is_some_and(i64::is_negative),
         };
-        let meaningless: Vec<String> =
-            schema.iter().filter(|(key, value)| is_meaningless(key, value)).map(|(key, _)| key.clone()).collect();
+        let meaningless: Vec<String> = schema
+            .iter()
+            .filter(|(key, value)| is_meaningless(key, value))
+            .map(|(key, _)| key.clone())
+            .collect();
         schema.retain(|keyword, _| !meaningless.contains(keyword));
         if let Some(Value::String(reference)) = schema.get_mut("$ref")
             && let Some((document, fragment)) = reference.split_once('#')
@@ -38,19 +57,23 @@ pub(super) fn adapt(document: &mut Value) {
     });
 }
 
-/// Returns a copy for the meta-schema, which allows only ECMA 262 patterns. The others are checked by compiling them.
+/// Returns a copy for the meta-schema, which allows only ECMA 262 patterns. The others are checked
+/// by compiling them.
 pub(super) fn with_ecma_patterns(document: &Value) -> Value {
     let mut copy = document.clone();
     for_each_schema(&mut copy, &mut |schema| replace_java_patterns(schema, regex::escape));
     copy
 }
 
-/// Removes the top-level definitions that no `$ref` names. Confluent's registry does not look at them.
+/// Removes the top-level definitions that no `$ref` names. Confluent's registry does not look at
+/// them.
 pub(super) fn remove_unused_definitions(document: &mut Value) {
     let mut names = HashSet::new();
     for_each_schema(document, &mut |schema| {
         let segments = schema.get("$ref").and_then(Value::as_str).unwrap_or_default().split('/');
-        names.extend(segments.map(|segment| percent_decode_str(segment).decode_utf8_lossy().replace("~1", "/").replace("~0", "~")));
+        names.extend(segments.map(|segment| {
+            percent_decode_str(segment).decode_utf8_lossy().replace("~1", "/").replace("~0", "~")
+        }));
     });
     for keyword in ["definitions", "$defs"] {
         if let Some(Value::Object(definitions)) = document.get_mut(keyword) {
@@ -60,12 +83,16 @@ pub(super) fn remove_unused_definitions(document: &mut Value) {
 }
 
 fn replace_java_patterns(schema: &mut Keywords, replace: fn(&str) -> String) {
-    let replaced = |pattern: String| if java_pattern::is_ecma(&pattern) { pattern } else { replace(&pattern) };
+    let replaced =
+        |pattern: String| if java_pattern::is_ecma(&pattern) { pattern } else { replace(&pattern) };
     if let Some(Value::String(pattern)) = schema.get_mut("pattern") {
         *pattern = replaced(std::mem::take(pattern));
     }
     if let Some(Value::Object(properties)) = schema.get_mut("patternProperties") {
-        *properties = std::mem::take(properties).into_iter().map(|(pattern, value)| (replaced(pattern), value)).collect();
+        *properties = std::mem::take(properties)
+            .into_iter()
+            .map(|(pattern, value)| (replaced(pattern), value))
+            .collect();
     }
 }
 
@@ -113,7 +140,8 @@ fn for_each_schema(value: &mut Value, visit: &mut dyn FnMut(&mut Keywords)) {
                 match (keyword.as_str(), value) {
                     ("enum" | "const" | "default" | "examples" | "dependentRequired", _) => (),
                     (
-                        "properties" | "patternProperties" | "definitions" | "$defs" | "dependencies" | "dependentSchemas",
+                        "properties" | "patternProperties" | "definitions" | "$defs"
+                        | "dependencies" | "dependentSchemas",
                         Value::Object(by_name),
                     ) => by_name.values_mut().for_each(|member| for_each_schema(member, visit)),
                     (_, value) => for_each_schema(value, visit),

@@ -13,9 +13,15 @@ impl JsonSchema {
     pub fn columns(&self) -> Vec<Column> {
         let schemas = applicable(&self.graph, vec![ROOT]);
         let column = |name: &String| {
-            let declared = applicable(&self.graph, schemas.iter().filter_map(|node| node.properties.get(name).copied()).collect());
-            let formats = BTreeSet::from_iter(declared.iter().flat_map(|node| node.list("format")).filter_map(Value::as_str));
-            let types = Vec::from_iter(types_of(&declared).into_iter().filter(|name| *name != "null"));
+            let declared = applicable(
+                &self.graph,
+                schemas.iter().filter_map(|node| node.properties.get(name).copied()).collect(),
+            );
+            let formats = BTreeSet::from_iter(
+                declared.iter().flat_map(|node| node.list("format")).filter_map(Value::as_str),
+            );
+            let types =
+                Vec::from_iter(types_of(&declared).into_iter().filter(|name| *name != "null"));
             let cell_type = match (&types[..], &Vec::from_iter(formats)[..]) {
                 (["integer"] | ["number"] | ["integer", "number"], _) => CellType::Number,
                 (["string"], ["date"]) => CellType::Date,
@@ -24,18 +30,26 @@ impl JsonSchema {
             };
             Column { name: name.clone(), alias: None, cell_type }
         };
-        BTreeSet::from_iter(schemas.iter().flat_map(|node| node.properties.keys())).into_iter().map(column).collect()
+        BTreeSet::from_iter(schemas.iter().flat_map(|node| node.properties.keys()))
+            .into_iter()
+            .map(column)
+            .collect()
     }
 }
 
 /// A cell that does not fit stays a string, for the validator to report.
 pub(super) fn typed_row<'a>(graph: &Graph, row: &'a Json) -> Json<'a> {
     let schemas = applicable(graph, vec![ROOT]);
-    let Json::Object(cells) = row else { return typed_cell(&schemas, row).unwrap_or_else(|| row.clone()) };
+    let Json::Object(cells) = row else {
+        return typed_cell(&schemas, row).unwrap_or_else(|| row.clone());
+    };
     let typed = cells.iter().filter_map(|(name, cell)| {
-        let mut declared: Vec<NodeId> = schemas.iter().filter_map(|node| node.properties.get(&**name).copied()).collect();
+        let mut declared: Vec<NodeId> =
+            schemas.iter().filter_map(|node| node.properties.get(&**name).copied()).collect();
         if declared.is_empty() {
-            let others = schemas.iter().flat_map(|node| node.edges("patternProperties").chain(node.edges("additionalProperties")));
+            let others = schemas.iter().flat_map(|node| {
+                node.edges("patternProperties").chain(node.edges("additionalProperties"))
+            });
             declared.extend(others.map(|edge| edge.node));
         }
         Some((name.clone(), typed_cell(&applicable(graph, declared), cell)?))
@@ -51,9 +65,14 @@ fn typed_cell<'a>(schemas: &[&Node], cell: &'a Json) -> Option<Json<'a>> {
         _ if types.is_empty() || types.contains("string") => None,
         Some("") => return None,
         Some(text) => {
-            let boolean = boolean_cell(text.trim()).filter(|_| types.contains("boolean")).map(Json::Bool);
+            let boolean =
+                boolean_cell(text.trim()).filter(|_| types.contains("boolean")).map(Json::Bool);
             let parsed = Json::parse(text).ok();
-            if types.contains("integer") || types.contains("number") { parsed.or(boolean) } else { boolean.or(parsed) }
+            if types.contains("integer") || types.contains("number") {
+                parsed.or(boolean)
+            } else {
+                boolean.or(parsed)
+            }
         }
         None => None,
     };
@@ -65,7 +84,12 @@ fn types_of<'a>(schemas: &[&'a Node]) -> BTreeSet<&'a str> {
     let mut types = BTreeSet::new();
     for node in schemas {
         types.extend(node.list("type").iter().filter_map(Value::as_str));
-        types.extend(node.list("enum").iter().chain(node.list("const")).map(|value| jsonschema::JsonType::from(value).as_str()));
+        types.extend(
+            node.list("enum")
+                .iter()
+                .chain(node.list("const"))
+                .map(|value| jsonschema::JsonType::from(value).as_str()),
+        );
     }
     types
 }
@@ -75,8 +99,9 @@ fn applicable(graph: &Graph, mut pending: Vec<NodeId>) -> Vec<&Node> {
     let mut seen = BTreeSet::new();
     while let Some(id) = pending.pop() {
         if seen.insert(id) {
-            let edges =
-                graph.nodes[id].edges.iter().filter(|edge| edge.target == Target::SameValue && !matches!(edge.keyword, "not" | "if"));
+            let edges = graph.nodes[id].edges.iter().filter(|edge| {
+                edge.target == Target::SameValue && !matches!(edge.keyword, "not" | "if")
+            });
             pending.extend(edges.map(|edge| edge.node));
         }
     }

@@ -1,4 +1,5 @@
-//! Estimates the stack, time and memory that a schema or a value can take, because the validator has no limits of its own.
+//! Estimates the stack, time and memory that a schema or a value can take, because the validator
+//! has no limits of its own.
 //!
 //! The estimate assumes that every branch and every pattern applies.
 
@@ -20,17 +21,26 @@ const DOCUMENT_BYTES_MAX: usize = 128 << 20;
 /// Fails if it is not safe to check and compile a schema document.
 pub(super) fn check_document(document: &Value) -> Result<(), SchemaError> {
     if document_bytes(document, 1, 0) > DOCUMENT_BYTES_MAX {
-        return Err(SchemaError::new("the schema is too large for its depth and the length of its names; split it into references"));
+        return Err(SchemaError::new(
+            "the schema is too large for its depth and the length of its names; split it into \
+             references",
+        ));
     }
     Ok(())
 }
 
-/// The validator may keep the location of every value, and a copy of the value for each level above it.
+/// The validator may keep the location of every value, and a copy of the value for each level above
+/// it.
 fn document_bytes(value: &Value, depth: usize, location_len: usize) -> usize {
-    let location_len = location_len + ["$id", "id"].iter().filter_map(|key| value[key].as_str()).map(str::len).sum::<usize>();
-    let own = ERROR_BYTES + location_len + depth * (size_of::<Value>() + value.as_str().map_or(0, str::len));
+    let location_len = location_len
+        + ["$id", "id"].iter().filter_map(|key| value[key].as_str()).map(str::len).sum::<usize>();
+    let own = ERROR_BYTES
+        + location_len
+        + depth * (size_of::<Value>() + value.as_str().map_or(0, str::len));
     children(value)
-        .map(|(key, child)| depth * key.len() + document_bytes(child, depth + 1, location_len + key.len()))
+        .map(|(key, child)| {
+            depth * key.len() + document_bytes(child, depth + 1, location_len + key.len())
+        })
         .fold(own, usize::saturating_add)
 }
 
@@ -40,7 +50,8 @@ fn longest_path(value: &Value) -> usize {
 
 /// Returns the members of an object, or the items of an array with empty keys.
 fn children(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let members = value.as_object().into_iter().flatten().map(|(key, member)| (key.as_str(), member));
+    let members =
+        value.as_object().into_iter().flatten().map(|(key, member)| (key.as_str(), member));
     members.chain(value.as_array().into_iter().flatten().map(|item| ("", item)))
 }
 
@@ -50,19 +61,26 @@ pub(super) fn check_verdict(graph: &Graph, value: &Value) -> Result<(), DataErro
         return Ok(());
     }
     match Estimator::new(graph, Unit::Visits, VISITS_MAX).visit(ROOT, value, 0) {
-        // The validator memoizes references as the estimator does, but `unevaluated*` makes it apply subschemas again.
+        // The validator memoizes references as the estimator does, but `unevaluated*` makes it
+        // apply subschemas again.
         Some(cost) if !graph.has_unevaluated || cost.total <= VISITS_MAX => Ok(()),
         _ => Err(DataError::new(
-            format!("a value that needs at most {DEPTH_MAX} nested subschemas and {VISITS_MAX} validation steps"),
+            format!(
+                "a value that needs at most {DEPTH_MAX} nested subschemas and {VISITS_MAX} \
+                 validation steps"
+            ),
             "a more complex value or a circular $ref",
         )),
     }
 }
 
-/// Returns whether it is safe to ask why `value` is invalid. The validator then keeps an error and a copy of the value for every branch.
+/// Returns whether it is safe to ask why `value` is invalid. The validator then keeps an error and
+/// a copy of the value for every branch.
 pub(super) fn can_explain(graph: &Graph, value: &Value) -> bool {
     let budget = ERRORS_BYTES_MAX / (1 + longest_path(value) / ERROR_BYTES);
-    Estimator::new(graph, Unit::ErrorBytes, budget).visit(ROOT, value, 0).is_some_and(|cost| cost.total <= budget)
+    Estimator::new(graph, Unit::ErrorBytes, budget)
+        .visit(ROOT, value, 0)
+        .is_some_and(|cost| cost.total <= budget)
 }
 
 /// Returns roughly how much memory a value takes.
@@ -71,7 +89,10 @@ pub(super) fn size_of_value(value: &Value) -> usize {
         Value::Null | Value::Bool(_) | Value::Number(_) => 0,
         Value::String(text) => text.len(),
         Value::Array(items) => items.iter().map(size_of_value).sum(),
-        Value::Object(members) => members.iter().map(|(key, value)| size_of::<String>() + key.len() + size_of_value(value)).sum(),
+        Value::Object(members) => members
+            .iter()
+            .map(|(key, value)| size_of::<String>() + key.len() + size_of_value(value))
+            .sum(),
     };
     size_of::<Value>() + content
 }
@@ -87,7 +108,8 @@ struct Cost {
     /// Counts a subschema once for each path that leads to it.
     total: usize,
     height: usize,
-    /// How often an enclosing `unevaluated*` may repeat the work: once for each nested subschema of the same value.
+    /// How often an enclosing `unevaluated*` may repeat the work: once for each nested subschema of
+    /// the same value.
     repeats: usize,
 }
 
@@ -107,19 +129,33 @@ impl Estimator<'_> {
     fn visit(&mut self, id: NodeId, value: &Value, depth: usize) -> Option<Cost> {
         let node = &self.graph.nodes[id];
         let own = match self.unit {
-            Unit::Visits => 1 + node.edges.len() + value.as_object().map_or(0, |members| members.len()),
+            Unit::Visits => {
+                1 + node.edges.len() + value.as_object().map_or(0, |members| members.len())
+            }
             Unit::ErrorBytes => {
-                let absent = node.list("required").iter().filter(|name| name.as_str().is_some_and(|name| value.get(name).is_none()));
-                let errors_count =
-                    1 + absent.count() + node.keywords.get("dependentRequired").map_or(0, size_of_value) / size_of::<Value>();
-                (ERROR_BYTES + size_of_value(value)).saturating_mul(errors_count) + node.bytes + node.edges.len()
+                let absent = node
+                    .list("required")
+                    .iter()
+                    .filter(|name| name.as_str().is_some_and(|name| value.get(name).is_none()));
+                let errors_count = 1
+                    + absent.count()
+                    + node.keywords.get("dependentRequired").map_or(0, size_of_value)
+                        / size_of::<Value>();
+                (ERROR_BYTES + size_of_value(value)).saturating_mul(errors_count)
+                    + node.bytes
+                    + node.edges.len()
             }
         };
         self.budget = self.budget.checked_sub(own).filter(|_| depth < DEPTH_MAX)?;
         let has_unevaluated = node.edges.iter().any(|edge| edge.keyword.starts_with("unevaluated"));
         let mut cost = Cost { total: own, height: 1, repeats: 0 };
         let mut add = |inner: Cost, repeats: usize| {
-            cost.total = cost.total.saturating_add(inner.total.saturating_mul(if has_unevaluated { 1 + repeats } else { 1 }));
+            cost.total =
+                cost.total.saturating_add(inner.total.saturating_mul(if has_unevaluated {
+                    1 + repeats
+                } else {
+                    1
+                }));
             cost.height = cost.height.max(inner.height + 1);
             cost.repeats = cost.repeats.max(repeats);
         };
@@ -143,7 +179,10 @@ impl Estimator<'_> {
                 }
                 Target::Items => {
                     for item in value.as_array().into_iter().flatten() {
-                        add(self.visit(edge.node, item, depth + 1)?, usize::from(edge.keyword == "contains"));
+                        add(
+                            self.visit(edge.node, item, depth + 1)?,
+                            usize::from(edge.keyword == "contains"),
+                        );
                     }
                 }
             }

@@ -1,4 +1,5 @@
-//! The documents of a JSON Schema. A `$ref` resolves only to these and to the built-in meta-schemas; nothing is fetched.
+//! The documents of a JSON Schema. A `$ref` resolves only to these and to the built-in
+//! meta-schemas; nothing is fetched.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::schema::{Origin, ResolvedReference, SchemaError};
 
 /// Confluent's registry assumes this draft if `$schema` is absent or unknown.
 const DEFAULT_DRAFT: &str = "http://json-schema.org/draft-07/schema#";
-/// Relative names can give one reference many URIs, and endlessly many if it refers to itself through a directory.
+/// Relative names can give one reference many URIs, and endlessly many if it refers to itself
+/// through a directory.
 const URIS_PER_REFERENCE_MAX: usize = 16;
 const URI_BYTES_MAX: usize = 2048;
 
@@ -21,31 +23,47 @@ pub(super) struct Documents {
     pub root: Value,
     pub draft: Draft,
     pub base: Uri<String>,
-    /// The documents of a registered schema are not checked, so they can be compared but must not be compiled.
+    /// The documents of a registered schema are not checked, so they can be compared but must not
+    /// be compiled.
     pub origin: Origin,
     references: Arc<[(String, Value)]>,
 }
 
 impl Documents {
-    pub fn new(root: Value, references: &[ResolvedReference], origin: Origin) -> Result<Documents, SchemaError> {
+    pub fn new(
+        root: Value,
+        references: &[ResolvedReference],
+        origin: Origin,
+    ) -> Result<Documents, SchemaError> {
         let mut parsed = Vec::new();
         for ResolvedReference { name, text } in references {
-            let value = read(text).map_err(|error| error.within(format_args!("reference '{}'", excerpt(name))))?;
+            let value = read(text)
+                .map_err(|error| error.within(format_args!("reference '{}'", excerpt(name))))?;
             parsed.push((without_fragment(name).to_owned(), value));
         }
         if origin == Origin::New {
             check_meta_schema(&root)?;
             let mut anchors = HashSet::new();
-            parsed.iter().map(|(_, value)| value).chain([&root]).try_for_each(|document| check_anchors(document, &mut anchors))?;
+            parsed
+                .iter()
+                .map(|(_, value)| value)
+                .chain([&root])
+                .try_for_each(|document| check_anchors(document, &mut anchors))?;
         }
         let draft = Draft::Draft7.detect(&root);
         let base = uri::from_str(without_fragment(draft.id_of(&root).unwrap_or_default()))
-            .map_err(|error| SchemaError::new(format!("invalid $id: {}", excerpt(&error.to_string()))))?;
+            .map_err(|error| {
+                SchemaError::new(format!("invalid $id: {}", excerpt(&error.to_string())))
+            })?;
         Ok(Documents { root, draft, base, origin, references: parsed.into() })
     }
 
     pub fn retriever(&self) -> Retriever {
-        let uris = self.references.iter().map(|(name, _)| uri::resolve_against(&self.base.borrow(), name).ok()).collect();
+        let uris = self
+            .references
+            .iter()
+            .map(|(name, _)| uri::resolve_against(&self.base.borrow(), name).ok())
+            .collect();
         let uses = self.references.iter().map(|_| AtomicUsize::new(0)).collect();
         Retriever { references: self.references.clone(), uris, uses, origin: self.origin }
     }
@@ -61,13 +79,26 @@ pub(super) struct Retriever {
 }
 
 impl Retrieve for Retriever {
-    fn retrieve(&self, uri: &Uri<String>) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
+    fn retrieve(
+        &self,
+        uri: &Uri<String>,
+    ) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
         let by_name = self.uris.iter().rposition(|known| known.as_ref() == Some(uri));
-        let by_id = || self.references.iter().rposition(|(_, value)| value["$id"].as_str().map(without_fragment) == Some(uri.as_str()));
+        let by_id = || {
+            self.references.iter().rposition(|(_, value)| {
+                value["$id"].as_str().map(without_fragment) == Some(uri.as_str())
+            })
+        };
         // The name of an indirect reference is relative to a document other than the root.
         let by_suffix = || {
-            let paths = self.references.iter().map(|(name, _)| name.trim_start_matches(['.', '/'])).enumerate();
-            let matching = paths.filter(|(_, path)| uri.as_str().strip_suffix(path).is_some_and(|rest| rest.ends_with('/')));
+            let paths = self
+                .references
+                .iter()
+                .map(|(name, _)| name.trim_start_matches(['.', '/']))
+                .enumerate();
+            let matching = paths.filter(|(_, path)| {
+                uri.as_str().strip_suffix(path).is_some_and(|rest| rest.ends_with('/'))
+            });
             matching.max_by_key(|(_, path)| path.len()).map(|(at, _)| at)
         };
         let at = match (by_name.or_else(by_id).or_else(by_suffix), self.origin) {
@@ -75,7 +106,9 @@ impl Retrieve for Retriever {
             (None, Origin::Registered) => return Ok(opaque(uri.as_str())),
             (None, Origin::New) => return Err("not among the references".into()),
         };
-        if self.uses[at].fetch_add(1, Ordering::Relaxed) >= URIS_PER_REFERENCE_MAX || uri.as_str().len() > URI_BYTES_MAX {
+        if self.uses[at].fetch_add(1, Ordering::Relaxed) >= URIS_PER_REFERENCE_MAX
+            || uri.as_str().len() > URI_BYTES_MAX
+        {
             return Err("the reference has too many or too long URIs".into());
         }
         Ok(self.references[at].1.clone())
@@ -87,8 +120,8 @@ fn without_fragment(uri: &str) -> &str {
 }
 
 pub(super) fn read(text: &str) -> Result<Value, SchemaError> {
-    let mut value: Value =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))?;
+    let mut value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        .map_err(|error| SchemaError::new(format!("invalid JSON: {error}")))?;
     if Draft::Unknown.detect(&value) == Draft::Unknown
         && let Some(members) = value.as_object_mut()
     {
@@ -101,19 +134,29 @@ pub(super) fn read(text: &str) -> Result<Value, SchemaError> {
 
 fn check_meta_schema(document: &Value) -> Result<(), SchemaError> {
     let document = adapt::with_ecma_patterns(document);
-    jsonschema::meta::validate(&document)
-        .map_err(|error| SchemaError::new(format!("invalid JSON Schema: {}", super::validate::explain(&error, &document))))
+    jsonschema::meta::validate(&document).map_err(|error| {
+        SchemaError::new(format!(
+            "invalid JSON Schema: {}",
+            super::validate::explain(&error, &document)
+        ))
+    })
 }
 
-/// Rejects a dynamic anchor that overrides another. Without overrides, every `$dynamicRef` has one target, which bounds its cost.
+/// Rejects a dynamic anchor that overrides another. Without overrides, every `$dynamicRef` has one
+/// target, which bounds its cost.
 fn check_anchors(value: &Value, seen: &mut HashSet<String>) -> Result<(), SchemaError> {
-    let anchor = value["$dynamicAnchor"].as_str().or((value["$recursiveAnchor"] == true).then_some(""));
+    let anchor =
+        value["$dynamicAnchor"].as_str().or((value["$recursiveAnchor"] == true).then_some(""));
     if anchor.is_some_and(|anchor| !seen.insert(anchor.to_owned())) {
-        return Err(SchemaError::new("overriding a $dynamicAnchor or $recursiveAnchor is not supported; use $ref"));
+        return Err(SchemaError::new(
+            "overriding a $dynamicAnchor or $recursiveAnchor is not supported; use $ref",
+        ));
     }
     match value {
         Value::Array(items) => items.iter().try_for_each(|item| check_anchors(item, seen)),
-        Value::Object(members) => members.values().try_for_each(|member| check_anchors(member, seen)),
+        Value::Object(members) => {
+            members.values().try_for_each(|member| check_anchors(member, seen))
+        }
         _ => Ok(()),
     }
 }

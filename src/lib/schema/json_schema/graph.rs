@@ -14,7 +14,8 @@ use crate::schema::{Origin, SchemaError};
 const NODES_MAX: usize = 100_000;
 /// Patterns that are not ECMA 262 must be compiled to be checked.
 const JAVA_PATTERNS_MAX: usize = 500;
-/// Subschemas can overlap through references into `enum` or `default`, so their copies are limited too.
+/// Subschemas can overlap through references into `enum` or `default`, so their copies are limited
+/// too.
 const COPIED_BYTES_MAX: usize = 128 << 20;
 
 /// An index into [`Graph::nodes`].
@@ -31,8 +32,14 @@ pub(super) enum Target {
 
 /// The keywords that hold subschemas, apart from `properties` and references.
 const APPLICATORS: &[(Target, &[&str])] = &[
-    (Target::SameValue, &["allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"]),
-    (Target::Members, &["patternProperties", "additionalProperties", "unevaluatedProperties", "propertyNames"]),
+    (
+        Target::SameValue,
+        &["allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"],
+    ),
+    (
+        Target::Members,
+        &["patternProperties", "additionalProperties", "unevaluatedProperties", "propertyNames"],
+    ),
     (Target::Items, &["items", "prefixItems", "additionalItems", "unevaluatedItems", "contains"]),
 ];
 
@@ -76,30 +83,48 @@ impl Node {
     }
 
     pub fn patterns(&self) -> impl Iterator<Item = &str> {
-        self.edges("patternProperties").map(|edge| edge.key.as_str()).chain(self.keywords["pattern"].as_str())
+        self.edges("patternProperties")
+            .map(|edge| edge.key.as_str())
+            .chain(self.keywords["pattern"].as_str())
     }
 
-    fn add_keyword<'a>(&mut self, schema: &Value, keyword: &str, value: &'a Value, child: &mut dyn FnMut(&'a Value) -> NodeId) {
+    fn add_keyword<'a>(
+        &mut self,
+        schema: &Value,
+        keyword: &str,
+        value: &'a Value,
+        child: &mut dyn FnMut(&'a Value) -> NodeId,
+    ) {
         let members = value.as_object().into_iter().flatten();
         let keyword = match keyword {
-            "properties" => return self.properties.extend(members.map(|(name, value)| (name.clone(), child(value)))),
+            "properties" => {
+                return self
+                    .properties
+                    .extend(members.map(|(name, value)| (name.clone(), child(value))));
+            }
             "definitions" | "$defs" | "description" | "examples" => return,
             "items" if value.is_array() => "prefixItems",
             "items" if schema.get("prefixItems").is_some() => "additionalItems",
             "dependencies" | "dependentRequired" => "dependentSchemas",
             other => other,
         };
-        let known = APPLICATORS.iter().find_map(|(target, names)| Some((*target, *names.iter().find(|name| **name == keyword)?)));
+        let known = APPLICATORS.iter().find_map(|(target, names)| {
+            Some((*target, *names.iter().find(|name| **name == keyword)?))
+        });
         let Some((target, keyword)) = known else {
             self.keywords[keyword] = value.clone();
             return;
         };
-        let mut link = |key: &str, value| self.edges.push(Edge { keyword, key: key.to_owned(), target, node: child(value) });
+        let mut link = |key: &str, value| {
+            self.edges.push(Edge { keyword, key: key.to_owned(), target, node: child(value) })
+        };
         match (keyword, value) {
-            ("patternProperties" | "dependentSchemas", _) => members.for_each(|(key, value)| match value {
-                Value::Array(_) => self.keywords["dependentRequired"][key] = value.clone(),
-                _ => link(key, value),
-            }),
+            ("patternProperties" | "dependentSchemas", _) => {
+                members.for_each(|(key, value)| match value {
+                    Value::Array(_) => self.keywords["dependentRequired"][key] = value.clone(),
+                    _ => link(key, value),
+                })
+            }
             (_, Value::Array(items)) => items.iter().for_each(|item| link("", item)),
             _ => link("", value),
         }
@@ -109,8 +134,12 @@ impl Node {
 impl Graph {
     pub fn new(documents: &Documents) -> Result<Graph, SchemaError> {
         let builder = Registry::new().retriever(documents.retriever()).draft(documents.draft);
-        let registry = builder.add(documents.base.as_str(), &documents.root).and_then(|builder| builder.prepare()).map_err(unresolved)?;
-        let root = registry.resolver(documents.base.clone()).lookup("#").map_err(unresolved)?.into_inner();
+        let registry = builder
+            .add(documents.base.as_str(), &documents.root)
+            .and_then(|builder| builder.prepare())
+            .map_err(unresolved)?;
+        let root =
+            registry.resolver(documents.base.clone()).lookup("#").map_err(unresolved)?.into_inner();
         // Nodes are numbered as they are found, and built in the same order.
         let mut ids = HashMap::from([(std::ptr::from_ref(root.0), ROOT)]);
         let mut queue = VecDeque::from([(root.0, Ok(root.1), root.2)]);
@@ -126,12 +155,23 @@ impl Graph {
                     next
                 })
             };
-            let mut node = Node { keywords: schema.as_bool().map_or(Value::Null, Value::Bool), ..Node::default() };
+            let mut node = Node {
+                keywords: schema.as_bool().map_or(Value::Null, Value::Bool),
+                ..Node::default()
+            };
             let ignores_siblings = draft <= Draft::Draft7 && schema["$ref"].is_string();
             for (keyword, value) in schema.as_object().into_iter().flatten() {
-                if let ("$ref" | "$dynamicRef" | "$recursiveRef", Some(reference)) = (keyword.as_str(), value.as_str()) {
-                    if keyword != "$ref" && is_new && resolver.base_uri().as_str().contains("//json-schema.org/") {
-                        return Err(SchemaError::new("a $ref to the meta-schema of draft 2019-09 or 2020-12 is not supported"));
+                if let ("$ref" | "$dynamicRef" | "$recursiveRef", Some(reference)) =
+                    (keyword.as_str(), value.as_str())
+                {
+                    if keyword != "$ref"
+                        && is_new
+                        && resolver.base_uri().as_str().contains("//json-schema.org/")
+                    {
+                        return Err(SchemaError::new(
+                            "a $ref to the meta-schema of draft 2019-09 or 2020-12 is not \
+                             supported",
+                        ));
                     }
                     let (value, resolver, draft) = match resolver.lookup(reference) {
                         Ok(resolved) => resolved.into_inner(),
@@ -142,36 +182,59 @@ impl Graph {
                         }
                     };
                     let id = id_of(value, Ok(resolver), draft);
-                    node.edges.push(Edge { keyword: "$ref", key: String::new(), target: Target::SameValue, node: id });
+                    node.edges.push(Edge {
+                        keyword: "$ref",
+                        key: String::new(),
+                        target: Target::SameValue,
+                        node: id,
+                    });
                 } else if !ignores_siblings || keyword == "default" {
                     node.add_keyword(schema, keyword, value, &mut |child| {
                         let draft = draft.detect(child);
-                        id_of(child, resolver.in_subresource(draft.create_resource_ref(child)), draft)
+                        id_of(
+                            child,
+                            resolver.in_subresource(draft.create_resource_ref(child)),
+                            draft,
+                        )
                     });
                 }
             }
             node.bytes = size_of_value(&node.keywords);
             copied_bytes += node.bytes;
             if ids.len() > NODES_MAX || copied_bytes > COPIED_BYTES_MAX {
-                return Err(SchemaError::new(format!("the schema exceeds {NODES_MAX} subschemas or {} MiB", COPIED_BYTES_MAX >> 20)));
+                return Err(SchemaError::new(format!(
+                    "the schema exceeds {NODES_MAX} subschemas or {} MiB",
+                    COPIED_BYTES_MAX >> 20
+                )));
             }
             nodes.push(node);
         }
         if is_new {
             check_patterns(&nodes)?;
         }
-        let has = |prefix| nodes.iter().flat_map(|node| &node.edges).any(|edge| edge.keyword.starts_with(prefix));
+        let has = |prefix| {
+            nodes.iter().flat_map(|node| &node.edges).any(|edge| edge.keyword.starts_with(prefix))
+        };
         Ok(Graph { has_references: has("$ref"), has_unevaluated: has("unevaluated"), nodes })
     }
 }
 
 fn check_patterns(nodes: &[Node]) -> Result<(), SchemaError> {
-    let others: BTreeSet<&str> = nodes.iter().flat_map(Node::patterns).filter(|pattern| !java_pattern::is_ecma(pattern)).collect();
+    let others: BTreeSet<&str> = nodes
+        .iter()
+        .flat_map(Node::patterns)
+        .filter(|pattern| !java_pattern::is_ecma(pattern))
+        .collect();
     if others.len() > JAVA_PATTERNS_MAX {
-        return Err(SchemaError::new(format!("the schema has more than {JAVA_PATTERNS_MAX} patterns that are not ECMA 262")));
+        return Err(SchemaError::new(format!(
+            "the schema has more than {JAVA_PATTERNS_MAX} patterns that are not ECMA 262"
+        )));
     }
     others.into_iter().find(|pattern| !java_pattern::compiles(pattern)).map_or(Ok(()), |pattern| {
-        Err(SchemaError::new(format!("invalid JSON Schema: '{}' is not a supported regular expression", excerpt(pattern))))
+        Err(SchemaError::new(format!(
+            "invalid JSON Schema: '{}' is not a supported regular expression",
+            excerpt(pattern)
+        )))
     })
 }
 

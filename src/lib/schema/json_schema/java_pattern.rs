@@ -1,4 +1,5 @@
-//! Translates regular expressions from Java's dialect, which Confluent's registry and serializers use, for the validator.
+//! Translates regular expressions from Java's dialect, which Confluent's registry and serializers
+//! use, for the validator.
 
 use jsonschema::PatternOptions;
 use serde_json::json;
@@ -26,18 +27,25 @@ const POSIX_CLASSES: [(&str, &str); 13] = [
 /// Whether `pattern` is in the dialect that JSON Schema specifies.
 pub(super) fn is_ecma(pattern: &str) -> bool {
     // The meta-schema accepts any name in `\p{NAME}`.
-    let is_posix = |rest: &str| rest.split_once('}').is_some_and(|(name, _)| POSIX_CLASSES.iter().any(|(known, _)| *known == name));
-    let has_posix_class = [r"\p{", r"\P{"].iter().any(|start| pattern.split(start).skip(1).any(is_posix));
+    let is_posix = |rest: &str| {
+        rest.split_once('}')
+            .is_some_and(|(name, _)| POSIX_CLASSES.iter().any(|(known, _)| *known == name))
+    };
+    let has_posix_class =
+        [r"\p{", r"\P{"].iter().any(|start| pattern.split(start).skip(1).any(is_posix));
     !has_posix_class && jsonschema::draft7::meta::is_valid(&json!({ "pattern": pattern }))
 }
 
-/// Whether the validator can run `pattern`. It also knows some syntax beyond ECMA 262, such as `(?i)`.
+/// Whether the validator can run `pattern`. It also knows some syntax beyond ECMA 262, such as
+/// `(?i)`.
 pub(super) fn compiles(pattern: &str) -> bool {
-    let options = jsonschema::options().with_pattern_options(PatternOptions::fancy_regex().size_limit(COMPILED_BYTES_MAX));
+    let options = jsonschema::options()
+        .with_pattern_options(PatternOptions::fancy_regex().size_limit(COMPILED_BYTES_MAX));
     options.should_validate_formats(false).build(&json!({ "pattern": pattern })).is_ok()
 }
 
-/// Returns `None` for an unterminated class or escape. Other errors are left for [`compiles`] to find.
+/// Returns `None` for an unterminated class or escape. Other errors are left for [`compiles`] to
+/// find.
 pub(super) fn translate(pattern: &str) -> Option<String> {
     let mut rest = Rest(pattern);
     let mut out = String::new();
@@ -57,7 +65,8 @@ pub(super) fn translate(pattern: &str) -> Option<String> {
 struct Rest<'a>(&'a str);
 
 impl Rest<'_> {
-    /// Translates what follows a backslash. The result starts with `[` or `(` if it cannot stand inside a class.
+    /// Translates what follows a backslash. The result starts with `[` or `(` if it cannot stand
+    /// inside a class.
     fn escape(&mut self) -> Option<String> {
         Some(match self.next_char()? {
             'Q' => {
@@ -69,7 +78,9 @@ impl Rest<'_> {
                 let (name, rest) = self.0.split_once('}')?;
                 self.0 = rest;
                 match POSIX_CLASSES.iter().find(|(known, _)| *known == name) {
-                    Some((_, ranges)) => format!("[{}{ranges}]", if letter == 'P' { "^" } else { "" }),
+                    Some((_, ranges)) => {
+                        format!("[{}{ranges}]", if letter == 'P' { "^" } else { "" })
+                    }
                     None => format!(r"\{letter}{{{name}}}"),
                 }
             }
@@ -82,7 +93,8 @@ impl Rest<'_> {
         })
     }
 
-    /// Translates what follows `[`. Nested classes become alternatives, and intersections become lookaheads.
+    /// Translates what follows `[`. Nested classes become alternatives, and intersections become
+    /// lookaheads.
     fn class(&mut self, depth: usize) -> Option<String> {
         let negation = if self.skip("^") { "^" } else { "" };
         let mut lookaheads = String::new();
@@ -96,7 +108,10 @@ impl Rest<'_> {
                 '[' if depth >= CLASS_DEPTH_MAX => return None,
                 '[' => self.class(depth + 1)?,
                 '&' if self.skip("&") => {
-                    lookaheads += &format!("(?={})", union(std::mem::take(&mut atoms), std::mem::take(&mut alternatives)));
+                    lookaheads += &format!(
+                        "(?={})",
+                        union(std::mem::take(&mut atoms), std::mem::take(&mut alternatives))
+                    );
                     continue;
                 }
                 '\\' => self.escape()?,
@@ -111,7 +126,11 @@ impl Rest<'_> {
             return Some(format!("[{negation}{atoms}]"));
         }
         let expression = lookaheads + &union(atoms, alternatives);
-        Some(if negation.is_empty() { format!("(?:{expression})") } else { format!(r"(?:(?!{expression})[\s\S])") })
+        Some(if negation.is_empty() {
+            format!("(?:{expression})")
+        } else {
+            format!(r"(?:(?!{expression})[\s\S])")
+        })
     }
 
     fn next_char(&mut self) -> Option<char> {
@@ -127,7 +146,10 @@ impl Rest<'_> {
 
 /// Whether `text` starts with something that stands for several characters.
 fn is_set(text: &str) -> bool {
-    text.starts_with('[') || text.strip_prefix('\\').is_some_and(|rest| rest.starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P', 'h']))
+    text.starts_with('[')
+        || text
+            .strip_prefix('\\')
+            .is_some_and(|rest| rest.starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P', 'h']))
 }
 
 fn union(atoms: String, mut alternatives: Vec<String>) -> String {

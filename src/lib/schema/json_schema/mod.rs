@@ -1,4 +1,5 @@
-//! JSON Schema, drafts 4 to 2020-12. A payload is JSON text, so decoding and encoding both validate it and remove its whitespace.
+//! JSON Schema, drafts 4 to 2020-12. A payload is JSON text, so decoding and encoding both validate
+//! it and remove its whitespace.
 
 mod adapt;
 mod cells;
@@ -16,7 +17,10 @@ use jsonschema::Validator;
 use serde_json::{Value, json};
 
 use super::json::{Json, malformed, write_compact};
-use super::{CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars, Schema, SchemaError};
+use super::{
+    CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars,
+    Schema, SchemaError,
+};
 use documents::Documents;
 use graph::{Graph, ROOT};
 
@@ -31,7 +35,11 @@ pub(super) struct JsonSchema {
 }
 
 impl JsonSchema {
-    pub fn parse(text: &str, references: &[ResolvedReference], origin: Origin) -> Result<JsonSchema, SchemaError> {
+    pub fn parse(
+        text: &str,
+        references: &[ResolvedReference],
+        origin: Origin,
+    ) -> Result<JsonSchema, SchemaError> {
         let mut json = Json::parse_schema(text)?;
         let stored = json.to_text();
         json.sort();
@@ -39,8 +47,15 @@ impl JsonSchema {
             (Ok(loaded), _) => (loaded, OnceLock::new()),
             (Err(error), Origin::New) => return Err(error),
             (Err(error), Origin::Registered) => {
-                let loaded = load(text, references, origin).or_else(|_| build(opaque(&stored), &[], origin))?;
-                (loaded, OnceLock::from(Err(DataError::new("a usable JSON Schema", format!("one that klog cannot apply ({error})")))))
+                let loaded = load(text, references, origin)
+                    .or_else(|_| build(opaque(&stored), &[], origin))?;
+                (
+                    loaded,
+                    OnceLock::from(Err(DataError::new(
+                        "a usable JSON Schema",
+                        format!("one that klog cannot apply ({error})"),
+                    ))),
+                )
             }
         };
         Ok(JsonSchema { stored, normalized: json.to_text(), documents, graph, origin, validator })
@@ -53,7 +68,9 @@ impl JsonSchema {
 
 impl Drop for JsonSchema {
     fn drop(&mut self) {
-        if self.validator.get().is_some() && validate::on_large_stack(&self.graph, || drop(self.validator.take())).is_err() {
+        if self.validator.get().is_some()
+            && validate::on_large_stack(&self.graph, || drop(self.validator.take())).is_err()
+        {
             // No thread could be started, and a leak is better than a stack overflow.
             std::mem::forget(self.validator.take());
         }
@@ -69,7 +86,11 @@ impl Format for JsonSchema {
         self.normalized.clone()
     }
 
-    fn incompatibilities(&self, policy: CompatibilityPolicy, writer: &Schema) -> Option<Vec<Incompatibility>> {
+    fn incompatibilities(
+        &self,
+        policy: CompatibilityPolicy,
+        writer: &Schema,
+    ) -> Option<Vec<Incompatibility>> {
         Some(compatibility::check(policy, &self.graph, &writer.downcast::<JsonSchema>()?.graph))
     }
 
@@ -93,12 +114,19 @@ impl Format for JsonSchema {
         self.validator().as_ref().map_err(Clone::clone)?;
         match scalars {
             Scalars::Typed => self.decode(json, out),
-            Scalars::CsvCells => self.decode(cells::typed_row(&self.graph, &Json::parse_data(json)?).to_text().as_bytes(), out),
+            Scalars::CsvCells => self.decode(
+                cells::typed_row(&self.graph, &Json::parse_data(json)?).to_text().as_bytes(),
+                out,
+            ),
         }
     }
 }
 
-fn load(text: &str, references: &[ResolvedReference], origin: Origin) -> Result<(Documents, Graph), SchemaError> {
+fn load(
+    text: &str,
+    references: &[ResolvedReference],
+    origin: Origin,
+) -> Result<(Documents, Graph), SchemaError> {
     build(documents::read(text)?, references, origin).or_else(|error| {
         let mut root = documents::read(text)?;
         adapt::remove_unused_definitions(&mut root);
@@ -106,12 +134,17 @@ fn load(text: &str, references: &[ResolvedReference], origin: Origin) -> Result<
     })
 }
 
-fn build(root: Value, references: &[ResolvedReference], origin: Origin) -> Result<(Documents, Graph), SchemaError> {
+fn build(
+    root: Value,
+    references: &[ResolvedReference],
+    origin: Origin,
+) -> Result<(Documents, Graph), SchemaError> {
     let documents = Documents::new(root, references, origin)?;
     Graph::new(&documents).map(|graph| (documents, graph))
 }
 
-/// Stands in for a part of a registered schema that cannot be understood. It is compatible only with the same `text`.
+/// Stands in for a part of a registered schema that cannot be understood. It is compatible only
+/// with the same `text`.
 fn opaque(text: &str) -> Value {
     json!({ "const": text })
 }

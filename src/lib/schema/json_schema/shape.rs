@@ -1,6 +1,8 @@
-//! Splits subschemas into shapes that each state one thing, which is the form that the compatibility rules compare.
+//! Splits subschemas into shapes that each state one thing, which is the form that the
+//! compatibility rules compare.
 //!
-//! For example, `{"type": ["string", "null"], "enum": [..]}` becomes `allOf(enum, anyOf(string, null))`.
+//! For example, `{"type": ["string", "null"], "enum": [..]}` becomes
+//! `allOf(enum, anyOf(string, null))`.
 
 use serde_json::Value;
 
@@ -16,7 +18,19 @@ const REFERENCE_CHAIN_MAX: usize = 16;
 const TYPE_KEYWORDS: [(&str, &[&str]); 4] = [
     ("string", &["minLength", "maxLength", "pattern"]),
     ("number", &["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"]),
-    ("array", &["items", "prefixItems", "additionalItems", "minItems", "maxItems", "uniqueItems", "contains", "unevaluatedItems"]),
+    (
+        "array",
+        &[
+            "items",
+            "prefixItems",
+            "additionalItems",
+            "minItems",
+            "maxItems",
+            "uniqueItems",
+            "contains",
+            "unevaluatedItems",
+        ],
+    ),
     (
         "object",
         &[
@@ -85,7 +99,9 @@ impl<'a> Subschema<'a> {
 
     pub fn has_default_for(self, property: &str) -> bool {
         let first = self.node.properties.get(property).map(|id| &self.graph.nodes[*id]);
-        let chain = std::iter::successors(first, |node| node.edges("$ref").next().map(|edge| &self.graph.nodes[edge.node]));
+        let chain = std::iter::successors(first, |node| {
+            node.edges("$ref").next().map(|edge| &self.graph.nodes[edge.node])
+        });
         chain.take(REFERENCE_CHAIN_MAX).any(|node| node.keywords.get("default").is_some())
     }
 }
@@ -117,16 +133,28 @@ impl<'a> Shapes<'a> {
 
     fn split(&mut self, schema: Subschema<'a>) -> Shape<'a> {
         let node = schema.node;
-        let is_empty = |node: &Node| node.keywords.is_null() && node.properties.is_empty() && node.edges.is_empty();
-        if node.keywords == false || node.edges("not").any(|edge| is_empty(&schema.graph.nodes[edge.node])) {
+        let is_empty = |node: &Node| {
+            node.keywords.is_null() && node.properties.is_empty() && node.edges.is_empty()
+        };
+        if node.keywords == false
+            || node.edges("not").any(|edge| is_empty(&schema.graph.nodes[edge.node]))
+        {
             return Shape::Never;
         }
         let mut parts: Vec<Shape> = schema.children("$ref").map(Shape::Alias).collect();
-        let mut types: Vec<Shape> = node.list("type").iter().filter_map(Value::as_str).map(|name| Shape::Typed(name, schema)).collect();
+        let mut types: Vec<Shape> = node
+            .list("type")
+            .iter()
+            .filter_map(Value::as_str)
+            .map(|name| Shape::Typed(name, schema))
+            .collect();
         if types.is_empty() {
-            let has = |keyword: &&'static str| node.keywords.get(keyword).is_some() || node.edges(keyword).next().is_some();
-            let implied =
-                TYPE_KEYWORDS.iter().filter(|(name, words)| words.iter().any(has) || (*name == "object" && !node.properties.is_empty()));
+            let has = |keyword: &&'static str| {
+                node.keywords.get(keyword).is_some() || node.edges(keyword).next().is_some()
+            };
+            let implied = TYPE_KEYWORDS.iter().filter(|(name, words)| {
+                words.iter().any(has) || (*name == "object" && !node.properties.is_empty())
+            });
             parts.extend(implied.map(|(name, _)| Shape::Typed(name, schema)));
         } else if types.len() == 1 {
             parts.append(&mut types);
@@ -134,7 +162,10 @@ impl<'a> Shapes<'a> {
             parts.push(Shape::Sum("anyOf", self.append(types)));
         }
         parts.extend(
-            ["enum", "const"].into_iter().filter(|word| node.keywords.get(word).is_some()).map(|word| Shape::Enum(node.list(word))),
+            ["enum", "const"]
+                .into_iter()
+                .filter(|word| node.keywords.get(word).is_some())
+                .map(|word| Shape::Enum(node.list(word))),
         );
         parts.extend(schema.children("not").map(Shape::Not));
         parts.extend(schema.children("if").map(|_| Shape::Conditional));
@@ -147,7 +178,11 @@ impl<'a> Shapes<'a> {
                 _ => parts.push(Shape::Sum(keyword, branches)),
             }
         }
-        if parts.len() > 1 { Shape::All(self.append(parts)) } else { parts.pop().unwrap_or(Shape::Any) }
+        if parts.len() > 1 {
+            Shape::All(self.append(parts))
+        } else {
+            parts.pop().unwrap_or(Shape::Any)
+        }
     }
 
     fn append(&mut self, shapes: Vec<Shape<'a>>) -> Vec<ShapeId> {

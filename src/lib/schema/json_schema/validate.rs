@@ -18,38 +18,65 @@ const PATTERN_BYTES_MAX: usize = 16 << 20;
 
 pub(super) fn compile(documents: &Documents, graph: &Graph) -> Result<Validator, DataError> {
     // A pattern with look-around is compiled in several parts.
-    let parts_count: usize = graph.nodes.iter().flat_map(Node::patterns).map(|pattern| 1 + pattern.matches("(?").count()).sum();
+    let parts_count: usize = graph
+        .nodes
+        .iter()
+        .flat_map(Node::patterns)
+        .map(|pattern| 1 + pattern.matches("(?").count())
+        .sum();
     let pattern_bytes = (PATTERNS_BYTES_MAX / parts_count.max(1)).min(PATTERN_BYTES_MAX);
     let build = || {
         jsonschema::options()
             .with_base_uri(documents.base.as_str())
             .with_retriever(documents.retriever())
-            .with_pattern_options(PatternOptions::fancy_regex().size_limit(pattern_bytes).dfa_size_limit(pattern_bytes))
+            .with_pattern_options(
+                PatternOptions::fancy_regex()
+                    .size_limit(pattern_bytes)
+                    .dfa_size_limit(pattern_bytes),
+            )
             .should_validate_formats(false)
             .build(&documents.root)
             .map_err(|error| error.to_string())
     };
-    on_large_stack(graph, build)
-        .flatten()
-        .map_err(|reason| DataError::new("a usable JSON Schema", format!("one that does not compile ({})", excerpt(&reason))))
-}
-
-/// Compiling and dropping a validator both recurse along chains of references.
-pub(super) fn on_large_stack<T: Send>(graph: &Graph, task: impl FnOnce() -> T + Send) -> Result<T, String> {
-    let thread = std::thread::Builder::new().stack_size(STACK_BYTES_MIN + STACK_BYTES_PER_NODE * graph.nodes.len());
-    std::thread::scope(|scope| {
-        thread.spawn_scoped(scope, task).map_err(|error| error.to_string())?.join().map_err(|_| "internal error".to_owned())
+    on_large_stack(graph, build).flatten().map_err(|reason| {
+        DataError::new(
+            "a usable JSON Schema",
+            format!("one that does not compile ({})", excerpt(&reason)),
+        )
     })
 }
 
-pub(super) fn validate(validator: &Validator, graph: &Graph, value: &Value) -> Result<(), DataError> {
+/// Compiling and dropping a validator both recurse along chains of references.
+pub(super) fn on_large_stack<T: Send>(
+    graph: &Graph,
+    task: impl FnOnce() -> T + Send,
+) -> Result<T, String> {
+    let thread = std::thread::Builder::new()
+        .stack_size(STACK_BYTES_MIN + STACK_BYTES_PER_NODE * graph.nodes.len());
+    std::thread::scope(|scope| {
+        thread
+            .spawn_scoped(scope, task)
+            .map_err(|error| error.to_string())?
+            .join()
+            .map_err(|_| "internal error".to_owned())
+    })
+}
+
+pub(super) fn validate(
+    validator: &Validator,
+    graph: &Graph,
+    value: &Value,
+) -> Result<(), DataError> {
     cost::check_verdict(graph, value)?;
     if validator.is_valid(value) {
         return Ok(());
     }
     Err(match cost::can_explain(graph, value).then(|| validator.validate(value)) {
         Some(Err(error)) => explain(&error, value),
-        _ => DataError::new("a value that matches the schema", "a mismatch that is too costly to locate"),
+        _ => DataError::new(
+            "a value that matches the schema",
+            "a mismatch that is too costly to locate",
+        ),
     })
 }
 
@@ -59,9 +86,11 @@ pub(super) fn explain(mut error: &ValidationError, root: &Value) -> DataError {
         error = cause;
     }
     let mut explained = match error.kind() {
-        Kind::Required { property } => DataError::new("a required field", "no value").in_field(property.as_str().unwrap_or_default()),
+        Kind::Required { property } => DataError::new("a required field", "no value")
+            .in_field(property.as_str().unwrap_or_default()),
         Kind::AdditionalProperties { unexpected } | Kind::UnevaluatedProperties { unexpected } => {
-            DataError::new("a property of the schema", UNKNOWN_FIELD).in_field(unexpected.first().map_or("", String::as_str))
+            DataError::new("a property of the schema", UNKNOWN_FIELD)
+                .in_field(unexpected.first().map_or("", String::as_str))
         }
         _ => DataError::new(excerpt(&expectation(error)), excerpt(&error.instance().to_string())),
     };
@@ -76,9 +105,12 @@ pub(super) fn explain(mut error: &ValidationError, root: &Value) -> DataError {
     explained
 }
 
-/// For a value that matches no branch, returns the error of the branch that has the right type and the fewest errors.
+/// For a value that matches no branch, returns the error of the branch that has the right type and
+/// the fewest errors.
 fn closest_branch<'a>(error: &'a ValidationError) -> Option<&'a ValidationError<'static>> {
-    let (Kind::AnyOf { context } | Kind::OneOfNotValid { context }) = error.kind() else { return None };
+    let (Kind::AnyOf { context } | Kind::OneOfNotValid { context }) = error.kind() else {
+        return None;
+    };
     let is_other_type = |inner: &ValidationError| {
         inner.instance_path().as_str() == error.instance_path().as_str()
             && match inner.kind() {
@@ -86,17 +118,28 @@ fn closest_branch<'a>(error: &'a ValidationError) -> Option<&'a ValidationError<
                 kind => matches!(kind, Kind::Type { .. } | Kind::Constant { .. }),
             }
     };
-    context.iter().filter(|errors| !errors.iter().any(is_other_type)).min_by_key(|errors| errors.len())?.first()
+    context
+        .iter()
+        .filter(|errors| !errors.iter().any(is_other_type))
+        .min_by_key(|errors| errors.len())?
+        .first()
 }
 
 fn expectation(error: &ValidationError) -> String {
     match error.kind() {
         Kind::Type { kind: TypeKind::Single(name) } => name.to_string(),
-        Kind::Type { kind: TypeKind::Multiple(names) } => names.iter().map(|name| name.to_string()).collect::<Vec<_>>().join(" or "),
-        Kind::AnyOf { context } | Kind::OneOfNotValid { context } => {
-            context.iter().filter_map(|errors| errors.first()).map(expectation).collect::<Vec<_>>().join(" or ")
+        Kind::Type { kind: TypeKind::Multiple(names) } => {
+            names.iter().map(|name| name.to_string()).collect::<Vec<_>>().join(" or ")
         }
-        Kind::OneOfMultipleValid { .. } => "a value that matches only one branch of oneOf".to_owned(),
+        Kind::AnyOf { context } | Kind::OneOfNotValid { context } => context
+            .iter()
+            .filter_map(|errors| errors.first())
+            .map(expectation)
+            .collect::<Vec<_>>()
+            .join(" or "),
+        Kind::OneOfMultipleValid { .. } => {
+            "a value that matches only one branch of oneOf".to_owned()
+        }
         Kind::Constant { expected_value } => expected_value.to_string(),
         Kind::Enum { options } => format!("one of {options}"),
         Kind::Minimum { limit } => format!("at least {limit}"),
@@ -104,10 +147,16 @@ fn expectation(error: &ValidationError) -> String {
         Kind::ExclusiveMinimum { limit } => format!("more than {limit}"),
         Kind::ExclusiveMaximum { limit } => format!("less than {limit}"),
         Kind::MultipleOf { multiple_of } => format!("a multiple of {multiple_of}"),
-        Kind::MinLength { limit } | Kind::MinItems { limit } | Kind::MinProperties { limit } => format!("a length of at least {limit}"),
-        Kind::MaxLength { limit } | Kind::MaxItems { limit } | Kind::MaxProperties { limit } => format!("a length of at most {limit}"),
+        Kind::MinLength { limit } | Kind::MinItems { limit } | Kind::MinProperties { limit } => {
+            format!("a length of at least {limit}")
+        }
+        Kind::MaxLength { limit } | Kind::MaxItems { limit } | Kind::MaxProperties { limit } => {
+            format!("a length of at most {limit}")
+        }
         Kind::Pattern { pattern } => format!("a string that matches {pattern}"),
-        Kind::BacktrackLimitExceeded { .. } => "a string that the pattern matches within the backtracking limit".to_owned(),
+        Kind::BacktrackLimitExceeded { .. } => {
+            "a string that the pattern matches within the backtracking limit".to_owned()
+        }
         Kind::Format { format } => format!("a valid {format}"),
         Kind::FalseSchema => "no value".to_owned(),
         other => format!("a value that satisfies \"{}\"", other.keyword()),

@@ -1,6 +1,7 @@
 //! The imports that Confluent's serializers expect a registry to know without a reference.
 //!
-//! Only names, numbers and types are declared. `protox` provides the files under `google/protobuf/`.
+//! Only names, numbers and types are declared. `protox` provides the files under
+//! `google/protobuf/`.
 
 /// Each file's path without `.proto`, and its declarations. The directory is also the package.
 const FILES: &[(&str, &str)] = &[
@@ -43,7 +44,8 @@ const FILES: &[(&str, &str)] = &[
          DAY_OF_WEEK_UNSPECIFIED = 0; MONDAY = 1; TUESDAY = 2; WEDNESDAY = 3; THURSDAY = 4; FRIDAY = 5; SATURDAY = 6; SUNDAY = 7; }",
     ),
     ("google/type/decimal", "message Decimal { string value = 1; }"),
-    ("google/type/expr", "message Expr { string expression = 1; string title = 2; string description = 3; string location = 4; }"),
+    ("google/type/expr", "message Expr { string expression = 1; string title = 2; string \
+         description = 3; string location = 4; }"),
     ("google/type/fraction", "message Fraction { int64 numerator = 1; int64 denominator = 2; }"),
     (
         "google/type/interval",
@@ -70,20 +72,26 @@ const FILES: &[(&str, &str)] = &[
          repeated string address_lines = 9; repeated string recipients = 10; string organization = 11; }",
     ),
     ("google/type/quaternion", "message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }"),
-    ("google/type/timeofday", "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }"),
+    ("google/type/timeofday", "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 \
+         seconds = 3; int32 nanos = 4; }"),
 ];
 
 /// Returns the source of a built-in import.
 pub(super) fn source(import: &str) -> Option<String> {
-    let (path, declarations) = FILES.iter().find(|(path, _)| import.strip_suffix(".proto") == Some(path))?;
-    Some(format!("syntax = 'proto3'; package {}; {declarations}", path.rsplit_once('/')?.0.replace('/', ".")))
+    let (path, declarations) =
+        FILES.iter().find(|(path, _)| import.strip_suffix(".proto") == Some(path))?;
+    Some(format!(
+        "syntax = 'proto3'; package {}; {declarations}",
+        path.rsplit_once('/')?.0.replace('/', ".")
+    ))
 }
 
 #[test]
 fn every_file_compiles() {
     let imports: String = FILES.iter().map(|(path, _)| format!("import '{path}.proto';")).collect();
     assert_eq!(
-        super::ProtobufSchema::parse(&imports, &[], crate::schema::Origin::New).map(|schema| schema.file.dependencies().len()),
+        super::ProtobufSchema::parse(&imports, &[], crate::schema::Origin::New)
+            .map(|schema| schema.file.dependencies().len()),
         Ok(FILES.len())
     );
 }

@@ -1,6 +1,7 @@
 //! Converts Protobuf's binary encoding to JSON text.
 //!
-//! Fields can occur in any order and more than once, so each message is first scanned into a sorted list of occurrences.
+//! Fields can occur in any order and more than once, so each message is first scanned into a sorted
+//! list of occurrences.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,7 +9,9 @@ use std::ops::Range;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::Kind;
-use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, key_len, skip_field};
+use prost_reflect::prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, key_len, skip_field,
+};
 
 use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, deeper};
 use super::well_known::{self, JsonForm, ScalarForm};
@@ -16,16 +19,26 @@ use crate::schema::DataError;
 use crate::schema::avro::decimal::Decimal;
 use crate::schema::json::{close, write_scalar};
 
-/// Field names and defaults make the JSON larger than the payload, by a factor that the schema chooses.
+/// Field names and defaults make the JSON larger than the payload, by a factor that the schema
+/// chooses.
 const OUTPUT_BYTES_MAX: usize = 256 << 20;
 /// The position of a field that the schema does not declare. It sorts last.
 const UNKNOWN: usize = usize::MAX;
 const TRUNCATED: &str = "truncated or invalid data";
 
-pub(super) fn decode(types: &Types, indexes: &[usize], payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
+pub(super) fn decode(
+    types: &Types,
+    indexes: &[usize],
+    payload: &[u8],
+    out: &mut Vec<u8>,
+) -> Result<(), DataError> {
     let mut stack = Vec::with_capacity(24);
     stack.push(Occurrence { bytes: payload, ..Occurrence::default() });
-    Decoder { types, stack, out_len_max: out.len() + OUTPUT_BYTES_MAX, out }.message(types.at(indexes)?, 0..1, 0)
+    Decoder { types, stack, out_len_max: out.len() + OUTPUT_BYTES_MAX, out }.message(
+        types.at(indexes)?,
+        0..1,
+        0,
+    )
 }
 
 /// One value on the wire. The default is also the default of every scalar type.
@@ -52,16 +65,27 @@ struct Decoder<'a> {
 
 impl<'a> Decoder<'a> {
     /// Writes the message that results from merging `parts`.
-    fn message(&mut self, message: &MessageType, parts: Span, depth: usize) -> Result<(), DataError> {
+    fn message(
+        &mut self,
+        message: &MessageType,
+        parts: Span,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let all = self.scan(message, parts)?;
         let depth = deeper(depth)?;
         let last = self.stack[all.clone()].last().map(|last| last.field);
         match if last == Some(UNKNOWN) { JsonForm::Object } else { message.form } {
-            JsonForm::Unwrapped | JsonForm::Value => self.field(&message.fields[last.unwrap_or(0)], all.clone(), depth)?,
+            JsonForm::Unwrapped | JsonForm::Value => {
+                self.field(&message.fields[last.unwrap_or(0)], all.clone(), depth)?
+            }
             JsonForm::Scalar(form) if self.scalar_message(form, &all).is_some() => {}
             form @ (JsonForm::Object | JsonForm::Scalar(_) | JsonForm::Any) => {
                 self.out.push(b'{');
-                if form == JsonForm::Any { self.any(message, &all, depth) } else { self.members(message, all.clone(), depth) }?;
+                if form == JsonForm::Any {
+                    self.any(message, &all, depth)
+                } else {
+                    self.members(message, all.clone(), depth)
+                }?;
                 close(b'}', self.out);
             }
         }
@@ -80,7 +104,9 @@ impl<'a> Decoder<'a> {
                 let invalid = || DataError::new(format!("a field of {}", message.name), TRUNCATED);
                 let (number, wire_type) = decode_key(&mut input).map_err(|_| invalid())?;
                 let value = read(&mut input, number, wire_type);
-                let Ok(position) = message.fields.binary_search_by_key(&number, |field| field.number) else {
+                let Ok(position) =
+                    message.fields.binary_search_by_key(&number, |field| field.number)
+                else {
                     self.stack.push(Occurrence {
                         field: UNKNOWN,
                         bytes: &before[..before.len() - input.len()],
@@ -90,9 +116,14 @@ impl<'a> Decoder<'a> {
                 };
                 let field = &message.fields[position];
                 let is_packed = wire_type != field.wire_type;
-                if is_packed && !(wire_type == WireType::LengthDelimited && field.is_repeated() && field.wire_type != WireType::StartGroup)
+                if is_packed
+                    && !(wire_type == WireType::LengthDelimited
+                        && field.is_repeated()
+                        && field.wire_type != WireType::StartGroup)
                 {
-                    return Err(field.mismatch(format!("wire type {}", wire_type as u8)).in_field(&field.name));
+                    return Err(field
+                        .mismatch(format!("wire type {}", wire_type as u8))
+                        .in_field(&field.name));
                 }
                 let value = value.ok_or_else(|| field.mismatch(TRUNCATED).in_field(&field.name))?;
                 self.stack.push(Occurrence { field: position, is_packed, ..value });
@@ -110,7 +141,8 @@ impl<'a> Decoder<'a> {
     fn resolve_oneofs(&mut self, message: &MessageType, start: usize) {
         let mut winners = BTreeMap::new();
         for occurrence in self.stack.split_off(start).into_iter().rev() {
-            if let Some(oneof) = message.fields.get(occurrence.field).and_then(|field| field.oneof) {
+            if let Some(oneof) = message.fields.get(occurrence.field).and_then(|field| field.oneof)
+            {
                 let winner = winners.entry(oneof).or_insert(occurrence.field);
                 if *winner != occurrence.field {
                     *winner = UNKNOWN;
@@ -126,7 +158,10 @@ impl<'a> Decoder<'a> {
     fn find(&self, all: &Span, field: usize) -> Span {
         let sorted = &self.stack[all.clone()];
         let start = sorted.iter().take_while(|other| other.field < field).count();
-        all.start + start..all.start + start + sorted[start..].iter().take_while(|other| other.field == field).count()
+        all.start + start
+            ..all.start
+                + start
+                + sorted[start..].iter().take_while(|other| other.field == field).count()
     }
 
     /// The last value of a singular field wins.
@@ -140,7 +175,12 @@ impl<'a> Decoder<'a> {
         self.out.extend_from_slice(b"\":");
     }
 
-    fn members(&mut self, message: &MessageType, mut rest: Span, depth: usize) -> Result<(), DataError> {
+    fn members(
+        &mut self,
+        message: &MessageType,
+        mut rest: Span,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let mut always_set = message.always_set.iter().copied().peekable();
         loop {
             let next = self.stack[rest.clone()].first().map_or(UNKNOWN, |next| next.field);
@@ -161,7 +201,8 @@ impl<'a> Decoder<'a> {
 
     fn unknown(&mut self, occurrences: Span) {
         if !occurrences.is_empty() {
-            let bytes: Vec<u8> = self.stack[occurrences].iter().flat_map(|unknown| unknown.bytes).copied().collect();
+            let bytes: Vec<u8> =
+                self.stack[occurrences].iter().flat_map(|unknown| unknown.bytes).copied().collect();
             self.key(UNKNOWN_FIELDS);
             write_scalar(STANDARD.encode(bytes), self.out);
         }
@@ -169,7 +210,9 @@ impl<'a> Decoder<'a> {
 
     fn field(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
         match field.shape {
-            Shape::Implicit | Shape::Optional | Shape::Required => self.value(field, occurrences, depth),
+            Shape::Implicit | Shape::Optional | Shape::Required => {
+                self.value(field, occurrences, depth)
+            }
             Shape::List | Shape::PackedList => self.list(field, occurrences, depth),
             Shape::Map => self.map(self.types.entry_of(field), occurrences, depth),
         }
@@ -200,7 +243,12 @@ impl<'a> Decoder<'a> {
                 self.out.push(b',');
             }
             while is_packed && !bytes.is_empty() {
-                write_value(field, read(&mut bytes, field.number, field.wire_type).ok_or_else(|| field.mismatch(TRUNCATED))?, self.out)?;
+                write_value(
+                    field,
+                    read(&mut bytes, field.number, field.wire_type)
+                        .ok_or_else(|| field.mismatch(TRUNCATED))?,
+                    self.out,
+                )?;
                 self.out.push(b',');
                 self.check_size()?;
             }
@@ -209,7 +257,12 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn map(&mut self, entry: &MessageType, occurrences: Span, depth: usize) -> Result<(), DataError> {
+    fn map(
+        &mut self,
+        entry: &MessageType,
+        occurrences: Span,
+        depth: usize,
+    ) -> Result<(), DataError> {
         self.out.push(b'{');
         for at in occurrences {
             let all = self.scan(entry, at..at + 1)?;
@@ -252,11 +305,19 @@ impl<'a> Decoder<'a> {
     fn scalar_message(&mut self, form: ScalarForm, all: &Span) -> Option<()> {
         let [first, second, third] = [0, 1, 2].map(|field| self.last(self.find(all, field)));
         match form {
-            ScalarForm::Timestamp => well_known::write_timestamp(first.bits as i64, second.bits as i32, self.out),
-            ScalarForm::Duration => well_known::write_duration(first.bits as i64, second.bits as i32, self.out),
-            ScalarForm::Decimal => Decimal::from_bytes(first.bytes, third.bits as i32).map(|decimal| decimal.write(self.out)),
+            ScalarForm::Timestamp => {
+                well_known::write_timestamp(first.bits as i64, second.bits as i32, self.out)
+            }
+            ScalarForm::Duration => {
+                well_known::write_duration(first.bits as i64, second.bits as i32, self.out)
+            }
+            ScalarForm::Decimal => Decimal::from_bytes(first.bytes, third.bits as i32)
+                .map(|decimal| decimal.write(self.out)),
             ScalarForm::FieldMask => {
-                let paths: Option<Vec<_>> = self.stack[all.clone()].iter().map(|path| str::from_utf8(path.bytes).ok()).collect();
+                let paths: Option<Vec<_>> = self.stack[all.clone()]
+                    .iter()
+                    .map(|path| str::from_utf8(path.bytes).ok())
+                    .collect();
                 well_known::write_field_mask(&paths?, self.out)
             }
         }
@@ -268,8 +329,12 @@ fn read<'a>(input: &mut &'a [u8], number: u32, wire_type: WireType) -> Option<Oc
     let mut value = Occurrence::default();
     match wire_type {
         WireType::Varint => value.bits = decode_varint(input).ok()?,
-        WireType::ThirtyTwoBit => value.bits = u32::from_le_bytes(input.split_off(..4)?.try_into().ok()?).into(),
-        WireType::SixtyFourBit => value.bits = u64::from_le_bytes(input.split_off(..8)?.try_into().ok()?),
+        WireType::ThirtyTwoBit => {
+            value.bits = u32::from_le_bytes(input.split_off(..4)?.try_into().ok()?).into()
+        }
+        WireType::SixtyFourBit => {
+            value.bits = u64::from_le_bytes(input.split_off(..8)?.try_into().ok()?)
+        }
         WireType::LengthDelimited => {
             let bytes_len = usize::try_from(decode_varint(input).ok()?).ok()?;
             value.bytes = input.split_off(..bytes_len)?;
@@ -285,7 +350,11 @@ fn read<'a>(input: &mut &'a [u8], number: u32, wire_type: WireType) -> Option<Oc
 }
 
 /// Writes a value that is not a message.
-fn write_value(field: &Field, Occurrence { bits, bytes, .. }: Occurrence<'_>, out: &mut Vec<u8>) -> Result<(), DataError> {
+fn write_value(
+    field: &Field,
+    Occurrence { bits, bytes, .. }: Occurrence<'_>,
+    out: &mut Vec<u8>,
+) -> Result<(), DataError> {
     let unzigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
     let non_finite = |number: f64| number.to_string().replace("inf", "Infinity");
     let float = f32::from_bits(bits as u32);
@@ -302,7 +371,9 @@ fn write_value(field: &Field, Occurrence { bits, bytes, .. }: Occurrence<'_>, ou
         Kind::Float => write_scalar(non_finite(float.into()), out),
         Kind::Double if double.is_finite() => write_scalar(double, out),
         Kind::Double => write_scalar(non_finite(double), out),
-        Kind::String => write_scalar(str::from_utf8(bytes).map_err(|_| field.mismatch("invalid UTF-8"))?, out),
+        Kind::String => {
+            write_scalar(str::from_utf8(bytes).map_err(|_| field.mismatch("invalid UTF-8"))?, out)
+        }
         Kind::Bytes | Kind::Message(_) => write_scalar(STANDARD.encode(bytes), out),
         Kind::Enum(_) if field.is_null_value() => out.extend_from_slice(b"null"),
         Kind::Enum(values) => match values.get_value(bits as i32) {

@@ -1,38 +1,54 @@
-//! Converts JSON to Protobuf's binary encoding. Fields are written in number order, so equal keys hash to the same partition.
+//! Converts JSON to Protobuf's binary encoding. Fields are written in number order, so equal keys
+//! hash to the same partition.
 
 use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use prost_reflect::Kind;
-use prost_reflect::prost::encoding::{DecodeContext, WireType, decode_key, encode_key, encode_varint, skip_field};
+use prost_reflect::prost::encoding::{
+    DecodeContext, WireType, decode_key, encode_key, encode_varint, skip_field,
+};
 
 use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, deeper};
 use super::well_known::{JsonForm, scaled};
 use crate::schema::json::{Json, Member, boolean_cell};
 use crate::schema::{DataError, Scalars};
 
-pub(super) fn encode(types: &Types, indexes: &[usize], json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
+pub(super) fn encode(
+    types: &Types,
+    indexes: &[usize],
+    json: &[u8],
+    scalars: Scalars,
+    out: &mut Vec<u8>,
+) -> Result<(), DataError> {
     let message = types.at(indexes)?;
     let json = Json::parse_data(json)?;
     let mut encoder = Encoder { types, out };
     if scalars == Scalars::Typed || json.members().is_empty() {
         return encoder.message(message, &json, 0);
     }
-    let typed = json.members().iter().map(|(name, cell)| match message.by_name.get(&**name).zip(cell.as_str()) {
-        Some((position, cell)) => (name.clone(), typed_cell(types, &message.fields[*position], cell)),
-        None => (name.clone(), cell.clone()),
+    let typed = json.members().iter().map(|(name, cell)| {
+        match message.by_name.get(&**name).zip(cell.as_str()) {
+            Some((position, cell)) => {
+                (name.clone(), typed_cell(types, &message.fields[*position], cell))
+            }
+            None => (name.clone(), cell.clone()),
+        }
     });
     encoder.message(message, &Json::Object(typed.collect()), 0)
 }
 
-/// Converts a CSV cell. An empty one leaves its field unset. Numbers can stay strings, as anywhere in Protobuf's JSON.
+/// Converts a CSV cell. An empty one leaves its field unset. Numbers can stay strings, as anywhere
+/// in Protobuf's JSON.
 fn typed_cell<'a>(types: &Types, field: &Field, cell: &'a str) -> Json<'a> {
     let text = Json::String(cell.trim().into());
     match (&field.kind, types.of(field)) {
         _ if cell.is_empty() && field.shape != Shape::Required => Json::Null,
         _ if field.is_repeated() => Json::parse(cell).unwrap_or(text),
-        (_, Some(wrapper)) if wrapper.form == JsonForm::Unwrapped => typed_cell(types, &wrapper.fields[0], cell),
+        (_, Some(wrapper)) if wrapper.form == JsonForm::Unwrapped => {
+            typed_cell(types, &wrapper.fields[0], cell)
+        }
         (Kind::Message(_) | Kind::Enum(_), _) => Json::parse(cell).unwrap_or(text),
         (Kind::Bool, _) => boolean_cell(cell.trim()).map_or(text, Json::Bool),
         (Kind::String, _) => Json::String(cell.into()),
@@ -46,7 +62,12 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    fn message(&mut self, message: &MessageType, json: &Json<'_>, depth: usize) -> Result<(), DataError> {
+    fn message(
+        &mut self,
+        message: &MessageType,
+        json: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let depth = deeper(depth)?;
         match (message.form, json) {
             (JsonForm::Value, _) => {
@@ -60,14 +81,21 @@ impl Encoder<'_> {
                 };
                 self.field(&message.fields[position], json, depth)
             }
-            (JsonForm::Unwrapped, _) if json.members().is_empty() || message.fields[0].shape == Shape::Map => {
+            (JsonForm::Unwrapped, _)
+                if json.members().is_empty() || message.fields[0].shape == Shape::Map =>
+            {
                 self.field(&message.fields[0], json, depth)
             }
             (JsonForm::Any, _) if json.get(TYPE_URL).is_some() => self.any(message, json, depth),
             (_, Json::Object(members)) => self.members(message, &mut members.iter(), depth),
-            (JsonForm::Scalar(form), _) => numeral(json)
-                .and_then(|text| form.encode(text, self.out))
-                .ok_or_else(|| DataError::new(format!("{} (such as {})", message.name, form.example()), json.describe())),
+            (JsonForm::Scalar(form), _) => {
+                numeral(json).and_then(|text| form.encode(text, self.out)).ok_or_else(|| {
+                    DataError::new(
+                        format!("{} (such as {})", message.name, form.example()),
+                        json.describe(),
+                    )
+                })
+            }
             (JsonForm::Object | JsonForm::Any | JsonForm::Unwrapped, _) => {
                 Err(DataError::new(format!("message {}", message.name), json.describe()))
             }
@@ -88,12 +116,17 @@ impl Encoder<'_> {
                 unknown.extend(unknown_fields(json)?);
                 continue;
             }
-            let invalid = |expected: String, found: &str| DataError::new(expected, found).in_field(name);
-            let position =
-                *message.by_name.get(&**name).ok_or_else(|| invalid(format!("a field of {}", message.name), "an unknown name"))?;
+            let invalid =
+                |expected: String, found: &str| DataError::new(expected, found).in_field(name);
+            let position = *message.by_name.get(&**name).ok_or_else(|| {
+                invalid(format!("a field of {}", message.name), "an unknown name")
+            })?;
             let field = &message.fields[position];
-            let holds_null =
-                || !field.is_repeated() && (field.is_null_value() || self.types.of(field).is_some_and(|of| of.form == JsonForm::Value));
+            let holds_null = || {
+                !field.is_repeated()
+                    && (field.is_null_value()
+                        || self.types.of(field).is_some_and(|of| of.form == JsonForm::Value))
+            };
             if *json == Json::Null && !holds_null() {
                 continue;
             }
@@ -101,10 +134,15 @@ impl Encoder<'_> {
                 return Err(invalid("one value".to_owned(), "a second one"));
             }
             if let Some(other) = field.oneof.and_then(|oneof| oneofs.insert(oneof, name)) {
-                return Err(invalid(format!("no value, because '{other}' is in the same oneof"), &json.describe()));
+                return Err(invalid(
+                    format!("no value, because '{other}' is in the same oneof"),
+                    &json.describe(),
+                ));
             }
         }
-        if let Some(position) = message.required.iter().find(|position| !values.contains_key(position)) {
+        if let Some(position) =
+            message.required.iter().find(|position| !values.contains_key(position))
+        {
             return Err(message.fields[*position].missing());
         }
         for (position, json) in values {
@@ -139,19 +177,32 @@ impl Encoder<'_> {
             }
             (Shape::Map, Json::Object(members)) => {
                 for (key, value) in members {
-                    self.map_entry(field, key, value, depth).map_err(|error| error.in_field(key))?;
+                    self.map_entry(field, key, value, depth)
+                        .map_err(|error| error.in_field(key))?;
                 }
             }
-            (Shape::List | Shape::PackedList, _) => return Err(DataError::new("an array", json.describe())),
+            (Shape::List | Shape::PackedList, _) => {
+                return Err(DataError::new("an array", json.describe()));
+            }
             (Shape::Map, _) => return Err(DataError::new("an object", json.describe())),
         }
         Ok(())
     }
 
-    fn map_entry(&mut self, map: &Field, key: &str, value: &Json<'_>, depth: usize) -> Result<(), DataError> {
+    fn map_entry(
+        &mut self,
+        map: &Field,
+        key: &str,
+        value: &Json<'_>,
+        depth: usize,
+    ) -> Result<(), DataError> {
         let entry = self.types.entry_of(map);
         let content = self.key(map.number, WireType::LengthDelimited);
-        let key = key.parse().ok().filter(|_| entry.fields[0].kind == Kind::Bool).map_or(Json::String(key.into()), Json::Bool);
+        let key = key
+            .parse()
+            .ok()
+            .filter(|_| entry.fields[0].kind == Kind::Bool)
+            .map_or(Json::String(key.into()), Json::Bool);
         self.keyed(&entry.fields[0], &key, depth)?;
         self.keyed(&entry.fields[1], value, depth)?;
         self.insert_length(content);
@@ -165,16 +216,29 @@ impl Encoder<'_> {
         let content = self.key(2, WireType::LengthDelimited);
         let others: Vec<_> = json.members().iter().filter(|(name, _)| name != TYPE_URL).collect();
         match (url.as_str().and_then(|url| self.types.by_url(url)), &others[..]) {
-            (Some(message), _) if message.form == JsonForm::Object => self.members(message, &mut others.iter().copied(), depth)?,
+            (Some(message), _) if message.form == JsonForm::Object => {
+                self.members(message, &mut others.iter().copied(), depth)?
+            }
             (Some(message), [(name, value)]) if name == "value" => {
                 self.message(message, value, depth).map_err(|error| error.in_field(name))?
             }
-            (Some(message), _) => return Err(DataError::new(format!("the {} in a member named \"value\"", message.name), "other members")),
-            (None, []) => {}
-            (None, [(name, value)]) if name == UNKNOWN_FIELDS => {
-                self.out.extend(base64(value).ok_or_else(|| any.fields[1].mismatch(value.describe()))?)
+            (Some(message), _) => {
+                return Err(DataError::new(
+                    format!("the {} in a member named \"value\"", message.name),
+                    "other members",
+                ));
             }
-            (None, _) => return Err(DataError::new("a type that the schema declares or imports", url.describe()).in_field(TYPE_URL)),
+            (None, []) => {}
+            (None, [(name, value)]) if name == UNKNOWN_FIELDS => self
+                .out
+                .extend(base64(value).ok_or_else(|| any.fields[1].mismatch(value.describe()))?),
+            (None, _) => {
+                return Err(DataError::new(
+                    "a type that the schema declares or imports",
+                    url.describe(),
+                )
+                .in_field(TYPE_URL));
+            }
         }
         self.insert_length(content);
         self.omit_default(start, content);
@@ -190,7 +254,9 @@ impl Encoder<'_> {
         let start = self.out.len();
         match self.types.of(field) {
             Some(message) => self.message(message, json, depth)?,
-            None => write_value(field, json, self.out).ok_or_else(|| field.mismatch(json.describe()))?,
+            None => {
+                write_value(field, json, self.out).ok_or_else(|| field.mismatch(json.describe()))?
+            }
         }
         match field.wire_type {
             WireType::LengthDelimited => self.insert_length(start),
@@ -222,12 +288,15 @@ impl Encoder<'_> {
 
 /// Writes a value that is not a message, without a length.
 fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> {
-    let integer = || numeral(json).and_then(|text| text.parse::<i128>().ok().or_else(|| scaled(text, 0)));
+    let integer =
+        || numeral(json).and_then(|text| text.parse::<i128>().ok().or_else(|| scaled(text, 0)));
     let int32 = || i32::try_from(integer()?).ok().map(i64::from);
     let zigzag = |number: i64| (number << 1 ^ number >> 63) as u64;
     let is_non_finite = || matches!(json.as_str(), Some("NaN" | "Infinity" | "-Infinity"));
     let bits = match (&field.kind, json) {
-        (Kind::String, _) => return json.as_str().map(|text| out.extend_from_slice(text.as_bytes())),
+        (Kind::String, _) => {
+            return json.as_str().map(|text| out.extend_from_slice(text.as_bytes()));
+        }
         (Kind::Bytes, _) => return base64(json).map(|bytes| out.extend(bytes)),
         (Kind::Enum(_), Json::Null) if field.is_null_value() => 0,
         (Kind::Enum(values), Json::String(name)) => values.get_value_by_name(name)?.number() as u64,
@@ -237,8 +306,17 @@ fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> 
         (Kind::Uint64 | Kind::Fixed64, _) => integer()?.try_into().ok()?,
         (Kind::Sint32, _) => zigzag(int32()?),
         (Kind::Sint64, _) => zigzag(integer()?.try_into().ok()?),
-        (Kind::Float, _) => numeral(json)?.parse::<f32>().ok().filter(|number| number.is_finite() || is_non_finite())?.to_bits().into(),
-        (Kind::Double, _) => numeral(json)?.parse::<f64>().ok().filter(|number| number.is_finite() || is_non_finite())?.to_bits(),
+        (Kind::Float, _) => numeral(json)?
+            .parse::<f32>()
+            .ok()
+            .filter(|number| number.is_finite() || is_non_finite())?
+            .to_bits()
+            .into(),
+        (Kind::Double, _) => numeral(json)?
+            .parse::<f64>()
+            .ok()
+            .filter(|number| number.is_finite() || is_non_finite())?
+            .to_bits(),
         (Kind::Bool, Json::Bool(value)) => u64::from(*value),
         (Kind::Bool | Kind::Message(_), _) => return None,
     };
@@ -260,12 +338,16 @@ fn base64(json: &Json<'_>) -> Option<Vec<u8>> {
 }
 
 fn unknown_fields(json: &Json<'_>) -> Result<Vec<u8>, DataError> {
-    let invalid = || DataError::new("encoded Protobuf fields in base64", json.describe()).in_field(UNKNOWN_FIELDS);
+    let invalid = || {
+        DataError::new("encoded Protobuf fields in base64", json.describe())
+            .in_field(UNKNOWN_FIELDS)
+    };
     let bytes = base64(json).ok_or_else(invalid)?;
     let mut rest = &bytes[..];
     while !rest.is_empty() {
         let (number, wire_type) = decode_key(&mut rest).map_err(|_| invalid())?;
-        skip_field(wire_type, number, &mut rest, DecodeContext::default()).map_err(|_| invalid())?;
+        skip_field(wire_type, number, &mut rest, DecodeContext::default())
+            .map_err(|_| invalid())?;
     }
     Ok(bytes)
 }

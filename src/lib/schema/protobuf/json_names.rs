@@ -1,4 +1,5 @@
-//! Separates the fields of a proto2 message whose default JSON names are equal, such as `user_id` and `userId`.
+//! Separates the fields of a proto2 message whose default JSON names are equal, such as `user_id`
+//! and `userId`.
 //!
 //! `protoc` only warns about them, but `prost-reflect` rejects the file.
 
@@ -11,10 +12,12 @@ use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 use super::camel_case;
 use super::source::Source;
 
-/// Makes the name of each such field its JSON name. Two equal `json_name` options remain an error, as in `protoc`.
+/// Makes the name of each such field its JSON name. Two equal `json_name` options remain an error,
+/// as in `protoc`.
 pub(super) fn make_distinct(source: &mut Source) {
     let mut is_changed = false;
-    let mut pending: Vec<&mut DescriptorProto> = source.descriptor.message_type.iter_mut().collect();
+    let mut pending: Vec<&mut DescriptorProto> =
+        source.descriptor.message_type.iter_mut().collect();
     while let Some(message) = pending.pop() {
         is_changed |= rename_conflicts(&mut message.field);
         pending.extend(&mut message.nested_type);
@@ -31,7 +34,9 @@ pub(super) fn make_distinct(source: &mut Source) {
 
 /// Returns whether there were any.
 fn rename_conflicts(fields: &mut [FieldDescriptorProto]) -> bool {
-    let json_name = |field: &FieldDescriptorProto| field.json_name.clone().unwrap_or_else(|| camel_case(field.name()));
+    let json_name = |field: &FieldDescriptorProto| {
+        field.json_name.clone().unwrap_or_else(|| camel_case(field.name()))
+    };
     let mut counts: HashMap<String, usize> = HashMap::new();
     for field in fields.iter() {
         *counts.entry(json_name(field)).or_default() += 1;

@@ -38,9 +38,18 @@ enum Pass {
     Diagnostic,
 }
 
-pub(super) fn link(text: &str, references: &[ResolvedReference], origin: Origin) -> Result<Linked, SchemaError> {
+pub(super) fn link(
+    text: &str,
+    references: &[ResolvedReference],
+    origin: Origin,
+) -> Result<Linked, SchemaError> {
     let run = |pass| {
-        let mut linker = Linker { pool: DescriptorPool::new(), references, pass, public_chains: BTreeMap::new() };
+        let mut linker = Linker {
+            pool: DescriptorPool::new(),
+            references,
+            pass,
+            public_chains: BTreeMap::new(),
+        };
         let source = linker.parse(ROOT_NAME, text)?;
         let is_base64 = source.encoded.is_some();
         linker.add(source, 0)?;
@@ -48,7 +57,10 @@ pub(super) fn link(text: &str, references: &[ResolvedReference], origin: Origin)
         Ok(Linked { file, has_options: pass == Pass::Strict, is_base64 })
     };
     let linked = run(Pass::Strict).or_else(|_| run(Pass::WithoutOptions));
-    let linked = linked.or_else(|error| if origin == Origin::Registered { run(Pass::Relaxed) } else { Err(error) });
+    let linked =
+        linked.or_else(
+            |error| if origin == Origin::Registered { run(Pass::Relaxed) } else { Err(error) },
+        );
     linked.map_err(|error| run(Pass::Diagnostic).err().unwrap_or(error))
 }
 
@@ -61,7 +73,8 @@ struct Linker<'a> {
     pool: DescriptorPool,
     references: &'a [ResolvedReference],
     pass: Pass,
-    /// The number of chains of public imports from each file, or `None` while its imports are being added.
+    /// The number of chains of public imports from each file, or `None` while its imports are being
+    /// added.
     public_chains: BTreeMap<String, Option<usize>>,
 }
 
@@ -88,8 +101,10 @@ impl Linker<'_> {
         let mut chains = 1;
         for index in 0.. {
             let Some(import) = source.descriptor.dependency.get(index) else { break };
-            let within = |error: SchemaError| error.within(format_args!("import \"{}\"", excerpt(import)));
-            if source.descriptor.dependency[..index].contains(import) && self.pass != Pass::Relaxed {
+            let within =
+                |error: SchemaError| error.within(format_args!("import \"{}\"", excerpt(import)));
+            if source.descriptor.dependency[..index].contains(import) && self.pass != Pass::Relaxed
+            {
                 return Err(within(SchemaError::new("the file is imported twice")));
             }
             let imported_chains = self.import(import, depth + 1).map_err(within)?;
@@ -104,14 +119,19 @@ impl Linker<'_> {
             }
         }
         if chains > PUBLIC_CHAINS_MAX {
-            return Err(SchemaError::new(format!("the public imports form more than {PUBLIC_CHAINS_MAX} chains")));
+            return Err(SchemaError::new(format!(
+                "the public imports form more than {PUBLIC_CHAINS_MAX} chains"
+            )));
         }
-        // `prost-reflect` panics if a file redefines a type such as google.protobuf.FileOptions and then sets that option.
+        // `prost-reflect` panics if a file redefines a type such as google.protobuf.FileOptions and
+        // then sets that option.
         let added = catch_unwind(AssertUnwindSafe(|| match source.encoded {
             Some(bytes) => self.pool.decode_file_descriptor_proto(&bytes[..]),
             None => self.pool.add_file_descriptor_proto(source.descriptor),
         }));
-        added.map_err(|_| SchemaError::new("the file's declarations are inconsistent"))?.map_err(|error| located(&name, &error))?;
+        added
+            .map_err(|_| SchemaError::new("the file's declarations are inconsistent"))?
+            .map_err(|error| located(&name, &error))?;
         self.public_chains.insert(name, Some(chains));
         Ok(chains)
     }
@@ -121,15 +141,23 @@ impl Linker<'_> {
             return chains.ok_or_else(|| SchemaError::new("the imports form a cycle"));
         }
         if depth > IMPORT_DEPTH_MAX {
-            return Err(SchemaError::new(format!("imports are nested more than {IMPORT_DEPTH_MAX} levels deep")));
+            return Err(SchemaError::new(format!(
+                "imports are nested more than {IMPORT_DEPTH_MAX} levels deep"
+            )));
         }
         // A reference cannot replace a well-known type, whose JSON form depends on its fields.
         let source = if let Ok(file) = GoogleFileResolver::new().open_file(name) {
             Source { descriptor: file.into(), encoded: None }
-        } else if let Some(reference) = self.references.iter().find(|reference| reference.name == name) {
+        } else if let Some(reference) =
+            self.references.iter().find(|reference| reference.name == name)
+        {
             self.parse(name, &reference.text)?
         } else {
-            self.parse(name, &builtin::source(name).ok_or_else(|| SchemaError::new("not found; add a reference with this name"))?)?
+            self.parse(
+                name,
+                &builtin::source(name)
+                    .ok_or_else(|| SchemaError::new("not found; add a reference with this name"))?,
+            )?
         };
         self.add(source, depth)
     }

@@ -1,6 +1,7 @@
 //! Protobuf schemas. `protox` and `prost-reflect` compile them.
 //!
-//! Records are converted without `DynamicMessage`, which allocates for every field and reports no field paths.
+//! Records are converted without `DynamicMessage`, which allocates for every field and reports no
+//! field paths.
 
 mod builtin;
 mod columns;
@@ -24,7 +25,10 @@ use base64::engine::general_purpose::STANDARD;
 use prost_reflect::{FieldDescriptor, FileDescriptor, MessageDescriptor, OneofDescriptor};
 
 use super::error::excerpt;
-use super::{CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars, Schema, SchemaError};
+use super::{
+    CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference, Scalars,
+    Schema, SchemaError,
+};
 use print::MapEntries;
 use types::Types;
 
@@ -42,15 +46,26 @@ pub(super) struct ProtobufSchema {
 }
 
 impl ProtobufSchema {
-    pub fn parse(text: &str, references: &[ResolvedReference], origin: Origin) -> Result<ProtobufSchema, SchemaError> {
+    pub fn parse(
+        text: &str,
+        references: &[ResolvedReference],
+        origin: Origin,
+    ) -> Result<ProtobufSchema, SchemaError> {
         let mut text = text.trim_start_matches('\u{feff}').to_owned();
         let mut linked = link::link(&text, references, origin)?;
         if linked.is_base64 {
             // A descriptor can hold what the language forbids, and the text is what gets stored.
             text = print::print(&linked.file, MapEntries::KeepIndexes);
-            linked = link::link(&text, references, origin).map_err(|error| error.within("the descriptor has no valid .proto form"))?;
+            linked = link::link(&text, references, origin)
+                .map_err(|error| error.within("the descriptor has no valid .proto form"))?;
         }
-        Ok(ProtobufSchema { file: linked.file, text, has_options: linked.has_options, message: vec![0], types: Arc::default() })
+        Ok(ProtobufSchema {
+            file: linked.file,
+            text,
+            has_options: linked.has_options,
+            message: vec![0],
+            types: Arc::default(),
+        })
     }
 
     fn types(&self) -> &Types {
@@ -75,7 +90,11 @@ impl Format for ProtobufSchema {
         self.canonical(MapEntries::KeepIndexes)
     }
 
-    fn incompatibilities(&self, _: CompatibilityPolicy, writer: &Schema) -> Option<Vec<Incompatibility>> {
+    fn incompatibilities(
+        &self,
+        _: CompatibilityPolicy,
+        writer: &Schema,
+    ) -> Option<Vec<Incompatibility>> {
         Some(compatibility::check(&self.file, &writer.downcast::<Self>()?.file))
     }
 
@@ -93,31 +112,52 @@ impl Format for ProtobufSchema {
 }
 
 impl Schema {
-    /// Returns the base64 `FileDescriptorProto` of a Protobuf schema, which a registry serves for `format=serialized`.
+    /// Returns the base64 `FileDescriptorProto` of a Protobuf schema, which a registry serves for
+    /// `format=serialized`.
     pub fn serialized(&self) -> Option<String> {
         Some(STANDARD.encode(self.downcast::<ProtobufSchema>()?.file.encode_to_vec()))
     }
 
-    /// Selects the Protobuf message to encode and decode, with or without its package. The default is the first.
+    /// Selects the Protobuf message to encode and decode, with or without its package. The default
+    /// is the first.
     pub fn with_message(self, name: Option<&str>) -> Result<Schema, SchemaError> {
         let Some(schema) = self.downcast::<ProtobufSchema>() else {
-            return name
-                .map_or(Ok(self), |name| Err(SchemaError::new(format!("#{name} selects a message, but the schema is not Protobuf"))));
+            return name.map_or(Ok(self), |name| {
+                Err(SchemaError::new(format!(
+                    "#{name} selects a message, but the schema is not Protobuf"
+                )))
+            });
         };
         let file = &schema.file;
-        let own = || file.parent_pool().all_messages().filter(|message| message.parent_file() == *file && !message.is_map_entry());
-        let first = file.messages().next().ok_or_else(|| SchemaError::new("the schema declares no message"))?;
+        let own = || {
+            file.parent_pool()
+                .all_messages()
+                .filter(|message| message.parent_file() == *file && !message.is_map_entry())
+        };
+        let first = file
+            .messages()
+            .next()
+            .ok_or_else(|| SchemaError::new("the schema declares no message"))?;
         let name = name.unwrap_or(first.full_name()).trim_start_matches('.');
         let qualified = format!("{}.{name}", file.package_name());
-        let found = own().find(|message| [name, &qualified].contains(&message.full_name())).ok_or_else(|| {
-            let names: Vec<_> = own().map(|message| message.full_name().to_owned()).collect();
-            SchemaError::new(format!("the schema has no message '{name}'; it declares {}", excerpt(&names.join(", "))))
-        })?;
+        let found = own()
+            .find(|message| [name, &qualified].contains(&message.full_name()))
+            .ok_or_else(|| {
+                let names: Vec<_> = own().map(|message| message.full_name().to_owned()).collect();
+                SchemaError::new(format!(
+                    "the schema has no message '{name}'; it declares {}",
+                    excerpt(&names.join(", "))
+                ))
+            })?;
         let message = indexes_of(&found);
-        Ok(Schema { schema_type: self.schema_type, format: Arc::new(ProtobufSchema { message, ..schema.clone() }) })
+        Ok(Schema {
+            schema_type: self.schema_type,
+            format: Arc::new(ProtobufSchema { message, ..schema.clone() }),
+        })
     }
 
-    /// Returns the position of the selected Protobuf message: its index in the file, then in each enclosing message.
+    /// Returns the position of the selected Protobuf message: its index in the file, then in each
+    /// enclosing message.
     pub fn message_indexes(&self) -> Option<&[usize]> {
         Some(&self.downcast::<ProtobufSchema>()?.message)
     }
@@ -125,20 +165,35 @@ impl Schema {
     /// Returns the full name of the Protobuf message at `indexes`, if the file has one there.
     pub fn message_name(&self, indexes: &[usize]) -> Option<String> {
         let file = &self.downcast::<ProtobufSchema>()?.file;
-        let found = file.parent_pool().all_messages().find(|message| message.parent_file() == *file && indexes_of(message) == indexes)?;
+        let found = file
+            .parent_pool()
+            .all_messages()
+            .find(|message| message.parent_file() == *file && indexes_of(message) == indexes)?;
         Some(found.full_name().to_owned())
     }
 
     /// Like [`Self::decode`], for the Protobuf message at `indexes`. An empty list means the first.
-    pub fn decode_message(&self, indexes: &[usize], payload: &[u8], out: &mut Vec<u8>) -> Result<(), DataError> {
-        let schema = self.downcast::<ProtobufSchema>().ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;
+    pub fn decode_message(
+        &self,
+        indexes: &[usize],
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), DataError> {
+        let schema = self
+            .downcast::<ProtobufSchema>()
+            .ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;
         let start = out.len();
         decode::decode(schema.types(), indexes, payload, out).inspect_err(|_| out.truncate(start))
     }
 
     /// Returns the imports of a Protobuf file that need a reference.
     pub fn protobuf_imports(text: &str) -> Result<Vec<String>, SchemaError> {
-        Ok(source::Source::parse(link::ROOT_NAME, text)?.descriptor.dependency.into_iter().filter(|name| !link::is_builtin(name)).collect())
+        Ok(source::Source::parse(link::ROOT_NAME, text)?
+            .descriptor
+            .dependency
+            .into_iter()
+            .filter(|name| !link::is_builtin(name))
+            .collect())
     }
 }
 
@@ -155,5 +210,8 @@ fn declared_oneof(field: &FieldDescriptor) -> Option<OneofDescriptor> {
 /// Converts `snake_case` as `protoc` does for JSON names.
 fn camel_case(name: &str) -> String {
     let pairs = std::iter::once(' ').chain(name.chars()).zip(name.chars());
-    pairs.filter(|(_, c)| *c != '_').map(|(before, c)| if before == '_' { c.to_ascii_uppercase() } else { c }).collect()
+    pairs
+        .filter(|(_, c)| *c != '_')
+        .map(|(before, c)| if before == '_' { c.to_ascii_uppercase() } else { c })
+        .collect()
 }

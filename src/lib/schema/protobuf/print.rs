@@ -1,4 +1,5 @@
-//! Prints a linked file as canonical `.proto` text, with full type names and sorted imports, options and fields.
+//! Prints a linked file as canonical `.proto` text, with full type names and sorted imports,
+//! options and fields.
 //!
 //! Messages keep their order, because records refer to them by index.
 
@@ -7,15 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use prost_reflect::prost_types::FieldDescriptorProto;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::{
-    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, ServiceDescriptor,
-    Syntax, Value,
+    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FieldDescriptor, FileDescriptor, Kind,
+    MessageDescriptor, ServiceDescriptor, Syntax, Value,
 };
 
 use crate::types::{CollectMap as _, OrderBy as _};
 
 const FIELD_NUMBER_MAX: i64 = (1 << 29) - 1;
 
-/// How to print a map whose entry type precedes a nested message, and so counts in that message's index.
+/// How to print a map whose entry type precedes a nested message, and so counts in that message's
+/// index.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum MapEntries {
     /// As a message with `option map_entry = true`, which keeps the index.
@@ -26,7 +28,11 @@ pub(super) enum MapEntries {
 
 pub(super) fn print(file: &FileDescriptor, map_entries: MapEntries) -> String {
     let mut printer = Printer { out: String::new(), depth: 0, map_entries, syntax: file.syntax() };
-    printer.line(if file.syntax() == Syntax::Proto3 { "syntax = \"proto3\";" } else { "syntax = \"proto2\";" });
+    printer.line(if file.syntax() == Syntax::Proto3 {
+        "syntax = \"proto3\";"
+    } else {
+        "syntax = \"proto2\";"
+    });
     if !file.package_name().is_empty() {
         printer.line(&format!("package {};", file.package_name()));
     }
@@ -36,7 +42,11 @@ pub(super) fn print(file: &FileDescriptor, map_entries: MapEntries) -> String {
         printer.line(&format!("import {public}{};", quoted(import)));
     }
     printer.options(&file.options());
-    printer.declarations(file.messages().collect(), file.enums().collect(), file.extensions().collect());
+    printer.declarations(
+        file.messages().collect(),
+        file.enums().collect(),
+        file.extensions().collect(),
+    );
     file.services().for_each(|service| printer.service(&service));
     printer.out
 }
@@ -55,7 +65,9 @@ pub(super) fn label(field: &FieldDescriptorProto, syntax: Syntax) -> Option<&'st
     match field.label() {
         Label::Repeated => Some("repeated"),
         Label::Required => Some("required"),
-        Label::Optional => (field.proto3_optional() || syntax == Syntax::Proto2 && field.oneof_index.is_none()).then_some("optional"),
+        Label::Optional => (field.proto3_optional()
+            || syntax == Syntax::Proto2 && field.oneof_index.is_none())
+        .then_some("optional"),
     }
 }
 
@@ -88,11 +100,21 @@ impl Printer {
         assignments(options).iter().for_each(|option| self.line(&format!("option {option};")));
     }
 
-    fn declarations(&mut self, messages: Vec<MessageDescriptor>, enums: Vec<EnumDescriptor>, extensions: Vec<ExtensionDescriptor>) {
+    fn declarations(
+        &mut self,
+        messages: Vec<MessageDescriptor>,
+        enums: Vec<EnumDescriptor>,
+        extensions: Vec<ExtensionDescriptor>,
+    ) {
         let mut unprinted = by_name(&messages);
         for extension in &extensions {
             self.open(&format!("extend .{}", extension.containing_message().full_name()));
-            self.field(extension.field_descriptor_proto(), &extension.kind(), &extension.options(), &mut unprinted);
+            self.field(
+                extension.field_descriptor_proto(),
+                &extension.kind(),
+                &extension.options(),
+                &mut unprinted,
+            );
             self.close();
         }
         for message in messages.iter().filter(|message| unprinted.contains(message.full_name())) {
@@ -107,21 +129,53 @@ impl Printer {
     fn message_body(&mut self, message: &MessageDescriptor) {
         let proto = message.descriptor_proto();
         self.options(&message.options());
-        let range = |start: i32, end: i32| (i64::from(start), (i64::from(end) - 1).min(FIELD_NUMBER_MAX));
-        self.ranges("reserved", proto.reserved_range.iter().map(|reserved| range(reserved.start(), reserved.end())).collect());
+        let range =
+            |start: i32, end: i32| (i64::from(start), (i64::from(end) - 1).min(FIELD_NUMBER_MAX));
+        self.ranges(
+            "reserved",
+            proto
+                .reserved_range
+                .iter()
+                .map(|reserved| range(reserved.start(), reserved.end()))
+                .collect(),
+        );
         self.reserved_names(&proto.reserved_name);
-        self.ranges("extensions", proto.extension_range.iter().map(|numbers| range(numbers.start(), numbers.end())).collect());
+        self.ranges(
+            "extensions",
+            proto
+                .extension_range
+                .iter()
+                .map(|numbers| range(numbers.start(), numbers.end()))
+                .collect(),
+        );
 
         let nested: Vec<_> = message.child_messages().collect();
-        let groups: BTreeSet<_> = message.fields().filter(FieldDescriptor::is_group).map(|field| type_name(&field.kind())).collect();
-        let is_declared = |child: &MessageDescriptor| !child.is_map_entry() && !groups.contains(&format!(".{}", child.full_name()));
-        let indexed_len = nested.iter().rposition(is_declared).filter(|_| self.map_entries == MapEntries::KeepIndexes).unwrap_or(0);
-        let kept: BTreeSet<_> = nested[..indexed_len].iter().filter(|child| child.is_map_entry()).map(|child| child.full_name()).collect();
+        let groups: BTreeSet<_> = message
+            .fields()
+            .filter(FieldDescriptor::is_group)
+            .map(|field| type_name(&field.kind()))
+            .collect();
+        let is_declared = |child: &MessageDescriptor| {
+            !child.is_map_entry() && !groups.contains(&format!(".{}", child.full_name()))
+        };
+        let indexed_len = nested
+            .iter()
+            .rposition(is_declared)
+            .filter(|_| self.map_entries == MapEntries::KeepIndexes)
+            .unwrap_or(0);
+        let kept: BTreeSet<_> = nested[..indexed_len]
+            .iter()
+            .filter(|child| child.is_map_entry())
+            .map(|child| child.full_name())
+            .collect();
         let mut unprinted = &by_name(&nested) - &kept;
 
         let mut oneofs: BTreeMap<Option<String>, Vec<FieldDescriptor>> = BTreeMap::new();
         for field in message.fields() {
-            oneofs.entry(super::declared_oneof(&field).map(|oneof| oneof.name().to_owned())).or_default().push(field);
+            oneofs
+                .entry(super::declared_oneof(&field).map(|oneof| oneof.name().to_owned()))
+                .or_default()
+                .push(field);
         }
         for fields in oneofs.values() {
             let oneof = fields.first().and_then(super::declared_oneof);
@@ -129,26 +183,46 @@ impl Printer {
                 self.open(&format!("oneof {}", oneof.name()));
                 self.options(&oneof.options());
             }
-            fields.iter().for_each(|field| self.field(field.field_descriptor_proto(), &field.kind(), &field.options(), &mut unprinted));
+            fields.iter().for_each(|field| {
+                self.field(
+                    field.field_descriptor_proto(),
+                    &field.kind(),
+                    &field.options(),
+                    &mut unprinted,
+                )
+            });
             if oneof.is_some() {
                 self.close();
             }
         }
         unprinted.extend(kept);
-        let declared = nested.iter().filter(|child| unprinted.contains(child.full_name())).cloned().collect();
-        self.declarations(declared, message.child_enums().collect(), message.child_extensions().collect());
+        let declared =
+            nested.iter().filter(|child| unprinted.contains(child.full_name())).cloned().collect();
+        self.declarations(
+            declared,
+            message.child_enums().collect(),
+            message.child_extensions().collect(),
+        );
         self.close();
     }
 
     /// Prints a field. A map or a group also declares its type, and removes it from `unprinted`.
-    fn field(&mut self, field: &FieldDescriptorProto, kind: &Kind, options: &DynamicMessage, unprinted: &mut BTreeSet<&str>) {
+    fn field(
+        &mut self,
+        field: &FieldDescriptorProto,
+        kind: &Kind,
+        options: &DynamicMessage,
+        unprinted: &mut BTreeSet<&str>,
+    ) {
         let mut options = assignments(options);
         if let Some(default) = &field.default_value {
             options.push(match kind {
                 Kind::String => format!("default = {}", quoted(default)),
                 // A descriptor holds bytes in escaped form.
                 Kind::Bytes => format!("default = \"{default}\""),
-                Kind::Double | Kind::Float => format!("default = {}", default.parse().map_or_else(|_| default.clone(), float)),
+                Kind::Double | Kind::Float => {
+                    format!("default = {}", default.parse().map_or_else(|_| default.clone(), float))
+                }
                 _ => format!("default = {default}"),
             });
         }
@@ -159,10 +233,14 @@ impl Printer {
         let tail = format!("= {}{}", field.number(), bracketed(&options));
         let label = label(field, self.syntax).map(|label| format!("{label} ")).unwrap_or_default();
         let is_map = |entry: &MessageDescriptor| {
-            entry.is_map_entry() && field.label() == Label::Repeated && entry.name() == super::camel_case(&format!("_{name}_entry"))
+            entry.is_map_entry()
+                && field.label() == Label::Repeated
+                && entry.name() == super::camel_case(&format!("_{name}_entry"))
         };
         match kind {
-            Kind::Message(group) if field.r#type() == Type::Group && unprinted.remove(group.full_name()) => {
+            Kind::Message(group)
+                if field.r#type() == Type::Group && unprinted.remove(group.full_name()) =>
+            {
                 self.open(&format!("{label}group {} {tail}", group.name()));
                 self.message_body(group);
             }
@@ -178,13 +256,29 @@ impl Printer {
         self.open(&format!("enum {}", enumeration.name()));
         self.options(&enumeration.options());
         let proto = enumeration.enum_descriptor_proto();
-        self.ranges("reserved", proto.reserved_range.iter().map(|range| (range.start().into(), range.end().into())).collect());
+        self.ranges(
+            "reserved",
+            proto
+                .reserved_range
+                .iter()
+                .map(|range| (range.start().into(), range.end().into()))
+                .collect(),
+        );
         self.reserved_names(&proto.reserved_name);
-        let mut values: Vec<_> = proto.value.iter().filter_map(|value| enumeration.get_value_by_name(value.name())).collect();
+        let mut values: Vec<_> = proto
+            .value
+            .iter()
+            .filter_map(|value| enumeration.get_value_by_name(value.name()))
+            .collect();
         // The first value is the default.
         values.get_mut(1..).unwrap_or_default().order_by_key(|value| value.number());
         for value in values {
-            self.line(&format!("{} = {}{};", value.name(), value.number(), bracketed(&assignments(&value.options()))));
+            self.line(&format!(
+                "{} = {}{};",
+                value.name(),
+                value.number(),
+                bracketed(&assignments(&value.options()))
+            ));
         }
         self.close();
     }
@@ -193,8 +287,13 @@ impl Printer {
         self.open(&format!("service {}", service.name()));
         self.options(&service.options());
         for method in service.methods() {
-            let [input, output] = [(method.is_client_streaming(), method.input()), (method.is_server_streaming(), method.output())]
-                .map(|(is_stream, message)| format!("{}.{}", if is_stream { "stream " } else { "" }, message.full_name()));
+            let [input, output] = [
+                (method.is_client_streaming(), method.input()),
+                (method.is_server_streaming(), method.output()),
+            ]
+            .map(|(is_stream, message)| {
+                format!("{}.{}", if is_stream { "stream " } else { "" }, message.full_name())
+            });
             self.open(&format!("rpc {} ({input}) returns ({output})", method.name()));
             self.options(&method.options());
             self.close();
@@ -204,12 +303,20 @@ impl Printer {
 
     fn ranges(&mut self, keyword: &str, ranges: BTreeSet<(i64, i64)>) {
         for (first, last) in ranges {
-            self.line(&if first == last { format!("{keyword} {first};") } else { format!("{keyword} {first} to {last};") });
+            self.line(&if first == last {
+                format!("{keyword} {first};")
+            } else {
+                format!("{keyword} {first} to {last};")
+            });
         }
     }
 
     fn reserved_names(&mut self, names: &[String]) {
-        names.iter().collect::<BTreeSet<_>>().into_iter().for_each(|name| self.line(&format!("reserved {};", quoted(name))));
+        names
+            .iter()
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .for_each(|name| self.line(&format!("reserved {};", quoted(name))));
     }
 }
 
@@ -224,32 +331,44 @@ fn bracketed(options: &[String]) -> String {
 /// Returns `NAME = VALUE` for each option.
 fn assignments(options: &DynamicMessage) -> Vec<String> {
     let members = members(options, ['(', ')']);
-    members.iter().flat_map(|(name, values)| values.iter().map(move |value| format!("{name} = {value}"))).collect()
+    members
+        .iter()
+        .flat_map(|(name, values)| values.iter().map(move |value| format!("{name} = {value}")))
+        .collect()
 }
 
 /// Returns the values of each field that is set. The name of an extension is put in brackets.
 fn members(message: &DynamicMessage, [open, close]: [char; 2]) -> BTreeMap<String, Vec<String>> {
-    let fields = message.fields().map(|(field, value)| (field.name().to_owned(), literals(value, &field.kind())));
-    let extensions =
-        message.extensions().map(|(field, value)| (format!("{open}{}{close}", field.full_name()), literals(value, &field.kind())));
+    let fields = message
+        .fields()
+        .map(|(field, value)| (field.name().to_owned(), literals(value, &field.kind())));
+    let extensions = message.extensions().map(|(field, value)| {
+        (format!("{open}{}{close}", field.full_name()), literals(value, &field.kind()))
+    });
     fields.chain(extensions).collect_map()
 }
 
-/// Returns one literal, or one for each item of a repeated field. The text format of `prost-reflect` would print maps in random order.
+/// Returns one literal, or one for each item of a repeated field. The text format of
+/// `prost-reflect` would print maps in random order.
 fn literals(value: &Value, kind: &Kind) -> Vec<String> {
     vec![match (value, kind) {
-        (Value::List(items), _) => return items.iter().flat_map(|item| literals(item, kind)).collect(),
+        (Value::List(items), _) => {
+            return items.iter().flat_map(|item| literals(item, kind)).collect();
+        }
         (Value::Map(entries), Kind::Message(entry)) => {
-            let literal = |value: &Value| literals(value, &entry.map_entry_value_field().kind()).concat();
-            let entries =
-                entries.iter().map(|(key, value)| format!("{{key: {}, value: {}}}", literal(&key.clone().into()), literal(value)));
+            let literal =
+                |value: &Value| literals(value, &entry.map_entry_value_field().kind()).concat();
+            let entries = entries.iter().map(|(key, value)| {
+                format!("{{key: {}, value: {}}}", literal(&key.clone().into()), literal(value))
+            });
             return entries.collect::<BTreeSet<_>>().into_iter().collect();
         }
         (Value::Message(message), _) => {
-            let members = members(message, ['[', ']']).into_iter().map(|(name, values)| match &values[..] {
-                [value] if !is_repeated(message, &name) => format!("{name}: {value}"),
-                values => format!("{name}: [{}]", values.join(", ")),
-            });
+            let members =
+                members(message, ['[', ']']).into_iter().map(|(name, values)| match &values[..] {
+                    [value] if !is_repeated(message, &name) => format!("{name}: {value}"),
+                    values => format!("{name}: [{}]", values.join(", ")),
+                });
             format!("{{{}}}", members.collect::<Vec<_>>().join(", "))
         }
         (Value::EnumNumber(number), Kind::Enum(values)) => {

@@ -49,7 +49,10 @@ const VALUES: &[&str] = &[
 ];
 
 fn parse_with(text: &str, references: &[(&str, &str)]) -> Result<Schema, String> {
-    let references: Vec<_> = references.iter().map(|&(name, text)| ResolvedReference { name: name.into(), text: text.into() }).collect();
+    let references: Vec<_> = references
+        .iter()
+        .map(|&(name, text)| ResolvedReference { name: name.into(), text: text.into() })
+        .collect();
     Schema::parse(SchemaType::Protobuf, text, &references).map_err(|error| error.to_string())
 }
 
@@ -59,12 +62,18 @@ fn parse(text: &str) -> Schema {
 
 fn encode(schema: &Schema, json: &str) -> Result<Vec<u8>, String> {
     let mut out = Vec::new();
-    schema.encode(json.as_bytes(), Scalars::Typed, &mut out).map(|()| out).map_err(|error| error.to_string())
+    schema
+        .encode(json.as_bytes(), Scalars::Typed, &mut out)
+        .map(|()| out)
+        .map_err(|error| error.to_string())
 }
 
 fn decode(schema: &Schema, payload: &[u8]) -> Result<String, String> {
     let mut out = Vec::new();
-    schema.decode(payload, &mut out).map(|()| String::from_utf8(out).unwrap()).map_err(|error| error.to_string())
+    schema
+        .decode(payload, &mut out)
+        .map(|()| String::from_utf8(out).unwrap())
+        .map_err(|error| error.to_string())
 }
 
 fn first_message(schema: &Schema) -> prost_reflect::MessageDescriptor {
@@ -77,10 +86,18 @@ fn conversions_agree_with_the_oracle() {
     let old = parse(PROTO2);
     let proto2 = (&old, r#"{"id":"","line":[{"ratio":2.0},{}],"numbers":[0],"[p.extra]":1}"#);
     for (schema, json) in VALUES.iter().map(|json| (&all, *json)).chain([proto2]) {
-        let oracle = DynamicMessage::deserialize(first_message(schema), &mut serde_json::Deserializer::from_str(json)).unwrap();
+        let oracle = DynamicMessage::deserialize(
+            first_message(schema),
+            &mut serde_json::Deserializer::from_str(json),
+        )
+        .unwrap();
         assert_eq!(encode(schema, json), Ok(oracle.encode_to_vec()), "{json}");
         assert_eq!(decode(schema, &oracle.encode_to_vec()).unwrap(), json);
-        assert_eq!(encode(schema, &serde_json::to_string(&oracle).unwrap()), Ok(oracle.encode_to_vec()), "{json}");
+        assert_eq!(
+            encode(schema, &serde_json::to_string(&oracle).unwrap()),
+            Ok(oracle.encode_to_vec()),
+            "{json}"
+        );
     }
 }
 
@@ -100,14 +117,22 @@ fn merged_and_damaged_payloads_agree_with_the_oracle() {
     let schema = parse(ALL_TYPES);
     let mut rng = fastrand::Rng::with_seed(1);
     let mut accepted = 0;
-    let payloads: Vec<_> = VALUES.iter().chain(&[r#"{"child":{"i32":5}}"#]).map(|json| encode(&schema, json).unwrap()).collect();
+    let payloads: Vec<_> = VALUES
+        .iter()
+        .chain(&[r#"{"child":{"i32":5}}"#])
+        .map(|json| encode(&schema, json).unwrap())
+        .collect();
     let tree = |json: &str| serde_json::from_str::<serde_json::Value>(json).unwrap();
     for round in 0..2000 {
-        let mut payload: Vec<u8> = (0..3).flat_map(|_| rng.choice(&payloads).unwrap().clone()).collect();
+        let mut payload: Vec<u8> =
+            (0..3).flat_map(|_| rng.choice(&payloads).unwrap().clone()).collect();
         if round % 4 != 0 {
             *rng.choice(&mut payload).unwrap() = rng.u8(..);
         }
-        match (decode(&schema, &payload), DynamicMessage::decode(first_message(&schema), &payload[..])) {
+        match (
+            decode(&schema, &payload),
+            DynamicMessage::decode(first_message(&schema), &payload[..]),
+        ) {
             (Ok(json), Ok(oracle)) if !json.contains(types::UNKNOWN_FIELDS) => {
                 assert_eq!(tree(&json), tree(&decode(&schema, &oracle.encode_to_vec()).unwrap()));
                 accepted += 1;
@@ -124,19 +149,35 @@ fn mismatches_name_the_field_and_the_type() {
     let schema = parse(ALL_TYPES);
     let old = parse(PROTO2);
     for (json, expected) in [
-        (r#"{"lists":{"items":[{},{"i32":2147483648}]}}"#, "field lists.items[1].i32: expected int32, found 2147483648"),
+        (
+            r#"{"lists":{"items":[{},{"i32":2147483648}]}}"#,
+            "field lists.items[1].i32: expected int32, found 2147483648",
+        ),
         (r#"{"lists":{"by_id":{"x":{}}}}"#, "field lists.by_id.x: expected int64, found \"x\""),
         (r#"{"i64":1.5}"#, "field i64: expected int64, found 1.5"),
         (r#"{"float":1e39}"#, "field float: expected float, found 1e39"),
         (r#"{"color":"red"}"#, "field color: expected enum t.Color (BLUE, RED), found \"red\""),
-        (r#"{"flag":true,"child":{}}"#, "field child: expected no value, because 'flag' is in the same oneof, found an object"),
-        (r#"{"long_name":"","longName":""}"#, "field longName: expected one value, found a second one"),
+        (
+            r#"{"flag":true,"child":{}}"#,
+            "field child: expected no value, because 'flag' is in the same oneof, found an object",
+        ),
+        (
+            r#"{"long_name":"","longName":""}"#,
+            "field longName: expected one value, found a second one",
+        ),
         (r#"{"nope":1}"#, "field nope: expected a field of t.All, found an unknown name"),
-        (r#"{"time":1}"#, "field time: expected google.protobuf.Timestamp (such as \"2026-01-31T12:00:00Z\"), found 1"),
+        (
+            r#"{"time":1}"#,
+            "field time: expected google.protobuf.Timestamp (such as \"2026-01-31T12:00:00Z\"), \
+             found 1",
+        ),
     ] {
         assert_eq!(encode(&schema, json).unwrap_err(), expected);
     }
-    assert_eq!(decode(&schema, b"\x7a\x02\x0a\x00").unwrap_err(), "field child.i32: expected int32, found wire type 2");
+    assert_eq!(
+        decode(&schema, b"\x7a\x02\x0a\x00").unwrap_err(),
+        "field child.i32: expected int32, found wire type 2"
+    );
     let missing = "field id: expected string, found no value for this required field";
     assert_eq!([encode(&old, "{}").unwrap_err(), decode(&old, b"").unwrap_err()], [missing; 2]);
 }
@@ -156,7 +197,8 @@ fn csv_cells_take_the_type_of_their_field() {
 #[test]
 fn records_nest_100_messages_deep() {
     let schema = parse("message M { map<string, M> m = 1; optional M n = 2; }");
-    let nested = |depth| format!("{}{{\"m\":{{}}}}{}", r#"{"m":{"k":"#.repeat(depth), "}}".repeat(depth));
+    let nested =
+        |depth| format!("{}{{\"m\":{{}}}}{}", r#"{"m":{"k":"#.repeat(depth), "}}".repeat(depth));
     let deepest = encode(&schema, &nested(99)).unwrap();
     assert_eq!(decode(&schema, &deepest), Ok(nested(99)));
     let mut deeper = Vec::new();
@@ -167,8 +209,7 @@ fn records_nest_100_messages_deep() {
 
 #[test]
 fn text_and_descriptors_convert_both_ways() {
-    let connect =
-        r#"syntax = "proto3"; message M { int32 a = 1 [(confluent.field_meta) = { params: [{key: "k", value: "v"}], tags: ["PII"] }]; }"#;
+    let connect = r#"syntax = "proto3"; message M { int32 a = 1 [(confluent.field_meta) = { params: [{key: "k", value: "v"}], tags: ["PII"] }]; }"#;
     for (text, excerpt) in [
         (ALL_TYPES, "  map<int64, .t.All> by_id = 4;\n"),
         (
@@ -186,7 +227,11 @@ fn text_and_descriptors_convert_both_ways() {
     }
     // Clients that do not skip known types register these.
     for file in prost_reflect::DescriptorPool::global().files() {
-        assert!(parse(&STANDARD.encode(file.encode_to_vec())).stored().contains("package google.protobuf"));
+        assert!(
+            parse(&STANDARD.encode(file.encode_to_vec()))
+                .stored()
+                .contains("package google.protobuf")
+        );
     }
 }
 
@@ -194,28 +239,48 @@ fn text_and_descriptors_convert_both_ways() {
 fn identity_ignores_spelling_only() {
     let identity = |body: &str| parse(&format!("syntax = 'proto3'; package p; {body}")).identity();
     let base = identity("message A { B b = 1; int32 c_d = 2; } message B {}");
-    assert_eq!(base, identity("// note\nmessage A{int32 c_d=0x2 [json_name='cD'];.p.B b=1;}message B{}"));
+    assert_eq!(
+        base,
+        identity("// note\nmessage A{int32 c_d=0x2 [json_name='cD'];.p.B b=1;}message B{}")
+    );
     assert_ne!(base, identity("message B {} message A { B b = 1; int32 c_d = 2; }"));
-    assert_ne!(base, identity("message A { B b = 1; int32 c_d = 2 [deprecated = true]; } message B {}"));
-    assert_ne!(base, identity("message A { B b = 1; int32 c_d = 2 [(undeclared) = 1]; } message B {}"));
+    assert_ne!(
+        base,
+        identity("message A { B b = 1; int32 c_d = 2 [deprecated = true]; } message B {}")
+    );
+    assert_ne!(
+        base,
+        identity("message A { B b = 1; int32 c_d = 2 [(undeclared) = 1]; } message B {}")
+    );
 }
 
 #[test]
 fn map_entries_count_in_message_indexes_only_if_a_descriptor_had_them() {
     let text = "syntax = 'proto3'; message A {} message B { map<string, A> m = 1; message C {} }";
-    let as_protoc = protox::file::File::from_source("b.proto", text).unwrap().file_descriptor_proto().encode_to_vec();
+    let as_protoc = protox::file::File::from_source("b.proto", text)
+        .unwrap()
+        .file_descriptor_proto()
+        .encode_to_vec();
     let from_text = parse(text);
     let from_descriptor = parse(&parse(&STANDARD.encode(as_protoc)).stored());
     assert_ne!(from_text.identity(), from_descriptor.identity());
     assert_eq!(from_text.normalized(), from_descriptor.normalized());
     assert_eq!(from_text.incompatibilities(&from_descriptor), []);
     assert_eq!(from_text.with_message(Some("B.C")).unwrap().message_indexes().unwrap(), [1, 0]);
-    assert_eq!(from_descriptor.with_message(Some("B.C")).unwrap().message_indexes().unwrap(), [1, 1]);
+    assert_eq!(
+        from_descriptor.with_message(Some("B.C")).unwrap().message_indexes().unwrap(),
+        [1, 1]
+    );
 }
 
 #[test]
 fn public_imports_are_transitive() {
-    let files = [("a", "import public 'b';"), ("b", "import public 'c';"), ("c", "import public 'd';"), ("d", "message D {}")];
+    let files = [
+        ("a", "import public 'b';"),
+        ("b", "import public 'c';"),
+        ("c", "import public 'd';"),
+        ("d", "message D {}"),
+    ];
     assert_eq!(parse_with("import 'a'; message M { optional D d = 1; }", &files).err(), None);
 }
 
@@ -227,7 +292,10 @@ fn invalid_schemas_are_rejected_with_a_reason() {
         ("nonsense", "expected .proto text or a base64"),
         ("edition = '2023';", "editions are not supported"),
         ("message A {\n optional int32 a 1; }", "line 2, column 19: expected"),
-        ("message A { map<int32, A> m = 1; message B {\n optional C c = 1; } }", "line 2, column 11: name 'C' is not defined"),
+        (
+            "message A { map<int32, A> m = 1; message B {\n optional C c = 1; } }",
+            "line 2, column 11: name 'C' is not defined",
+        ),
         ("import 'b.proto';", "import \"b.proto\": not found"),
         ("import 'loop.proto';", "the imports form a cycle"),
         ("message A { option map_entry = true; }", "map entry 'A' needs"),
@@ -258,30 +326,74 @@ fn damaged_descriptors_are_rejected_or_can_be_stored() {
 
 #[test]
 fn compatibility_follows_confluent() {
-    let schema = |body: &str| parse(&format!("message M {{ {body} }} message N {{}} enum E {{ Z = 0; }}"));
+    let schema =
+        |body: &str| parse(&format!("message M {{ {body} }} message N {{}} enum E {{ Z = 0; }}"));
     for (writer, reader, expected) in [
-        ("optional int32 a = 1; optional M m = 2;", "optional E renamed = 1; optional M added = 3;", ""),
-        ("optional string a = 1; optional M m = 2;", "repeated bytes a = 1; repeated M m = 2; message Added {}", ""),
-        ("optional int32 a = 1; map<int32, M> m = 3;", "oneof o { int64 a = 1; M b = 2; } map<int64, M> renamed = 3;", ""),
+        (
+            "optional int32 a = 1; optional M m = 2;",
+            "optional E renamed = 1; optional M added = 3;",
+            "",
+        ),
+        (
+            "optional string a = 1; optional M m = 2;",
+            "repeated bytes a = 1; repeated M m = 2; message Added {}",
+            "",
+        ),
+        (
+            "optional int32 a = 1; map<int32, M> m = 3;",
+            "oneof o { int64 a = 1; M b = 2; } map<int64, M> renamed = 3;",
+            "",
+        ),
         ("optional int32 a = 1;", "oneof o { sint32 a = 1; }", "FIELD_SCALAR_KIND_CHANGED #/M/1"),
-        ("map<int32, float> a = 1;", "map<int32, double> a = 1;", "FIELD_SCALAR_KIND_CHANGED #/M/AEntry/2"),
+        (
+            "map<int32, float> a = 1;",
+            "map<int32, double> a = 1;",
+            "FIELD_SCALAR_KIND_CHANGED #/M/AEntry/2",
+        ),
         ("optional bytes a = 1;", "optional M a = 1;", "FIELD_KIND_CHANGED #/M/1"),
         ("map<int32, M> a = 1;", "repeated M a = 1;", "FIELD_KIND_CHANGED #/M/1"),
         ("optional M a = 1;", "optional N a = 1;", "FIELD_NAMED_TYPE_CHANGED #/M/1"),
         ("optional int32 a = 1;", "repeated int32 a = 1;", "FIELD_NUMERIC_LABEL_CHANGED #/M/1"),
-        ("required M a = 1;", "required M b = 2;", "REQUIRED_FIELD_REMOVED #/M/1, REQUIRED_FIELD_ADDED #/M/2"),
+        (
+            "required M a = 1;",
+            "required M b = 2;",
+            "REQUIRED_FIELD_REMOVED #/M/1, REQUIRED_FIELD_ADDED #/M/2",
+        ),
         ("message Inner {}", "", "MESSAGE_REMOVED #/M/Inner"),
         ("oneof o { M a = 1; M b = 2; }", "oneof o { M a = 1; }", "ONEOF_FIELD_REMOVED #/M/o/2"),
-        ("optional M a = 1; optional M b = 2;", "oneof o { M a = 1; M b = 2; }", "MULTIPLE_FIELDS_MOVED_TO_ONEOF #/M/o"),
-        ("optional M a = 1; oneof o { M b = 2; }", "oneof o { M a = 1; M b = 2; }", "FIELD_MOVED_TO_EXISTING_ONEOF #/M/o"),
+        (
+            "optional M a = 1; optional M b = 2;",
+            "oneof o { M a = 1; M b = 2; }",
+            "MULTIPLE_FIELDS_MOVED_TO_ONEOF #/M/o",
+        ),
+        (
+            "optional M a = 1; oneof o { M b = 2; }",
+            "oneof o { M a = 1; M b = 2; }",
+            "FIELD_MOVED_TO_EXISTING_ONEOF #/M/o",
+        ),
     ] {
         let reasons = schema(reader).incompatibilities(&schema(writer));
-        assert_eq!(reasons.iter().map(|reason| format!("{} {}", reason.kind, reason.path)).collect::<Vec<_>>().join(", "), expected);
+        assert_eq!(
+            reasons
+                .iter()
+                .map(|reason| format!("{} {}", reason.kind, reason.path))
+                .collect::<Vec<_>>()
+                .join(", "),
+            expected
+        );
     }
-    assert_eq!(parse("package a;").incompatibilities(&parse("package b;"))[0].kind, "PACKAGE_CHANGED");
+    assert_eq!(
+        parse("package a;").incompatibilities(&parse("package b;"))[0].kind,
+        "PACKAGE_CHANGED"
+    );
     let [reader, writer] = ["string", "int32"].map(|name| {
-        let imported = parse(&format!("message B {{ optional {name} id = 1; }}")).serialized().unwrap();
-        parse_with("import 'b.proto'; message A { optional B b = 1; }", &[("b.proto", &imported)]).unwrap()
+        let imported =
+            parse(&format!("message B {{ optional {name} id = 1; }}")).serialized().unwrap();
+        parse_with("import 'b.proto'; message A { optional B b = 1; }", &[("b.proto", &imported)])
+            .unwrap()
     });
-    assert_eq!(reader.incompatibilities(&writer)[0].message, "field 'id' is string for the reader and int32 for the writer");
+    assert_eq!(
+        reader.incompatibilities(&writer)[0].message,
+        "field 'id' is string for the reader and int32 for the writer"
+    );
 }

@@ -1,4 +1,5 @@
-//! The message types of a schema, in tables that the encoder and the decoder can walk without reference counting.
+//! The message types of a schema, in tables that the encoder and the decoder can walk without
+//! reference counting.
 
 use std::collections::HashMap;
 
@@ -17,7 +18,8 @@ pub(super) const UNKNOWN_FIELDS: &str = "@unknown";
 /// The JSON member that holds the type URL of an `Any`.
 pub(super) const TYPE_URL: &str = "@type";
 
-/// The messages of a file and its imports. They refer to each other by their position in `messages`.
+/// The messages of a file and its imports. They refer to each other by their position in
+/// `messages`.
 pub(super) struct Types {
     messages: Vec<MessageType>,
     by_name: HashMap<String, usize>,
@@ -31,7 +33,8 @@ pub(super) struct MessageType {
     pub fields: Vec<Field>,
     /// Positions in `fields`, by name and by JSON name.
     pub by_name: HashMap<String, usize>,
-    /// The positions of the fields that cannot be unset: they are required, or default to zero or empty.
+    /// The positions of the fields that cannot be unset: they are required, or default to zero or
+    /// empty.
     pub always_set: Vec<usize>,
     pub required: Vec<usize>,
     nested: Vec<usize>,
@@ -63,17 +66,26 @@ pub(super) enum Shape {
 impl Types {
     pub fn new(file: &FileDescriptor) -> Types {
         let pool = file.parent_pool();
-        let by_name: HashMap<_, _> = pool.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect();
-        let messages = pool.all_messages().map(|message| MessageType::new(&message, &by_name)).collect();
-        Types { messages, top_level: file.messages().map(|message| by_name[message.full_name()]).collect(), by_name }
+        let by_name: HashMap<_, _> =
+            pool.all_messages().map(|message| message.full_name().to_owned()).zip(0..).collect();
+        let messages =
+            pool.all_messages().map(|message| MessageType::new(&message, &by_name)).collect();
+        Types {
+            messages,
+            top_level: file.messages().map(|message| by_name[message.full_name()]).collect(),
+            by_name,
+        }
     }
 
     /// Returns the message at these message indexes. An empty list means the first.
     pub fn at(&self, indexes: &[usize]) -> Result<&MessageType, DataError> {
         let (first, rest) = indexes.split_first().unwrap_or((&0, &[]));
         let child = |parent: &usize, index: &usize| self.messages[*parent].nested.get(*index);
-        let found = self.top_level.get(*first).and_then(|outermost| rest.iter().try_fold(outermost, child));
-        found.map(|at| &self.messages[*at]).ok_or_else(|| DataError::new("the indexes of a message in the schema", format!("{indexes:?}")))
+        let found =
+            self.top_level.get(*first).and_then(|outermost| rest.iter().try_fold(outermost, child));
+        found.map(|at| &self.messages[*at]).ok_or_else(|| {
+            DataError::new("the indexes of a message in the schema", format!("{indexes:?}"))
+        })
     }
 
     /// Returns the type of a message, group or map field.
@@ -97,33 +109,61 @@ impl MessageType {
         macro_rules! field {
             ($field:ident, $name:expr) => {{
                 let shape = match $field.cardinality() {
-                    _ if $field.is_map() && $field.kind().as_message().is_some_and(|entry| entry.fields().len() == 2) => Shape::Map,
+                    _ if $field.is_map()
+                        && $field
+                            .kind()
+                            .as_message()
+                            .is_some_and(|entry| entry.fields().len() == 2) =>
+                    {
+                        Shape::Map
+                    }
                     _ if $field.is_packed() => Shape::PackedList,
                     prost_reflect::Cardinality::Repeated => Shape::List,
                     prost_reflect::Cardinality::Required => Shape::Required,
-                    prost_reflect::Cardinality::Optional if $field.supports_presence() => Shape::Optional,
+                    prost_reflect::Cardinality::Optional if $field.supports_presence() => {
+                        Shape::Optional
+                    }
                     prost_reflect::Cardinality::Optional => Shape::Implicit,
                 };
                 let kind = $field.kind();
                 let oneof = $field.field_descriptor_proto().oneof_index;
                 let oneof = oneof.filter(|_| !$field.field_descriptor_proto().proto3_optional());
-                let wire_type = if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
+                let wire_type =
+                    if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
                 let message = kind.as_message().map(|message| positions[message.full_name()]);
                 (
-                    Field { name: $name.to_owned(), number: $field.number(), kind, wire_type, shape, oneof, message },
+                    Field {
+                        name: $name.to_owned(),
+                        number: $field.number(),
+                        kind,
+                        wire_type,
+                        shape,
+                        oneof,
+                        message,
+                    },
                     $field.json_name().to_owned(),
                 )
             }};
         }
-        let extensions = message.extensions().filter(|_| !message.is_map_entry()).map(|field| field!(field, field.json_name()));
-        let mut fields: Vec<_> = message.fields().map(|field| field!(field, field.name())).chain(extensions).collect();
+        let extensions = message
+            .extensions()
+            .filter(|_| !message.is_map_entry())
+            .map(|field| field!(field, field.json_name()));
+        let mut fields: Vec<_> =
+            message.fields().map(|field| field!(field, field.name())).chain(extensions).collect();
         fields.order_by_key(|(field, _)| field.number);
         let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
         MessageType {
             name: message.full_name().to_owned(),
             form: JsonForm::of(message, &fields),
-            by_name: json_names.into_iter().zip(0..).chain(fields.iter().map(|field| field.name.clone()).zip(0..)).collect(),
-            always_set: (0..fields.len()).filter(|at| fields[*at].shape != Shape::Optional).collect(),
+            by_name: json_names
+                .into_iter()
+                .zip(0..)
+                .chain(fields.iter().map(|field| field.name.clone()).zip(0..))
+                .collect(),
+            always_set: (0..fields.len())
+                .filter(|at| fields[*at].shape != Shape::Optional)
+                .collect(),
             required: (0..fields.len()).filter(|at| fields[*at].shape == Shape::Required).collect(),
             nested: message.child_messages().map(|nested| positions[nested.full_name()]).collect(),
             fields,
@@ -146,7 +186,11 @@ impl Field {
         let expected = match &self.kind {
             Kind::Enum(values) => {
                 let names: Vec<_> = values.values().map(|value| value.name().to_owned()).collect();
-                format!("enum {} ({})", values.full_name(), crate::schema::error::excerpt(&names.join(", ")))
+                format!(
+                    "enum {} ({})",
+                    values.full_name(),
+                    crate::schema::error::excerpt(&names.join(", "))
+                )
             }
             Kind::Bytes => "bytes (base64 in JSON)".to_owned(),
             kind => type_name(kind).trim_start_matches('.').to_owned(),
@@ -161,5 +205,9 @@ impl Field {
 
 /// Returns the depth of a message inside one at `depth`.
 pub(super) fn deeper(depth: usize) -> Result<usize, DataError> {
-    if depth < DEPTH_MAX { Ok(depth + 1) } else { Err(DataError::new(format!("at most {DEPTH_MAX} levels of nested messages"), "more")) }
+    if depth < DEPTH_MAX {
+        Ok(depth + 1)
+    } else {
+        Err(DataError::new(format!("at most {DEPTH_MAX} levels of nested messages"), "more"))
+    }
 }

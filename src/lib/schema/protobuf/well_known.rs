@@ -34,18 +34,27 @@ pub(super) enum ScalarForm {
 }
 
 impl JsonForm {
-    /// Goes by the file name, because a schema can declare its own `google.protobuf.Any` but cannot replace the file.
+    /// Goes by the file name, because a schema can declare its own `google.protobuf.Any` but cannot
+    /// replace the file.
     pub fn of(message: &MessageDescriptor, fields: &[Field]) -> JsonForm {
         match (message.parent_file().name().strip_prefix("google/protobuf/"), message.name()) {
-            (Some("wrappers.proto"), _) | (Some("struct.proto"), "Struct" | "ListValue") => JsonForm::Unwrapped,
+            (Some("wrappers.proto"), _) | (Some("struct.proto"), "Struct" | "ListValue") => {
+                JsonForm::Unwrapped
+            }
             (Some("struct.proto"), "Value") => JsonForm::Value,
             (Some("any.proto"), _) => JsonForm::Any,
             (Some("timestamp.proto"), _) => JsonForm::Scalar(ScalarForm::Timestamp),
             (Some("duration.proto"), _) => JsonForm::Scalar(ScalarForm::Duration),
             (Some("field_mask.proto"), _) => JsonForm::Scalar(ScalarForm::FieldMask),
             _ => {
-                let declared = fields.iter().map(|field| (field.number, (field.shape == Shape::Implicit).then_some(&field.kind)));
-                let is_decimal = declared.eq([(1, Some(&Kind::Bytes)), (2, Some(&Kind::Uint32)), (3, Some(&Kind::Int32))]);
+                let declared = fields.iter().map(|field| {
+                    (field.number, (field.shape == Shape::Implicit).then_some(&field.kind))
+                });
+                let is_decimal = declared.eq([
+                    (1, Some(&Kind::Bytes)),
+                    (2, Some(&Kind::Uint32)),
+                    (3, Some(&Kind::Int32)),
+                ]);
                 if is_decimal && message.full_name() == "confluent.type.Decimal" {
                     JsonForm::Scalar(ScalarForm::Decimal)
                 } else {
@@ -73,16 +82,27 @@ impl ScalarForm {
                 // `jiff::Timestamp` ends a day before 9999-12-31, which databases use for "never".
                 let pieces = jiff::fmt::temporal::Pieces::parse(text).ok()?;
                 let local = pieces.date().to_datetime(pieces.time()?).duration_since(EPOCH);
-                let nanos = local.as_nanos() - i128::from(pieces.to_numeric_offset()?.seconds()) * NANOS_PER_SECOND;
-                let seconds = nanos.div_euclid(NANOS_PER_SECOND).try_into().ok().filter(|seconds| *seconds >= TIMESTAMP_SECONDS_MIN)?;
-                prost_types::Timestamp { seconds, nanos: nanos.rem_euclid(NANOS_PER_SECOND) as i32 }.encode(out).ok()
+                let nanos = local.as_nanos()
+                    - i128::from(pieces.to_numeric_offset()?.seconds()) * NANOS_PER_SECOND;
+                let seconds = nanos
+                    .div_euclid(NANOS_PER_SECOND)
+                    .try_into()
+                    .ok()
+                    .filter(|seconds| *seconds >= TIMESTAMP_SECONDS_MIN)?;
+                prost_types::Timestamp { seconds, nanos: nanos.rem_euclid(NANOS_PER_SECOND) as i32 }
+                    .encode(out)
+                    .ok()
             }
             ScalarForm::Duration => {
                 let nanos = scaled(text.strip_suffix('s')?, 9)?;
                 let seconds = (nanos / NANOS_PER_SECOND).try_into().ok()?;
-                prost_types::Duration { seconds, nanos: (nanos % NANOS_PER_SECOND) as i32 }.encode(out).ok()
+                prost_types::Duration { seconds, nanos: (nanos % NANOS_PER_SECOND) as i32 }
+                    .encode(out)
+                    .ok()
             }
-            ScalarForm::FieldMask => prost_types::FieldMask { paths: mask_paths(text) }.encode(out).ok(),
+            ScalarForm::FieldMask => {
+                prost_types::FieldMask { paths: mask_paths(text) }.encode(out).ok()
+            }
             ScalarForm::Decimal => {
                 let decimal = Decimal::parse(text)?;
                 bytes::encode(1, &decimal.to_bytes(1), out);
@@ -107,7 +127,8 @@ pub(super) fn write_timestamp(seconds: i64, nanos: i32, out: &mut Vec<u8>) -> Op
     }
     let time = EPOCH.checked_add(jiff::SignedDuration::new(seconds, nanos)).ok()?;
     out.push(b'"');
-    let printer = jiff::fmt::temporal::DateTimePrinter::new().precision(Some(fraction_digits(nanos)));
+    let printer =
+        jiff::fmt::temporal::DateTimePrinter::new().precision(Some(fraction_digits(nanos)));
     printer.print_datetime(&time, &mut *out).expect("writing to memory cannot fail");
     out.extend_from_slice(b"Z\"");
     Some(())
@@ -117,8 +138,19 @@ pub(super) fn write_duration(seconds: i64, nanos: i32, out: &mut Vec<u8>) -> Opt
     if seconds.signum() * i64::from(nanos) < 0 || i128::from(nanos).abs() >= NANOS_PER_SECOND {
         return None;
     }
-    let text = format!("{}{}.{:09}", if seconds < 0 || nanos < 0 { "-" } else { "" }, seconds.unsigned_abs(), nanos.abs());
-    write_scalar(format_args!("{}s", text[..text.len() - 9 + usize::from(fraction_digits(nanos))].trim_end_matches('.')), out);
+    let text = format!(
+        "{}{}.{:09}",
+        if seconds < 0 || nanos < 0 { "-" } else { "" },
+        seconds.unsigned_abs(),
+        nanos.abs()
+    );
+    write_scalar(
+        format_args!(
+            "{}s",
+            text[..text.len() - 9 + usize::from(fraction_digits(nanos))].trim_end_matches('.')
+        ),
+        out,
+    );
     Some(())
 }
 
@@ -128,10 +160,16 @@ pub(super) fn write_field_mask(paths: &[&str], out: &mut Vec<u8>) -> Option<()> 
 }
 
 fn mask_paths(text: &str) -> Vec<String> {
-    let snake_case = |c: char| c.is_ascii_uppercase().then_some('_').into_iter().chain([c.to_ascii_lowercase()]);
-    text.split_terminator(',').map(|path| path.trim().chars().flat_map(snake_case).collect()).collect()
+    let snake_case =
+        |c: char| c.is_ascii_uppercase().then_some('_').into_iter().chain([c.to_ascii_lowercase()]);
+    text.split_terminator(',')
+        .map(|path| path.trim().chars().flat_map(snake_case).collect())
+        .collect()
 }
 
 fn fraction_digits(nanos: i32) -> u8 {
-    [0, 3, 6].into_iter().find(|digits| nanos % 10_i32.pow(9 - u32::from(*digits)) == 0).unwrap_or(9)
+    [0, 3, 6]
+        .into_iter()
+        .find(|digits| nanos % 10_i32.pow(9 - u32::from(*digits)) == 0)
+        .unwrap_or(9)
 }

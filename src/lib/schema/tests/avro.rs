@@ -3,7 +3,8 @@
 use super::*;
 
 const DECIMAL: &str = "{`type`:`bytes`,`logicalType`:`decimal`,`precision`:50,`scale`:2}";
-const SMALL_DECIMAL: &str = "{`type`:`fixed`,`name`:`D`,`size`:3,`logicalType`:`decimal`,`precision`:4,`scale`:2}";
+const SMALL_DECIMAL: &str =
+    "{`type`:`fixed`,`name`:`D`,`size`:3,`logicalType`:`decimal`,`precision`:4,`scale`:2}";
 const TIMESTAMP: &str = "{`type`:`long`,`logicalType`:`timestamp-millis`}";
 const DATE: &str = "{`type`:`int`,`logicalType`:`date`}";
 const INTS: &str = "{`type`:`array`,`items`:`int`}";
@@ -18,14 +19,21 @@ fn record(name: &str, fields: &str) -> String {
 #[test]
 fn text_is_not_taken_for_the_bytes_of_a_decimal() {
     let schema = avro(DECIMAL);
-    let encode = |text: &str| converted(&schema, &serde_json::Value::from(text).to_string(), Scalars::Typed);
+    let encode =
+        |text: &str| converted(&schema, &serde_json::Value::from(text).to_string(), Scalars::Typed);
     for text in ["", "\n", "£5", "5\r", "½", "néant", "1\u{a0}000", "\u{80}5", "1.", ".5"] {
         assert_contains(&encode(text), "expected decimal");
     }
     for stray in ('\0'..='\u{100}').filter(|c| !c.is_ascii_digit() && !matches!(c, '-' | '`')) {
-        for text in ["12", "12.00"].iter().flat_map(|number| [format!("{stray}{number}"), format!("{number}{stray}")]) {
+        for text in ["12", "12.00"]
+            .iter()
+            .flat_map(|number| [format!("{stray}{number}"), format!("{number}{stray}")])
+        {
             let result = encode(&text);
-            assert!(result == "12.00" || result.starts_with("expected decimal"), "{text:?}: {result}");
+            assert!(
+                result == "12.00" || result.starts_with("expected decimal"),
+                "{text:?}: {result}"
+            );
         }
     }
 }
@@ -44,13 +52,21 @@ fn payloads_print_as_plain_json() {
         ("[`null`,`float`]", "020000c07f", "`NaN`"),
         ("[`string`,`float`]", "020000c07f", "{`float`:`NaN`}"),
         (DECIMAL, "02fb", "-0.05"),
-        (DECIMAL, "22ff00000000000000000000000000000000", "-3402823669209384634633746074317682114.56"),
+        (
+            DECIMAL,
+            "22ff00000000000000000000000000000000",
+            "-3402823669209384634633746074317682114.56",
+        ),
         ("{`type`:`bytes`,`logicalType`:`big-decimal`}", "06027b02", "12.3"),
         ("{`type`:`bytes`,`logicalType`:`decimal`,`precision`:1,`scale`:2}", "0241", "`A`"),
         (DATE, "da05", "`1971-01-01`"),
         (DATE, "feffffff0f", "2147483647"),
         (TIMESTAMP, "01", "`1969-12-31T23:59:59.999Z`"),
-        ("{`type`:`long`,`logicalType`:`local-timestamp-nanos`}", "02", "`1970-01-01T00:00:00.000000001`"),
+        (
+            "{`type`:`long`,`logicalType`:`local-timestamp-nanos`}",
+            "02",
+            "`1970-01-01T00:00:00.000000001`",
+        ),
         ("{`type`:`long`,`logicalType`:`time-micros`}", "02", "`00:00:00.000001`"),
         (
             "{`type`:`fixed`,`name`:`U`,`size`:16,`logicalType`:`uuid`}",
@@ -62,7 +78,11 @@ fn payloads_print_as_plain_json() {
             "010000000200000003000000",
             "{`months`:1,`days`:2,`milliseconds`:3}",
         ),
-        (ORDER, "0200040002", "field items[1].price: expected double, found the end of the payload"),
+        (
+            ORDER,
+            "0200040002",
+            "field items[1].price: expected double, found the end of the payload",
+        ),
         (COLOR, "04", "expected enum Color (RED, BLUE), found index 2"),
         (SMALL_DECIMAL, "002710", "expected decimal(4,2), found 100.00"),
         ("`string`", "02ff", "expected string, found invalid UTF-8"),
@@ -71,19 +91,35 @@ fn payloads_print_as_plain_json() {
         ("`int`", "800100", "expected a payload of 2 bytes, found 3 bytes"),
     ];
     check(&rows, |schema, hex| {
-        let payload: Vec<u8> = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex")).collect();
+        let payload: Vec<u8> = (0..hex.len())
+            .step_by(2)
+            .map(|at| u8::from_str_radix(&hex[at..at + 2], 16).expect("hex"))
+            .collect();
         decoded(&avro(schema), &payload)
     });
 }
 
 #[test]
 fn json_is_encoded_exactly_or_rejected() {
-    let events = format!("[{},{}]", record("A", ""), record("B", "{`name`:`b`,`type`:`int`,`default`:0}"));
+    let events =
+        format!("[{},{}]", record("A", ""), record("B", "{`name`:`b`,`type`:`int`,`default`:0}"));
     let rows = [
         (ORDER, " { `id` : 1e3 }\r\n", "{`id`:1000,`note`:null,`items`:[]}"),
-        (ORDER, "{`items`:[{`shop.Item`:{`price`:2}}],`note`:{`string`:`a`},`id`:1}", "{`id`:1,`note`:`a`,`items`:[{`price`:2.0}]}"),
-        (ORDER, "{`id`:1,`items`:[null,{`price`:`x`}]}", "field items[1].price: expected double, found `x`"),
-        (ORDER, "{`id`:1,`nots`:null}", "field nots: expected a field of record shop.Order, found an unknown field"),
+        (
+            ORDER,
+            "{`items`:[{`shop.Item`:{`price`:2}}],`note`:{`string`:`a`},`id`:1}",
+            "{`id`:1,`note`:`a`,`items`:[{`price`:2.0}]}",
+        ),
+        (
+            ORDER,
+            "{`id`:1,`items`:[null,{`price`:`x`}]}",
+            "field items[1].price: expected double, found `x`",
+        ),
+        (
+            ORDER,
+            "{`id`:1,`nots`:null}",
+            "field nots: expected a field of record shop.Order, found an unknown field",
+        ),
         (ORDER, "{`id`:1,`id`:2}", "field id: expected one value, found a duplicate key"),
         (ORDER, "{`id`:1,`note`:2}", "field note: expected null or string, found 2"),
         (ORDER, "{}", "field id: expected long, found no value"),
@@ -98,11 +134,20 @@ fn json_is_encoded_exactly_or_rejected() {
         ("[`float`,`double`,`long`]", "0.123456789012", "{`double`:0.123456789012}"),
         (&events, "{`b`:1}", "{`B`:{`b`:1}}"),
         (&events, "{`b`:true}", "field b: expected int, found true"),
-        (&events, "{}", "expected a union wrapper such as {`A`: ...}, found an object that matches both A and B"),
+        (
+            &events,
+            "{}",
+            "expected a union wrapper such as {`A`: ...}, found an object that matches both A and \
+             B",
+        ),
         (DECIMAL, "`12.5`", "12.50"),
         (DECIMAL, "`\\u0004\\u00d2`", "12.34"),
         (&format!("[`null`,{DECIMAL}]"), "{`bytes`:`1`}", "0.49"),
-        (DECIMAL, "`1`", "expected decimal(50,2), found `1` (write it as a number, without quotes)"),
+        (
+            DECIMAL,
+            "`1`",
+            "expected decimal(50,2), found `1` (write it as a number, without quotes)",
+        ),
         (SMALL_DECIMAL, "`12`", "12.00"),
         (&format!("[`null`,{DECIMAL}]"), "`12`", "12.00"),
         (&format!("[`null`,{DECIMAL}]"), "{`bytes`:`1.`}", "125.90"),
@@ -116,8 +161,16 @@ fn json_is_encoded_exactly_or_rejected() {
         (TIMESTAMP, "`2024-05-01T12:00:00`", "expected timestamp-millis.."),
         (TIMESTAMP, "`2024-05-01T12:00:00.0001Z`", "expected timestamp-millis.."),
         (DATE, "`2024-05-01T12:00`", "expected date (such as `1970-01-31`).."),
-        (&record("R", &format!("{{`name`:`a`,`type`:{DECIMAL},`default`:`1`}}")), "{}", "{`a`:0.49}"),
-        (&record("R", "{`name`:`a`,`type`:[`double`,`int`],`default`:1}"), "{}", "{`a`:{`double`:1.0}}"),
+        (
+            &record("R", &format!("{{`name`:`a`,`type`:{DECIMAL},`default`:`1`}}")),
+            "{}",
+            "{`a`:0.49}",
+        ),
+        (
+            &record("R", "{`name`:`a`,`type`:[`double`,`int`],`default`:1}"),
+            "{}",
+            "{`a`:{`double`:1.0}}",
+        ),
         (
             &record("R", "{`name`:`a`,`type`:`int`,`default`:null}"),
             "{}",
@@ -138,7 +191,11 @@ fn csv_cells_take_their_types_from_the_schema() {
         ("[`null`,`double`]", "1.5", "{`a`:1.5}"),
         ("[`int`,`long`]", "{\\`long\\`:1}", "{`a`:{`long`:1}}"),
         ("`int`,`default`:3", "", "{`a`:3}"),
-        ("{`type`:`bytes`,`logicalType`:`decimal`,`precision`:`9`,`scale`:2.0}", "12", "{`a`:12.00}"),
+        (
+            "{`type`:`bytes`,`logicalType`:`decimal`,`precision`:`9`,`scale`:2.0}",
+            "12",
+            "{`a`:12.00}",
+        ),
         (DECIMAL, "12", "{`a`:12.00}"),
         (DATE, "2024-05-01", "{`a`:`2024-05-01`}"),
         (TIMESTAMP, "1714564800000", "{`a`:`2024-05-01T12:00:00.000Z`}"),
@@ -148,14 +205,17 @@ fn csv_cells_take_their_types_from_the_schema() {
         ("`double`", "1,5", "field a: expected double, found `1,5`"),
     ];
     check(&rows, |field, cell| {
-        converted(&avro(record("R", &format!("{{`name`:`a`,`type`:{field}}}"))), &format!("{{`a`:`{cell}`}}"), Scalars::CsvCells)
+        converted(
+            &avro(record("R", &format!("{{`name`:`a`,`type`:{field}}}"))),
+            &format!("{{`a`:`{cell}`}}"),
+            Scalars::CsvCells,
+        )
     });
 }
 
 #[test]
 fn spelling_does_not_change_the_identity() {
-    let stored = "{`type`:`record`,`name`:`R`,`namespace`:`n`,`doc`:`d`,`fields`:[{`name`:`a`,`type`:[`string`,`R`],`default`:`x`},\
-        {`name`:`b`,`type`:{`type`:`fixed`,`name`:`F`,`size`:1}},{`name`:`c`,`type`:{`type`:`int`,`z`:1,`y`:2}}]}";
+    let stored = "{`type`:`record`,`name`:`R`,`namespace`:`n`,`doc`:`d`,`fields`:[{`name`:`a`,`type`:[`string`,`R`],`default`:`x`},{`name`:`b`,`type`:{`type`:`fixed`,`name`:`F`,`size`:1}},{`name`:`c`,`type`:{`type`:`int`,`z`:1,`y`:2}}]}";
     let respelled = "\u{feff}{`fields`: [{`default`:`x`, `type`:[{`type`:`string`}, `n.R`], `name`:`a`, `order`:`ascending`},
         {`name`:`b`,`type`:{`size`:1,`type`:`fixed`,`name`:`F`,`namespace`:`n`}}, {`name`:`c`,`type`:{`z`:1,`y`:2,`type`:`int`}}],
         `name`:`n.R`, `namespace`:`ignored`, `aliases`:[], `doc`:`\\u0064`, `type`:`record`}";
@@ -163,7 +223,9 @@ fn spelling_does_not_change_the_identity() {
     assert_eq!(avro(respelled).stored(), quoted(stored));
     assert_eq!(avro(respelled).normalized(), quoted(&sorted));
     assert_eq!(avro(respelled).identity(), avro(sorted).identity());
-    for (old, new) in [("`d`", "`e`"), ("`x`", "`y`"), ("`z`:1", "`z`:2"), ("`F`", "`F`,`namespace`:``")] {
+    for (old, new) in
+        [("`d`", "`e`"), ("`x`", "`y`"), ("`z`:1", "`z`:2"), ("`F`", "`F`,`namespace`:``")]
+    {
         assert_ne!(avro(stored.replace(old, new)).identity(), avro(stored).identity(), "{new}");
     }
 }
@@ -173,20 +235,34 @@ fn names_resolve_to_references_and_invalid_schemas_are_explained() {
     let rows = [
         ("[`null`, `shop.Item`]", ORDER, "[`null`,`shop.Item`]"),
         (COLOR, COLOR, COLOR),
-        ("/* é ` */ {`type`:`int`, // note\n`see`:`a//b`}", "`int` // note", "{`type`:`int`,`see`:`a//b`}"),
+        (
+            "/* é ` */ {`type`:`int`, // note\n`see`:`a//b`}",
+            "`int` // note",
+            "{`type`:`int`,`see`:`a//b`}",
+        ),
         ("/*\n*/ `int` /*/", COLOR, "invalid JSON: trailing characters at line 2.."),
         ("`int`", "{", "reference 'other': invalid JSON.."),
         (&record("R", "{`name`:`a`,`type`:`Item`}"), ORDER, "field 'a': unknown type 'Item'.."),
         (&record("R", "{`name`:`a`}"), ORDER, "field 'a': `type` is missing"),
-        (&record("R", "{`name`:`a`,`type`:`int`},{`name`:`a`,`type`:`int`}"), ORDER, "duplicate field 'a'"),
+        (
+            &record("R", "{`name`:`a`,`type`:`int`},{`name`:`a`,`type`:`int`}"),
+            ORDER,
+            "duplicate field 'a'",
+        ),
         (&record("a-b", ""), ORDER, "invalid name 'a-b'.."),
         (&format!("[{COLOR},{COLOR}]"), ORDER, "type 'Color' is already defined.."),
         (&format!("[`int`,{DATE}]"), ORDER, "duplicate union branch 'int'"),
         ("[[]]", ORDER, "a union cannot contain another union"),
-        ("{`type`:`fixed`,`name`:`F`,`size`:-1}", ORDER, "`size` must be a non-negative integer, found -1"),
+        (
+            "{`type`:`fixed`,`name`:`F`,`size`:-1}",
+            ORDER,
+            "`size` must be a non-negative integer, found -1",
+        ),
     ];
     check(&rows, |text, other| {
-        parse(SchemaType::Avro, text, &[("other", other)]).map_or_else(|error| error, |schema| schema.stored()).replace('"', "`")
+        parse(SchemaType::Avro, text, &[("other", other)])
+            .map_or_else(|error| error, |schema| schema.stored())
+            .replace('"', "`")
     });
 }
 
@@ -199,9 +275,17 @@ fn compatibility_follows_schema_resolution() {
         ("[`null`,`int`]", "[`int`,`string`]", "MISSING_UNION_BRANCH /1"),
         (&one_field, &record("other.R", ""), "READER_FIELD_MISSING_DEFAULT_VALUE /fields/0"),
         (&record("R", "{`name`:`b`,`type`:`int`,`default`:0}"), &one_field, ""),
-        (&record("R", "{`name`:`b`,`type`:`string`,`aliases`:[`a`]}"), &one_field, "TYPE_MISMATCH /fields/0/type"),
+        (
+            &record("R", "{`name`:`b`,`type`:`string`,`aliases`:[`a`]}"),
+            &one_field,
+            "TYPE_MISMATCH /fields/0/type",
+        ),
         (&record("S", ""), &one_field, "NAME_MISMATCH /name"),
-        ("{`type`:`enum`,`name`:`E`,`aliases`:[`Color`],`symbols`:[`RED`]}", COLOR, "MISSING_ENUM_SYMBOLS /symbols"),
+        (
+            "{`type`:`enum`,`name`:`E`,`aliases`:[`Color`],`symbols`:[`RED`]}",
+            COLOR,
+            "MISSING_ENUM_SYMBOLS /symbols",
+        ),
         ("{`type`:`enum`,`name`:`Color`,`symbols`:[`RED`],`default`:`RED`}", COLOR, ""),
         ("{`type`:`fixed`,`name`:`D`,`size`:4}", SMALL_DECIMAL, "FIXED_SIZE_MISMATCH /size"),
     ];
@@ -211,7 +295,8 @@ fn compatibility_follows_schema_resolution() {
 #[test]
 fn an_invalid_default_counts_as_none() {
     const MISSING: &str = "READER_FIELD_MISSING_DEFAULT_VALUE /fields/0";
-    let inner = record("S", "{`name`:`a`,`type`:`int`,`default`:1},{`name`:`b`,`type`:[`null`,`int`]}");
+    let inner =
+        record("S", "{`name`:`a`,`type`:`int`,`default`:1},{`name`:`b`,`type`:[`null`,`int`]}");
     let rows = [
         ("`string`", "null", MISSING),
         ("[`string`,`null`]", "null", ""),
@@ -233,14 +318,32 @@ fn an_invalid_default_counts_as_none() {
         ("`R`", "{}", MISSING),
     ];
     check(&rows, |field_type, default| {
-        verdict(&avro(record("R", &format!("{{`name`:`f`,`type`:{field_type},`default`:{default}}}"))), &avro(record("R", "")))
+        verdict(
+            &avro(record("R", &format!("{{`name`:`f`,`type`:{field_type},`default`:{default}}}"))),
+            &avro(record("R", "")),
+        )
     });
 }
 
 #[test]
 fn a_verdict_that_assumed_a_failed_pair_is_not_reused() {
-    let inner = format!("{{`name`:`inner`,`type`:{}}}", record("Inner", "{`name`:`outer`,`type`:[`null`,`Outer`]}"));
-    let root = |first: String| avro(record("Root", &format!("{{`name`:`a`,`type`:{first}}},{{`name`:`b`,`type`:`Inner`}}")));
-    let reader = root(format!("[{},{}]", record("Outer", &format!("{inner},{{`name`:`new`,`type`:`int`}}")), record("lenient.Outer", "")));
-    assert_contains(&verdict(&reader, &root(record("Outer", &inner))), "MISSING_UNION_BRANCH /fields/1/");
+    let inner = format!(
+        "{{`name`:`inner`,`type`:{}}}",
+        record("Inner", "{`name`:`outer`,`type`:[`null`,`Outer`]}")
+    );
+    let root = |first: String| {
+        avro(record(
+            "Root",
+            &format!("{{`name`:`a`,`type`:{first}}},{{`name`:`b`,`type`:`Inner`}}"),
+        ))
+    };
+    let reader = root(format!(
+        "[{},{}]",
+        record("Outer", &format!("{inner},{{`name`:`new`,`type`:`int`}}")),
+        record("lenient.Outer", "")
+    ));
+    assert_contains(
+        &verdict(&reader, &root(record("Outer", &inner))),
+        "MISSING_UNION_BRANCH /fields/1/",
+    );
 }

@@ -12,8 +12,15 @@ fn quoted(text: &str) -> String {
     text.replace('`', "\"")
 }
 
-fn parse(schema_type: SchemaType, text: &str, references: &[(&str, &str)]) -> Result<Schema, String> {
-    let references: Vec<_> = references.iter().map(|(name, text)| ResolvedReference { name: (*name).into(), text: quoted(text) }).collect();
+fn parse(
+    schema_type: SchemaType,
+    text: &str,
+    references: &[(&str, &str)],
+) -> Result<Schema, String> {
+    let references: Vec<_> = references
+        .iter()
+        .map(|(name, text)| ResolvedReference { name: (*name).into(), text: quoted(text) })
+        .collect();
     Schema::parse(schema_type, &quoted(text), &references).map_err(|error| error.to_string())
 }
 
@@ -52,7 +59,12 @@ fn converted(schema: &Schema, json: &str, scalars: Scalars) -> String {
 
 /// Returns the kinds and paths of the incompatibilities.
 fn verdict(reader: &Schema, writer: &Schema) -> String {
-    reader.incompatibilities(writer).iter().map(|reason| format!("{} {}", reason.kind, reason.path)).collect::<Vec<_>>().join(", ")
+    reader
+        .incompatibilities(writer)
+        .iter()
+        .map(|reason| format!("{} {}", reason.kind, reason.path))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// Checks rows of two inputs and a result. A result that ends in `..` is a prefix.
@@ -60,8 +72,11 @@ fn verdict(reader: &Schema, writer: &Schema) -> String {
 fn check(rows: &[(&str, &str, &str)], run: impl Fn(&str, &str) -> String) {
     let failures = rows.iter().filter_map(|(first, second, expected)| {
         let actual = run(first, second);
-        let is_expected = expected.strip_suffix("..").map_or(actual == *expected, |prefix| actual.starts_with(prefix));
-        (!is_expected).then(|| format!("\n{first} | {second}\n  expected: {expected}\n    actual: {actual}"))
+        let is_expected = expected
+            .strip_suffix("..")
+            .map_or(actual == *expected, |prefix| actual.starts_with(prefix));
+        (!is_expected)
+            .then(|| format!("\n{first} | {second}\n  expected: {expected}\n    actual: {actual}"))
     });
     let failures: String = failures.collect();
     assert!(failures.is_empty(), "{failures}");
@@ -74,5 +89,8 @@ fn assert_contains(text: &str, part: &str) {
 
 #[test]
 fn schemas_of_different_types_are_incompatible() {
-    assert_eq!(verdict(&avro("{`type`:`string`}"), &json_schema("{`type`:`string`}")), "SCHEMA_TYPE_CHANGED /");
+    assert_eq!(
+        verdict(&avro("{`type`:`string`}"), &json_schema("{`type`:`string`}")),
+        "SCHEMA_TYPE_CHANGED /"
+    );
 }

@@ -1,6 +1,8 @@
-//! Faults that leave one node's logs out of date: a restore from an old backup, and the replacement of its disk.
+//! Faults that leave one node's logs out of date: a restore from an old backup, and the replacement
+//! of its disk.
 //!
-//! The metadata log stays as it is. Tombstones and markers expire within the run, and transactions write to the compacted partition.
+//! The metadata log stays as it is. Tombstones and markers expire within the run, and transactions
+//! write to the compacted partition.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -48,7 +50,8 @@ impl Simulation {
         }
     }
 
-    /// After the cluster has recovered, restores one more backup. Returns whether the run must go on.
+    /// After the cluster has recovered, restores one more backup. Returns whether the run must go
+    /// on.
     pub(super) fn restore_last_backup(&mut self) -> bool {
         let Some(node) = self.backups.keys().next().copied() else { return false };
         self.clear_recovered_nodes();
@@ -61,7 +64,10 @@ impl Simulation {
         if !self.backups.contains_key(&node) {
             self.kill(node);
             let sim_node = &self.nodes[&node];
-            self.backups.insert(node, Backup { files: read_files(&sim_node.dir), state: sim_node.stored_state() });
+            self.backups.insert(
+                node,
+                Backup { files: read_files(&sim_node.dir), state: sim_node.stored_state() },
+            );
         }
     }
 
@@ -88,20 +94,31 @@ impl Simulation {
         self.kill(node);
         self.nodes_with_data_loss.insert(node);
         let sim_node = self.nodes.get_mut(&node).expect("a node");
-        fs::remove_dir_all(&sim_node.dir).and_then(|()| fs::create_dir(&sim_node.dir)).expect("the directory is writable");
+        fs::remove_dir_all(&sim_node.dir)
+            .and_then(|()| fs::create_dir(&sim_node.dir))
+            .expect("the directory is writable");
         for (path, bytes) in backup.files {
-            fs::create_dir_all(path.parent().expect("a file has one")).and_then(|()| fs::write(&path, bytes)).expect("writes");
+            fs::create_dir_all(path.parent().expect("a file has one"))
+                .and_then(|()| fs::write(&path, bytes))
+                .expect("writes");
         }
         sim_node.set_stored_state(backup.state);
     }
 
-    /// Reads the compacted partition as a `read_committed` consumer. While faults are injected, only a leader with an up-to-date high
-    /// watermark is read, because other replicas may lag.
+    /// Reads the compacted partition as a `read_committed` consumer. While faults are injected,
+    /// only a leader with an up-to-date high watermark is read, because other replicas may lag.
     pub(super) fn check_read_committed(&mut self, node: i32) {
         let is_calm = self.is_recovering;
         self.step_node(node, |sim_node, cx| {
-            let Some(part) = sim_node.process.as_mut().and_then(|process| process.parts.get_mut(&KEYED_PARTITION)) else { return };
-            if (is_calm || (part.replica().is_leader() && part.replica().check_high_watermark().is_ok()))
+            let Some(part) = sim_node
+                .process
+                .as_mut()
+                .and_then(|process| process.parts.get_mut(&KEYED_PARTITION))
+            else {
+                return;
+            };
+            if (is_calm
+                || (part.replica().is_leader() && part.replica().check_high_watermark().is_ok()))
                 && let Some(read) = part.read_committed()
             {
                 cx.checks.table_read(KEYED_PARTITION, sim_node.id, &read);

@@ -1,7 +1,8 @@
 //! Storage faults, and the scrub and repair steps that the broker's background tasks would run.
 //!
-//! A fault hits one file of a committed segment, on up to two of a partition's three replicas at a time. Detection, the
-//! resignation and the repair are separate events, so crashes, elections and truncations come in between.
+//! A fault hits one file of a committed segment, on up to two of a partition's three replicas at a
+//! time. Detection, the resignation and the repair are separate events, so crashes, elections and
+//! truncations come in between.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ use crate::types::files::of_segment;
 use crate::types::{BrokerId, Offset, WallMs};
 
 impl Simulation {
-    /// Adds storage faults to the run. They replace power losses and reassignments, which could remove the last good copy.
+    /// Adds storage faults to the run. They replace power losses and reassignments, which could
+    /// remove the last good copy.
     pub fn with_storage_faults(mut self) -> Simulation {
         self.has_storage_faults = true;
         self.schedule(super::FAULTS_FROM_MS, SimEvent::Storage);
@@ -54,17 +56,32 @@ impl Simulation {
         let mut random = self.random.fork();
         let replicas = self.partition(at)?.replicas.clone();
         let node = *random.choice(&replicas)?;
-        let intact: Vec<BrokerId> = replicas.iter().copied().filter(|id| !self.checks.damaged.contains_key(&(*id, at))).collect();
-        let committed = replicas.iter().map(|id| Some(self.part(*id, at)?.replica().high_watermark())).min()??;
+        let intact: Vec<BrokerId> = replicas
+            .iter()
+            .copied()
+            .filter(|id| !self.checks.damaged.contains_key(&(*id, at)))
+            .collect();
+        let committed = replicas
+            .iter()
+            .map(|id| Some(self.part(*id, at)?.replica().high_watermark()))
+            .min()??;
         let part = self.part(node, at).filter(|_| intact.contains(&node) && intact.len() > 1)?;
         // Deleting old segments also brings the log's manifest up to date.
         part.delete_old_segments();
         let files = files_in(part.log().dir());
-        let base_of = |file: &std::path::PathBuf| Some(of_segment(file.file_name()?.to_str()?).filter(|(_, kind)| *kind != "snapshot")?.0);
-        let file = random.choice(files.iter().filter(|file| base_of(file).is_some()).collect::<Vec<_>>())?;
+        let base_of = |file: &std::path::PathBuf| {
+            Some(of_segment(file.file_name()?.to_str()?).filter(|(_, kind)| *kind != "snapshot")?.0)
+        };
+        let file = random
+            .choice(files.iter().filter(|file| base_of(file).is_some()).collect::<Vec<_>>())?;
         let base = base_of(file)?;
         let active = part.log().active_base();
-        let end = files.iter().filter_map(base_of).chain([active]).find(|next| *next > base).unwrap_or(part.log().end());
+        let end = files
+            .iter()
+            .filter_map(base_of)
+            .chain([active])
+            .find(|next| *next > base)
+            .unwrap_or(part.log().end());
         if end > committed {
             return None;
         }
@@ -83,54 +100,81 @@ impl Simulation {
             self.checks.damaged.remove(&(node, at));
         }
         let changes = vec![self.part(node, at)?.driver().resignation()?];
-        let from = BrokerRef { broker: node, epoch: self.nodes[&node.get()].process.as_ref()?.epoch? };
+        let from =
+            BrokerRef { broker: node, epoch: self.nodes[&node.get()].process.as_ref()?.epoch? };
         self.send(
             node.get(),
             self.controller()?,
-            Message::ControllerRequest { call: 0, command: Command::AlterPartitions { from, changes } },
+            Message::ControllerRequest {
+                call: 0,
+                command: Command::AlterPartitions { from, changes },
+            },
         );
         Some(())
     }
 
     fn repair(&mut self, node: BrokerId, at: i32) -> Option<()> {
         let now = WallMs(self.now.cast_signed());
-        let job = self.log(node, at)?.repair_job(Offset::ZERO, now).expect("the disk is writable")?;
+        let job =
+            self.log(node, at)?.repair_job(Offset::ZERO, now).expect("the disk is writable")?;
         let ids = self.part(node, at)?.driver().repair_peers(node);
         // Accessing the peers' logs writes their buffered appends.
         ids.iter().for_each(|peer| _ = self.log(*peer, at));
         let (result, unavailable) = {
             let simulation = &*self;
-            let source =
-                |peer: BrokerId| RepairSource::new(move |from| simulation.read(node, peer, at, from).unwrap_or(PeerRead::Unavailable));
+            let source = |peer: BrokerId| {
+                RepairSource::new(move |from| {
+                    simulation.read(node, peer, at, from).unwrap_or(PeerRead::Unavailable)
+                })
+            };
             let mut peers: Vec<_> = ids.iter().copied().map(source).collect();
             (
                 job.run(&mut peers),
-                BTreeSet::from_iter(ids.iter().zip(&peers).filter(|(_, sim_node)| sim_node.is_unavailable()).map(|(id, _)| *id)),
+                BTreeSet::from_iter(
+                    ids.iter()
+                        .zip(&peers)
+                        .filter(|(_, sim_node)| sim_node.is_unavailable())
+                        .map(|(id, _)| *id),
+                ),
             )
         };
         let log = self.log(node, at)?;
-        let result = result.map(|mut made| assert!(log.repaired(&mut made, now).expect("the disk is writable")));
+        let result = result
+            .map(|mut made| assert!(log.repaired(&mut made, now).expect("the disk is writable")));
         self.checks.repairs_count += usize::from(result.is_ok());
         self.part(node, at)?.driver().end_repair_attempt(result.as_ref().err(), &unavailable);
         Some(())
     }
 
     fn read(&self, node: BrokerId, peer: BrokerId, at: i32, from: Offset) -> Option<PeerRead> {
-        let process = self.nodes[&peer.get()].process.as_ref().filter(|_| !self.blocked_links.contains(&(node.get(), peer.get())))?;
+        let process = self.nodes[&peer.get()]
+            .process
+            .as_ref()
+            .filter(|_| !self.blocked_links.contains(&(node.get(), peer.get())))?;
         match process.parts.get(&at)?.log().read_for_repair(from, 4096, ReadFrom::Disk) {
             Ok(Some(slice)) => Some(PeerRead::Verified(slice.to_vec().ok()?.into())),
-            Ok(None) | Err(ReadError::Damaged { .. } | ReadError::OutOfRange { .. }) => Some(PeerRead::Verified(Bytes::new())),
+            Ok(None) | Err(ReadError::Damaged { .. } | ReadError::OutOfRange { .. }) => {
+                Some(PeerRead::Verified(Bytes::new()))
+            }
             Err(ReadError::Io(_) | ReadError::OnDisk(_)) => None,
         }
     }
 
-    /// At the end of every run: no crash, power loss, truncation or compaction has left anything that looks like damage.
+    /// At the end of every run: no crash, power loss, truncation or compaction has left anything
+    /// that looks like damage.
     pub(super) fn check_undamaged(&mut self) {
-        for (node, at) in self.nodes.keys().flat_map(|node| (0..PARTITIONS).map(|at| (id(*node), at))).collect::<Vec<_>>() {
+        for (node, at) in self
+            .nodes
+            .keys()
+            .flat_map(|node| (0..PARTITIONS).map(|at| (id(*node), at)))
+            .collect::<Vec<_>>()
+        {
             let Some(log) = self.log(node, at) else { continue };
             scrub(log);
             if let Some(damage) = log.damage().first() {
-                self.checks.fail(Invariant::Durability, || format!("node {node} reports damage that no fault explains: {damage:?}"));
+                self.checks.fail(Invariant::Durability, || {
+                    format!("node {node} reports damage that no fault explains: {damage:?}")
+                });
             }
         }
     }

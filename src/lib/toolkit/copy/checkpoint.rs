@@ -8,8 +8,8 @@ use crate::types::{Offset, TopicId, TopicName};
 
 /// Stays below the default `offset.metadata.max.bytes` of 4096.
 pub(crate) const METADATA_BYTES_MAX: usize = 4000;
-/// The retention time of mirror checkpoints. By default, offsets of an empty group expire after a week (`offsets.retention.minutes`), and
-/// the next run would copy everything again.
+/// The retention time of mirror checkpoints. By default, offsets of an empty group expire after a
+/// week (`offsets.retention.minutes`), and the next run would copy everything again.
 pub const CHECKPOINT_RETENTION: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// The tool that committed an offset.
@@ -22,16 +22,20 @@ pub enum CheckpointOwner {
 }
 
 impl CheckpointOwner {
-    /// Identifies the owner from commit metadata. A bare topic name gives `None`, because any consumer could have written it.
+    /// Identifies the owner from commit metadata. A bare topic name gives `None`, because any
+    /// consumer could have written it.
     pub fn of(metadata: &str) -> Option<CheckpointOwner> {
         match OffsetMap::decode(metadata) == OffsetMap::partial() {
-            true => CopyCheckpoint::decode(metadata).filter(|_| metadata.contains(' ')).map(|_| CheckpointOwner::Copy),
+            true => CopyCheckpoint::decode(metadata)
+                .filter(|_| metadata.contains(' '))
+                .map(|_| CheckpointOwner::Copy),
             false => Some(CheckpointOwner::Mirror),
         }
     }
 }
 
-/// Identifies the topics for which a copy's offset is valid. Encoded as `TARGET [ID] [from ID] [to OFFSET] [filter HASH]`.
+/// Identifies the topics for which a copy's offset is valid. Encoded as
+/// `TARGET [ID] [from ID] [to OFFSET] [filter HASH]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopyCheckpoint {
     /// The target topic.
@@ -56,7 +60,8 @@ impl CopyCheckpoint {
         let source = after("from").and_then(TopicId::parse);
         let end_min = after("to").and_then(|end| Offset::new(end.parse().ok()?));
         let filter_hash = after("filter").and_then(|hash| u64::from_str_radix(hash, 16).ok());
-        Some(CopyCheckpoint { to, target, source, end_min, filter_hash }).filter(|metadata| metadata.to_string() == text)
+        Some(CopyCheckpoint { to, target, source, end_min, filter_hash })
+            .filter(|metadata| metadata.to_string() == text)
     }
 }
 
@@ -70,8 +75,8 @@ impl fmt::Display for CopyCheckpoint {
     }
 }
 
-/// Returns the metadata to commit when a checkpoint's offset is reset manually, so that its owner still recognizes it. Returns `None` if
-/// the metadata is not a checkpoint.
+/// Returns the metadata to commit when a checkpoint's offset is reset manually, so that its owner
+/// still recognizes it. Returns `None` if the metadata is not a checkpoint.
 pub fn metadata_after_reset(metadata: &str) -> Option<String> {
     match CheckpointOwner::of(metadata)? {
         // Keep all offset syncs, because the reset may be undone.
@@ -81,7 +86,9 @@ pub fn metadata_after_reset(metadata: &str) -> Option<String> {
             Some(offset_map.encode(METADATA_BYTES_MAX))
         }
         // A manual reset overrides the check for lost records in the target.
-        CheckpointOwner::Copy => Some(CopyCheckpoint { end_min: None, ..CopyCheckpoint::decode(metadata)? }.to_string()),
+        CheckpointOwner::Copy => {
+            Some(CopyCheckpoint { end_min: None, ..CopyCheckpoint::decode(metadata)? }.to_string())
+        }
     }
 }
 
@@ -101,7 +108,11 @@ mod tests {
             ("from to 9", Some(CheckpointOwner::Copy), Some("from")),
             ("to ID from ID", Some(CheckpointOwner::Copy), Some("to ID from ID")),
             ("c ID from ID to 9", Some(CheckpointOwner::Copy), Some("c ID from ID")),
-            ("c ID from ID to 9 filter 1f", Some(CheckpointOwner::Copy), Some("c ID from ID filter 1f")),
+            (
+                "c ID from ID to 9 filter 1f",
+                Some(CheckpointOwner::Copy),
+                Some("c ID from ID filter 1f"),
+            ),
             ("^", Some(CheckpointOwner::Mirror), Some("^")),
             ("ID>ID@3 ^0:0,9:9", Some(CheckpointOwner::Mirror), Some("ID>ID ^0:0,9:9")),
         ] {

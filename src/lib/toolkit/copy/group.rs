@@ -7,8 +7,9 @@ use crate::toolkit::offsets::BEST_EFFORT_TIMEOUT;
 use crate::toolkit::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::TopicName;
 
-/// Fails if the group has had members, or has offsets for a source topic (`reads`) whose metadata fails `is_own`. `flag` names the option
-/// that chose the group. The check is skipped if the coordinator does not respond quickly.
+/// Fails if the group has had members, or has offsets for a source topic (`reads`) whose metadata
+/// fails `is_own`. `flag` names the option that chose the group. The check is skipped if the
+/// coordinator does not respond quickly.
 pub fn check_checkpoint_group(
     endpoint: Endpoint<'_>,
     (flag, group): (&str, &str),
@@ -23,12 +24,18 @@ pub fn check_checkpoint_group(
             timeout(BEST_EFFORT_TIMEOUT, admin.group_offsets(group, None))
         )
     });
-    let has_had_members =
-        described.iter().flatten().flatten().any(|(_, info)| info.as_ref().is_ok_and(|info| !info.protocol_type.is_empty()));
+    let has_had_members = described
+        .iter()
+        .flatten()
+        .flatten()
+        .any(|(_, info)| info.as_ref().is_ok_and(|info| !info.protocol_type.is_empty()));
     let positions = positions.iter().flatten().flatten();
-    let mut foreign = positions.clone().filter(|(tp, at)| reads(&tp.topic) && !is_own(&at.metadata));
-    // A consumer may commit without joining. If the group also has checkpoints, an offset without metadata was set manually.
-    let is_of_readers = foreign.clone().next().is_some() && !positions.clone().any(|(_, at)| is_own(&at.metadata));
+    let mut foreign =
+        positions.clone().filter(|(tp, at)| reads(&tp.topic) && !is_own(&at.metadata));
+    // A consumer may commit without joining. If the group also has checkpoints, an offset without
+    // metadata was set manually.
+    let is_of_readers =
+        foreign.clone().next().is_some() && !positions.clone().any(|(_, at)| is_own(&at.metadata));
     let owner = match foreign.any(|(_, at)| CheckpointOwner::of(&at.metadata).is_some()) {
         true if !has_had_members => "the copy or mirror",
         _ if has_had_members || is_of_readers => "the consumer group",

@@ -16,8 +16,9 @@ use std::time::{Duration, Instant};
 
 use super::retention::RetentionCheck;
 use crate::client::{
-    Acks, ClientError, Cluster, CommittedOffset, Consumer, DeliveryReport, ErrorCode, Event, Fetched, GroupMetadata, Header, NO_TIMESTAMP,
-    NewRecord, Position, Producer, PushError, TopicWriter, Topics,
+    Acks, ClientError, Cluster, CommittedOffset, Consumer, DeliveryReport, ErrorCode, Event,
+    Fetched, GroupMetadata, Header, NO_TIMESTAMP, NewRecord, Position, Producer, PushError,
+    TopicWriter, Topics,
 };
 use crate::toolkit::format::filter::Predicate;
 use crate::toolkit::format::record::{HeaderView, RecordView};
@@ -35,7 +36,8 @@ use stall::StallMonitor;
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a transaction stays open. `read_committed` consumers of the target lag by this much.
 pub(super) const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-/// Client properties that a copy needs to preserve order, avoid duplicates, skip aborted records and resume at the log start.
+/// Client properties that a copy needs to preserve order, avoid duplicates, skip aborted records
+/// and resume at the log start.
 pub const CLIENT_PROPERTIES: &[(&str, &str)] = &[
     ("acks", "all"),
     ("enable.idempotence", "true"),
@@ -58,7 +60,8 @@ pub struct Route {
 pub enum CopyOutcome {
     /// All records up to the end offsets were passed to the producer.
     Done,
-    /// The deadline passed, or a source topic was recreated and the target's configs may need an update.
+    /// The deadline passed, or a source topic was recreated and the target's configs may need an
+    /// update.
     Yielded,
     /// The caller cancelled the copy.
     Cancelled,
@@ -117,9 +120,15 @@ pub struct Copier<'a> {
 impl<'a> Copier<'a> {
     /// Creates the consumer and the producer.
     ///
-    /// With a transactional id (`txn`), each transaction also commits the source offsets to the group of that name. The copy is then
-    /// exactly-once across restarts, and both endpoints must be the same cluster.
-    pub fn new(from: Endpoint<'a>, to: Endpoint<'a>, txn: Option<&str>, reporter: &'a dyn Reporter) -> Result<Copier<'a>, ToolError> {
+    /// With a transactional id (`txn`), each transaction also commits the source offsets to the
+    /// group of that name. The copy is then exactly-once across restarts, and both endpoints must
+    /// be the same cluster.
+    pub fn new(
+        from: Endpoint<'a>,
+        to: Endpoint<'a>,
+        txn: Option<&str>,
+        reporter: &'a dyn Reporter,
+    ) -> Result<Copier<'a>, ToolError> {
         let delivery_state = Arc::new(Mutex::new(DeliveryState::default()));
         let shared = Arc::clone(&delivery_state);
         let take = move |deliveries: &DeliveryReport| lock(&shared).on_delivery(deliveries);
@@ -167,9 +176,13 @@ impl<'a> Copier<'a> {
     pub fn add_routes(&mut self, routes: &BTreeMap<TopicName, Route>) -> Result<(), ToolError> {
         for (topic, route) in routes {
             let mut writer = self.to.wait(self.producer.topic(&route.to))?;
-            // A topic that gained partitions is already assigned, and its checkpoints refer to the original target.
+            // A topic that gained partitions is already assigned, and its checkpoints refer to the
+            // original target.
             if self.ends.keys().all(|tp| tp.topic != *topic) {
-                self.targets.insert(topic.clone(), (route.to.clone(), self.to.client.cluster().topic_id(&route.to)));
+                self.targets.insert(
+                    topic.clone(),
+                    (route.to.clone(), self.to.client.cluster().topic_id(&route.to)),
+                );
             }
             writer.pin(self.target(topic));
             self.writers.insert(topic.clone(), (writer, route.clone()));
@@ -178,25 +191,30 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    /// Adds partitions to the assignment, each with a start position and an optional end offset. `saved` holds earlier checkpoints. Both
-    /// refer to the topic ids in `as_of`.
+    /// Adds partitions to the assignment, each with a start position and an optional end offset.
+    /// `saved` holds earlier checkpoints. Both refer to the topic ids in `as_of`.
     pub fn assign(
         &mut self,
         positions: &[(TopicPartition, Position, Option<Offset>)],
         saved: &BTreeMap<TopicPartition, (Offset, OffsetMap)>,
         as_of: &Cluster,
     ) -> Result<(), ClientError> {
-        let assigned: Vec<(TopicPartition, Position)> = positions.iter().map(|(tp, position, _)| (tp.clone(), *position)).collect();
+        let assigned: Vec<(TopicPartition, Position)> =
+            positions.iter().map(|(tp, position, _)| (tp.clone(), *position)).collect();
         self.from.wait(self.consumer.assign_more(&assigned, as_of))?;
         for (tp, _, end) in positions {
             self.open.insert(tp.clone());
             self.ends.insert(tp.clone(), *end);
             self.follows |= end.is_none();
             match saved.get(tp) {
-                Some((_, offset_map)) => lock(&self.delivery_state).offset_maps.insert(tp.clone(), offset_map.clone()),
+                Some((_, offset_map)) => {
+                    lock(&self.delivery_state).offset_maps.insert(tp.clone(), offset_map.clone())
+                }
                 None => lock(&self.delivery_state).offset_maps.remove(tp),
             };
-            if let Some((_, route)) = self.writers.get(&tp.topic).filter(|(_, route)| route.keeps_partitions) {
+            if let Some((_, route)) =
+                self.writers.get(&tp.topic).filter(|(_, route)| route.keeps_partitions)
+            {
                 let target = TopicPartition { topic: route.to.clone(), partition: tp.partition };
                 lock(&self.delivery_state).sources.insert(target, tp.clone());
             }
@@ -206,8 +224,8 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    /// Copies the records that pass `filter` until the end offsets, the deadline or cancellation. `on_progress` receives the number of
-    /// acknowledged records.
+    /// Copies the records that pass `filter` until the end offsets, the deadline or cancellation.
+    /// `on_progress` receives the number of acknowledged records.
     pub fn run_until(
         &mut self,
         cancellation: &mut CancellationToken,
@@ -244,11 +262,17 @@ impl<'a> Copier<'a> {
                     self.producer.send_now();
                     if std::mem::replace(&mut idle, true) {
                         let ends = self.open.iter().filter_map(|tp| Some((tp, self.end(tp)?)));
-                        let truncated = self.from.wait(offsets::truncated_ends(self.reporter, &self.consumer, ends));
+                        let truncated = self.from.wait(offsets::truncated_ends(
+                            self.reporter,
+                            &self.consumer,
+                            ends,
+                        ));
                         self.ends.extend(truncated.into_iter().map(|(tp, end)| (tp, Some(end))));
                     }
                     let ending = self.ends.iter().filter(|(_, end)| end.is_some());
-                    let positions_now: Vec<_> = ending.filter_map(|(tp, _)| Some((tp.clone(), self.consumer.position(tp)?))).collect();
+                    let positions_now: Vec<_> = ending
+                        .filter_map(|(tp, _)| Some((tp.clone(), self.consumer.position(tp)?)))
+                        .collect();
                     positions_now.into_iter().for_each(|(tp, at)| self.reached(&tp, at));
                 }
                 Some(Event::Records(fetched)) => {
@@ -257,9 +281,10 @@ impl<'a> Copier<'a> {
                     self.reached(fetched.tp(), fetched.next_offset());
                     self.burst.flush_if_full(&self.producer, &self.stall)?;
                 }
-                Some(Event::Failed { tp, error: ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. } })
-                    if self.end(&tp).is_none() =>
-                {
+                Some(Event::Failed {
+                    tp,
+                    error: ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. },
+                }) if self.end(&tp).is_none() => {
                     // The event may be for a partition that was already removed.
                     if self.ends.contains_key(&tp) {
                         self.deleted_topics.insert(tp.topic);
@@ -267,7 +292,8 @@ impl<'a> Copier<'a> {
                 }
                 Some(Event::Failed { error, .. }) => return Err(error.into()),
                 Some(Event::Remade(tps)) => {
-                    // The old offset maps do not apply to the new topic. Flush first, because in-flight records still update them.
+                    // The old offset maps do not apply to the new topic. Flush first, because
+                    // in-flight records still update them.
                     self.flush()?;
                     lock(&self.delivery_state).offset_maps.retain(|tp, _| !tps.contains(tp));
                     // A removed topic restarts from the beginning when it is added again.
@@ -278,8 +304,10 @@ impl<'a> Copier<'a> {
                         return Err(ClientError::Remade { tp: tp.clone() }.into());
                     }
                     for topic in BTreeSet::from_iter(tps.into_iter().map(|tp| tp.topic)) {
-                        self.reporter
-                            .info(&format!("topic '{topic}' was deleted and recreated in the source; its unread records are lost"));
+                        self.reporter.info(&format!(
+                            "topic '{topic}' was deleted and recreated in the source; its unread \
+                             records are lost"
+                        ));
                         self.recreated.insert(topic);
                     }
                     return Ok(CopyOutcome::Yielded);
@@ -301,7 +329,11 @@ impl<'a> Copier<'a> {
         self.ends.get(tp).copied().flatten()
     }
 
-    fn write(&mut self, fetched: &Fetched, mut filter: Option<&mut Predicate<'_>>) -> Result<(), ToolError> {
+    fn write(
+        &mut self,
+        fetched: &Fetched,
+        mut filter: Option<&mut Predicate<'_>>,
+    ) -> Result<(), ToolError> {
         let tp = fetched.tp();
         let end = self.end(tp);
         if let Some(rewound) = fetched.rewound().filter(|_| self.writers.contains_key(&tp.topic)) {
@@ -310,7 +342,10 @@ impl<'a> Copier<'a> {
             }
             // Records from before the truncation may still be in flight.
             self.flush()?;
-            lock(&self.delivery_state).offset_maps.entry(tp.clone()).and_modify(|offset_map| offset_map.rewind(rewound.start));
+            lock(&self.delivery_state)
+                .offset_maps
+                .entry(tp.clone())
+                .and_modify(|offset_map| offset_map.rewind(rewound.start));
         }
         let Some((writer, route)) = self.writers.get_mut(&tp.topic) else { return Ok(()) };
         offsets::warn_discontinuity(self.reporter, fetched, end);
@@ -320,12 +355,16 @@ impl<'a> Copier<'a> {
             if end.is_some_and(|end| end <= record.offset) {
                 return ControlFlow::Break(Ok(()));
             }
-            match filter.as_mut().map(|filter| filter(&RecordView::of(fetched, record, &HeaderView::all(record)))) {
+            match filter
+                .as_mut()
+                .map(|filter| filter(&RecordView::of(fetched, record, &HeaderView::all(record))))
+            {
                 None | Some(Ok(true)) => {}
                 Some(Ok(false)) => return ControlFlow::Continue(()),
                 Some(Err(error)) => return ControlFlow::Break(Err(error)),
             }
-            bytes += (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
+            bytes +=
+                (record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len)) as u64;
             oldest = oldest.into_iter().chain(record.timestamp).min();
             let headers: Vec<Header<'_>> = record.headers.collect();
             let new = NewRecord {
@@ -336,7 +375,8 @@ impl<'a> Copier<'a> {
                 partition: route.keeps_partitions.then_some(tp.partition),
             };
             self.burst.add(&new);
-            // Keep the codec. Uncompressed records need more space and may exceed the target's size limit.
+            // Keep the codec. Uncompressed records need more space and may exceed the target's size
+            // limit.
             writer.set_compression(record.batch.compression);
             match push(writer, (&self.producer, &self.stall), &new, tp, record.offset) {
                 Ok(()) => ControlFlow::Continue(()),
@@ -344,7 +384,9 @@ impl<'a> Copier<'a> {
             }
         })?;
         self.bytes += bytes;
-        if let Some(text) = oldest.and_then(|oldest| self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest)) {
+        if let Some(text) = oldest.and_then(|oldest| {
+            self.retention.check(Some((self.from, &tp.topic)), (self.to, &route.to), oldest)
+        }) {
             self.reporter.warn(&format!("target topic {text}"));
         }
         if let ControlFlow::Break(Err(failure)) = flow {
@@ -363,34 +405,47 @@ impl<'a> Copier<'a> {
         std::mem::take(&mut self.deleted_topics)
     }
 
-    /// Refreshes metadata to detect deleted targets, including idle ones. Changes nothing if the request fails or times out.
+    /// Refreshes metadata to detect deleted targets, including idle ones. Changes nothing if the
+    /// request fails or times out.
     pub fn refresh_targets(&mut self, within: Duration) {
         let names: Vec<TopicName> = self.targets.values().map(|(name, _)| name.clone()).collect();
-        let requested = async { tokio::time::timeout(within, self.to.client.metadata(Topics::Named(&names))).await };
+        let requested = async {
+            tokio::time::timeout(within, self.to.client.metadata(Topics::Named(&names))).await
+        };
         let Ok(Ok(now)) = self.to.wait(requested) else { return };
         // An authorization error also hides a topic, but its records still exist.
-        let is_deleted = |name: &TopicName| now.failed.get(name.as_str()) == Some(&ErrorCode::UnknownTopicOrPartition);
-        let deleted = self.targets.iter().filter(|(_, (name, id))| id.is_some() && is_deleted(name));
+        let is_deleted = |name: &TopicName| {
+            now.failed.get(name.as_str()) == Some(&ErrorCode::UnknownTopicOrPartition)
+        };
+        let deleted =
+            self.targets.iter().filter(|(_, (name, id))| id.is_some() && is_deleted(name));
         self.without_target.extend(deleted.map(|(source, _)| source.clone()));
     }
 
     /// Returns the assigned source topics whose target was deleted or recreated.
     pub fn topics_with_deleted_target(&self) -> BTreeSet<TopicName> {
         let read: BTreeSet<&TopicName> = self.ends.keys().map(|tp| &tp.topic).collect();
-        // A broker may not know a new topic yet. Only follow mode trusts the error, because it can restart the topic safely.
-        let is_lost = |source: &&TopicName| self.has_recreated_target(source) || self.follows && self.without_target.contains(*source);
+        // A broker may not know a new topic yet. Only follow mode trusts the error, because it can
+        // restart the topic safely.
+        let is_lost = |source: &&TopicName| {
+            self.has_recreated_target(source)
+                || self.follows && self.without_target.contains(*source)
+        };
         read.into_iter().filter(is_lost).cloned().collect()
     }
 
     fn has_recreated_target(&self, source: &TopicName) -> bool {
-        self.targets.get(source).is_some_and(|(name, id)| self.to.client.cluster().is_recreated(name, *id))
+        self.targets
+            .get(source)
+            .is_some_and(|(name, id)| self.to.client.cluster().is_recreated(name, *id))
     }
 
     fn target(&self, source: &TopicName) -> Option<TopicId> {
         self.targets.get(source).and_then(|(_, id)| *id)
     }
 
-    /// Stops fetching these topics. Prefetched records are still written until [`Self::purge_removed`], unless the target was deleted.
+    /// Stops fetching these topics. Prefetched records are still written until
+    /// [`Self::purge_removed`], unless the target was deleted.
     pub(super) fn remove_topics(&mut self, topics: &BTreeSet<TopicName>) {
         for topic in self.topics_with_deleted_target().intersection(topics) {
             self.stop_writing(topic);
@@ -401,7 +456,8 @@ impl<'a> Copier<'a> {
         self.ends.retain(|tp, _| !is_left(tp));
     }
 
-    /// Drops the state of removed topics so that they can be added again. No records may be in flight.
+    /// Drops the state of removed topics so that they can be added again. No records may be in
+    /// flight.
     pub(super) fn purge_removed(&mut self) {
         let left = &self.consumer.assignment() - &self.partitions();
         self.consumer.unassign(&left);
@@ -427,7 +483,8 @@ impl<'a> Copier<'a> {
     /// Calls [`Self::stop_writing`] for each assigned topic whose id matches the one in `source`.
     pub(super) fn stop_writing_current(&mut self, source: &Cluster) {
         for tp in self.consumer.assignment() {
-            if source.topic_id(&tp.topic).is_some_and(|id| self.consumer.topic_id(&tp) == Some(id)) {
+            if source.topic_id(&tp.topic).is_some_and(|id| self.consumer.topic_id(&tp) == Some(id))
+            {
                 self.stop_writing(&tp.topic);
             }
         }
@@ -443,13 +500,18 @@ impl<'a> Copier<'a> {
         lock(&self.delivery_state).stored
     }
 
-    /// Fails if a delivery failed. Follow mode ignores failures for a deleted target, which is copied again from the beginning.
+    /// Fails if a delivery failed. Follow mode ignores failures for a deleted target, which is
+    /// copied again from the beginning.
     fn check(&mut self) -> Result<(), ToolError> {
         if lock(&self.delivery_state).failures.keys().any(|target| !self.is_lost(target)) {
             self.refresh_targets(NO_LEADER_TIMEOUT);
         }
         let mut delivery_state = lock(&self.delivery_state);
-        match delivery_state.failures.extract_if(.., |target, _| !(self.follows && self.is_lost(target))).next() {
+        match delivery_state
+            .failures
+            .extract_if(.., |target, _| !(self.follows && self.is_lost(target)))
+            .next()
+        {
             Some((target, _)) if self.is_lost(&target) => Err(target_deleted(&target)),
             Some((_, failure)) => Err(failure),
             None => Ok(()),
@@ -457,8 +519,10 @@ impl<'a> Copier<'a> {
     }
 
     fn is_lost(&self, target: &TopicName) -> bool {
-        let mut sources = self.targets.iter().filter(|(_, (name, _))| name == target).map(|(source, _)| source);
-        sources.any(|source| self.without_target.contains(source) || self.has_recreated_target(source))
+        let mut sources =
+            self.targets.iter().filter(|(_, (name, _))| name == target).map(|(source, _)| source);
+        sources
+            .any(|source| self.without_target.contains(source) || self.has_recreated_target(source))
     }
 
     /// Waits for all in-flight records.
@@ -466,18 +530,26 @@ impl<'a> Copier<'a> {
         Ok(self.stall.wait_for_all(self.producer.flush())??)
     }
 
-    /// Flushes and commits the open transaction, if any. Returns the next source offset and the offset map of each partition.
-    pub fn checkpoint(&mut self) -> Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>, ToolError> {
+    /// Flushes and commits the open transaction, if any. Returns the next source offset and the
+    /// offset map of each partition.
+    pub fn checkpoint(
+        &mut self,
+    ) -> Result<BTreeMap<TopicPartition, (Offset, OffsetMap)>, ToolError> {
         self.flush()?;
         self.check()?;
         let delivery_state = lock(&self.delivery_state);
-        let has_failed = |source| self.targets.get(source).is_some_and(|(target, _)| delivery_state.failures.contains_key(target));
-        let checkpoints = self.ends.iter().filter(|(tp, _)| !has_failed(&tp.topic)).filter_map(|(tp, end)| {
-            let position = self.consumer.position(tp)?;
-            // A fetch may reach beyond the end.
-            let at = end.map_or(position, |end| position.min(end));
-            Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, at)))
-        });
+        let has_failed = |source| {
+            self.targets
+                .get(source)
+                .is_some_and(|(target, _)| delivery_state.failures.contains_key(target))
+        };
+        let checkpoints =
+            self.ends.iter().filter(|(tp, _)| !has_failed(&tp.topic)).filter_map(|(tp, end)| {
+                let position = self.consumer.position(tp)?;
+                // A fetch may reach beyond the end.
+                let at = end.map_or(position, |end| position.min(end));
+                Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, at)))
+            });
         let checkpoints: BTreeMap<TopicPartition, (Offset, OffsetMap)> = checkpoints.collect_map();
         drop(delivery_state);
         if let Some(group) = &self.positions {
@@ -491,10 +563,17 @@ impl<'a> Copier<'a> {
                     end_min,
                     filter_hash: self.filter_hash,
                 };
-                let metadata = self.writers.get(&tp.topic).map(|writer| note(writer).to_string()).unwrap_or_default();
+                let metadata = self
+                    .writers
+                    .get(&tp.topic)
+                    .map(|writer| note(writer).to_string())
+                    .unwrap_or_default();
                 CommittedOffset { offset, epoch: offset_map.epoch, metadata }
             };
-            let offsets: Vec<_> = checkpoints.iter().map(|(tp, (at, offset_map))| (tp.clone(), committed(tp, *at, offset_map))).collect();
+            let offsets: Vec<_> = checkpoints
+                .iter()
+                .map(|(tp, (at, offset_map))| (tp.clone(), committed(tp, *at, offset_map)))
+                .collect();
             self.to.wait(async {
                 if !offsets.is_empty() {
                     self.producer.send_offsets(group, &offsets).await?;
@@ -506,32 +585,55 @@ impl<'a> Copier<'a> {
         Ok(checkpoints)
     }
 
-    /// Flushes after a failure and returns checkpoints for the delivered records. This requires idempotence: without it, records after a
-    /// rejected one may have been written. Partitions whose target was truncated always restart at offset 0.
-    pub(super) fn checkpoint_after_failure(&mut self) -> BTreeMap<TopicPartition, (Offset, OffsetMap)> {
+    /// Flushes after a failure and returns checkpoints for the delivered records. This requires
+    /// idempotence: without it, records after a rejected one may have been written. Partitions
+    /// whose target was truncated always restart at offset 0.
+    pub(super) fn checkpoint_after_failure(
+        &mut self,
+    ) -> BTreeMap<TopicPartition, (Offset, OffsetMap)> {
         let is_gapless = self.to.client.config().producer.is_idempotent() && self.flush().is_ok();
         let delivery_state = lock(&self.delivery_state);
         let came_to = |tp: &TopicPartition| {
-            Some((tp.clone(), self.checkpoint_at(&delivery_state, tp, delivery_state.offset_maps.get(tp)?.source_end()?)))
+            Some((
+                tp.clone(),
+                self.checkpoint_at(
+                    &delivery_state,
+                    tp,
+                    delivery_state.offset_maps.get(tp)?.source_end()?,
+                ),
+            ))
         };
-        let restart = delivery_state.truncated.iter().map(|tp| (tp.clone(), (Offset::ZERO, OffsetMap::default())));
+        let restart = delivery_state
+            .truncated
+            .iter()
+            .map(|tp| (tp.clone(), (Offset::ZERO, OffsetMap::default())));
         self.ends.keys().filter(|_| is_gapless).filter_map(came_to).chain(restart).collect_map()
     }
 
-    /// Builds the checkpoint of one partition. It includes both topic ids, because offset commits identify topics only by name.
-    fn checkpoint_at(&self, delivery_state: &DeliveryState, tp: &TopicPartition, at: Offset) -> (Offset, OffsetMap) {
+    /// Builds the checkpoint of one partition. It includes both topic ids, because offset commits
+    /// identify topics only by name.
+    fn checkpoint_at(
+        &self,
+        delivery_state: &DeliveryState,
+        tp: &TopicPartition,
+        at: Offset,
+    ) -> (Offset, OffsetMap) {
         let mut offset_map = delivery_state.offset_maps.get(tp).cloned().unwrap_or_default();
-        (offset_map.topic, offset_map.target) = (self.consumer.topic_id(tp), self.target(&tp.topic));
+        (offset_map.topic, offset_map.target) =
+            (self.consumer.topic_id(tp), self.target(&tp.topic));
         offset_map.epoch = self.consumer.epoch_before(tp, at);
         (at, offset_map)
     }
 
-    /// Locates the current group coordinator by sending an offset and aborting the transaction. Call it before copying any record. A
-    /// deposed coordinator may serve stale offsets, but cannot accept a commit.
+    /// Locates the current group coordinator by sending an offset and aborting the transaction.
+    /// Call it before copying any record. A deposed coordinator may serve stale offsets, but cannot
+    /// accept a commit.
     pub fn verify_coordinator(&self, tp: &TopicPartition) -> Result<(), ClientError> {
         let Some(group) = &self.positions else { return Ok(()) };
         self.to.wait(async {
-            self.producer.send_offsets(group, &[(tp.clone(), CommittedOffset::at(Offset::ZERO))]).await?;
+            self.producer
+                .send_offsets(group, &[(tp.clone(), CommittedOffset::at(Offset::ZERO))])
+                .await?;
             self.producer.abort().await?;
             self.producer.begin().await
         })
@@ -543,7 +645,8 @@ impl<'a> Copier<'a> {
         Ok(self.to.wait(self.producer.begin())?)
     }
 
-    /// Closes the producer and aborts any open transaction. If that fails, the transaction times out on the broker.
+    /// Closes the producer and aborts any open transaction. If that fails, the transaction times
+    /// out on the broker.
     pub fn abort(self) {
         let _ = self.to.wait(self.producer.close());
     }
@@ -554,30 +657,45 @@ pub fn require_acks(to: Endpoint<'_>) -> Result<(), ToolError> {
     if to.client.config().producer.acks != Acks::None {
         return Ok(());
     }
-    Err(ToolError::invalid("cannot copy with acks=0: the target would not confirm writes or report their offsets").hint("remove -X acks=0"))
+    Err(ToolError::invalid(
+        "cannot copy with acks=0: the target would not confirm writes or report their offsets",
+    )
+    .hint("remove -X acks=0"))
 }
 
 /// Returns the error for a target topic that was deleted during the run.
 pub fn target_deleted(topic: &TopicName) -> ToolError {
     ToolError::new(
         ToolErrorKind::TargetDeleted,
-        format!("target topic '{topic}' was deleted during the run, along with the records copied so far"),
+        format!(
+            "target topic '{topic}' was deleted during the run, along with the records copied so \
+             far"
+        ),
     )
 }
 
 /// Returns the error for a target partition that lost acknowledged records.
 pub fn target_truncated(tp: &TopicPartition, end_min: Offset) -> ToolError {
-    ToolError::new(ToolErrorKind::TargetTruncated, format!("{tp} has lost records in the target: its end offset was {end_min}"))
+    ToolError::new(
+        ToolErrorKind::TargetTruncated,
+        format!("{tp} has lost records in the target: its end offset was {end_min}"),
+    )
 }
 
-/// Returns the error for a source partition that was truncated below a transactional copy's checkpoint.
+/// Returns the error for a source partition that was truncated below a transactional copy's
+/// checkpoint.
 pub fn source_truncated(tp: &TopicPartition, copied_to: Offset) -> ToolError {
-    let message = format!("{tp} was copied up to offset {copied_to}, but the source no longer has all of those records");
-    let hint = "if the source was truncated, copy into a new topic: new records reuse the lost offsets";
+    let message = format!(
+        "{tp} was copied up to offset {copied_to}, but the source no longer has all of those \
+         records"
+    );
+    let hint =
+        "if the source was truncated, copy into a new topic: new records reuse the lost offsets";
     ToolError::new(ToolErrorKind::SourceTruncated, message).hint(hint)
 }
 
-/// Passes a record to the producer, and waits while its buffer is full. `tp` and `offset` are the record's position in the source.
+/// Passes a record to the producer, and waits while its buffer is full. `tp` and `offset` are the
+/// record's position in the source.
 pub(super) fn push(
     writer: &mut TopicWriter,
     (producer, stall): (&Producer, &StallMonitor<'_>),
@@ -588,12 +706,16 @@ pub(super) fn push(
     let tag = offset.get().unsigned_abs();
     let pushed = loop {
         match writer.push(new, tag) {
-            Err(PushError::Full { bytes_len }) => stall.wait_for_some(producer.wait_for_capacity(bytes_len))?,
+            Err(PushError::Full { bytes_len }) => {
+                stall.wait_for_some(producer.wait_for_capacity(bytes_len))?
+            }
             Err(PushError::Closed) => return Err(writer.close_reason().into()),
             pushed => break pushed,
         }
     };
-    pushed.map(drop).map_err(|error| ToolError::new(ToolErrorKind::RecordRejected, format!("{tp} offset {offset}: {error}")))
+    pushed.map(drop).map_err(|error| {
+        ToolError::new(ToolErrorKind::RecordRejected, format!("{tp} offset {offset}: {error}"))
+    })
 }
 
 impl DeliveryState {
@@ -611,7 +733,8 @@ impl DeliveryState {
         }
     }
 
-    /// Updates the offset map. Fails if the target reuses offsets, as after an unclean election; the loss cannot be detected later.
+    /// Updates the offset map. Fails if the target reuses offsets, as after an unclean election;
+    /// the loss cannot be detected later.
     fn on_acknowledged(&mut self, deliveries: &DeliveryReport) -> Result<(), ToolError> {
         self.stored += deliveries.records_count();
         let Some(tp) = self.sources.get(deliveries.tp()) else { return Ok(()) };
@@ -631,7 +754,8 @@ impl DeliveryState {
 }
 
 fn failure(deliveries: &DeliveryReport, offset: u64, error: &ClientError) -> ToolError {
-    let fate = if deliveries.may_be_stored() { "may not have been written" } else { "was not written" };
+    let fate =
+        if deliveries.may_be_stored() { "may not have been written" } else { "was not written" };
     ToolError::new(
         ToolErrorKind::Delivery(Box::new(error.duplicate())),
         format!("{}: the record at source offset {offset} {fate}: {error}", deliveries.tp()),

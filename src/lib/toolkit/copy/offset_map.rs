@@ -1,7 +1,7 @@
 //! Offset translation from a source partition to its copy.
 //!
-//! An offset sync is a pair of source and target offsets. One is stored only when the difference between the two changes, which happens at
-//! transaction markers and compaction gaps.
+//! An offset sync is a pair of source and target offsets. One is stored only when the difference
+//! between the two changes, which happens at transaction markers and compaction gaps.
 
 use std::collections::VecDeque;
 
@@ -13,7 +13,8 @@ const SYNCS_MAX: usize = 10_000;
 /// Maps the offsets of a source partition to those of a target partition.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetMap {
-    /// Source and target offsets in ascending order. Their difference is constant until the next sync.
+    /// Source and target offsets in ascending order. Their difference is constant until the next
+    /// sync.
     syncs: VecDeque<(Offset, Offset)>,
     /// The offsets of the newest record, at or after the last sync.
     last: Option<(Offset, Offset)>,
@@ -23,8 +24,9 @@ pub struct OffsetMap {
     pub topic: Option<TopicId>,
     /// The target's topic id, if known.
     pub target: Option<TopicId>,
-    /// The leader epoch of the last checkpointed source record. It is stored in the metadata because no version of OffsetCommit has both
-    /// the epoch (v6 and later) and the retention time (up to v4).
+    /// The leader epoch of the last checkpointed source record. It is stored in the metadata
+    /// because no version of OffsetCommit has both the epoch (v6 and later) and the retention time
+    /// (up to v4).
     pub epoch: Option<LeaderEpoch>,
 }
 
@@ -43,7 +45,9 @@ impl OffsetMap {
     /// Records that the record at `source` was written at `target`.
     pub(crate) fn record(&mut self, source: Offset, target: Offset) {
         self.last = Some((source, target));
-        let is_contiguous = self.syncs.back().is_some_and(|(last_source, last_target)| source - *last_source == target - *last_target);
+        let is_contiguous = self.syncs.back().is_some_and(|(last_source, last_target)| {
+            source - *last_source == target - *last_target
+        });
         if is_contiguous {
             return;
         }
@@ -66,13 +70,15 @@ impl OffsetMap {
         self.last = self.syncs.back().map(at_cut);
     }
 
-    /// Returns the target offset of the first record at or after `source`, or `None` if `source` is too old. `end` is the target's end
-    /// offset.
+    /// Returns the target offset of the first record at or after `source`, or `None` if `source` is
+    /// too old. `end` is the target's end offset.
     pub fn translate(&self, source: Offset, end: Offset) -> Option<Offset> {
         let after = self.syncs.partition_point(|(from, _)| *from <= source);
         let next = self.syncs.get(after).map_or(end, |(_, target)| *target);
         match after.checked_sub(1).and_then(|at| self.syncs.get(at)) {
-            Some((from, target)) => Some((*target + RecordCount::new((source - *from).get())).min(next).min(end)),
+            Some((from, target)) => {
+                Some((*target + RecordCount::new((source - *from).get())).min(next).min(end))
+            }
             None if self.is_partial => None,
             None => Some(next),
         }
@@ -93,11 +99,16 @@ impl OffsetMap {
         self.last.map(|(source, _)| source.next())
     }
 
-    /// Encodes the map in at most `bytes_max` bytes: `SOURCE>TARGET@EPOCH`, a space, the newest syncs, and the newest record.
+    /// Encodes the map in at most `bytes_max` bytes: `SOURCE>TARGET@EPOCH`, a space, the newest
+    /// syncs, and the newest record.
     pub(crate) fn encode(&self, bytes_max: usize) -> String {
         let mut kept: VecDeque<String> = VecDeque::new();
         let id = |id: Option<TopicId>| id.map(|id| id.to_string()).unwrap_or_default();
-        let ids = self.topic.or(self.target).map(|_| format!("{}>{}", id(self.topic), id(self.target))).unwrap_or_default();
+        let ids = self
+            .topic
+            .or(self.target)
+            .map(|_| format!("{}>{}", id(self.topic), id(self.target)))
+            .unwrap_or_default();
         let head = ids + &self.epoch.map(|epoch| format!("@{epoch}")).unwrap_or_default();
         let topic = if head.is_empty() { head } else { head + " " };
         let mut len = topic.len() + 1;
@@ -111,14 +122,21 @@ impl OffsetMap {
             kept.push_front(point);
         }
         // `^` marks a map that covers the partition from its beginning.
-        let complete = !self.is_partial && kept.len() == self.syncs.len() + usize::from(last.is_some());
-        format!("{topic}{}{}", if complete { "^" } else { "" }, kept.into_iter().collect::<Vec<_>>().join(","))
+        let complete =
+            !self.is_partial && kept.len() == self.syncs.len() + usize::from(last.is_some());
+        format!(
+            "{topic}{}{}",
+            if complete { "^" } else { "" },
+            kept.into_iter().collect::<Vec<_>>().join(",")
+        )
     }
 
     /// Parses the output of [`Self::encode`]. Any other text gives [`Self::partial`].
     pub fn decode(text: &str) -> OffsetMap {
         let (ids, text) = text.split_once(' ').unwrap_or(("", text));
-        let (ids, epoch) = ids.split_once('@').map_or((ids, None), |(ids, epoch)| (ids, epoch.parse().ok().and_then(LeaderEpoch::new)));
+        let (ids, epoch) = ids.split_once('@').map_or((ids, None), |(ids, epoch)| {
+            (ids, epoch.parse().ok().and_then(LeaderEpoch::new))
+        });
         // Earlier versions stored only the source id.
         let (topic, target) = ids.split_once('>').unwrap_or((ids, ""));
         let (is_partial, list) = match text.strip_prefix('^') {
@@ -126,11 +144,20 @@ impl OffsetMap {
             None => (true, text),
         };
         let offset = |text: &str| text.parse().ok().and_then(Offset::new);
-        let point = |text: &str| text.split_once(':').and_then(|(source, target)| Some((offset(source)?, offset(target)?)));
-        let syncs: Option<Vec<(Offset, Offset)>> = list.split(',').filter(|text| !text.is_empty()).map(point).collect();
+        let point = |text: &str| {
+            text.split_once(':')
+                .and_then(|(source, target)| Some((offset(source)?, offset(target)?)))
+        };
+        let syncs: Option<Vec<(Offset, Offset)>> =
+            list.split(',').filter(|text| !text.is_empty()).map(point).collect();
         let Some(syncs) = syncs else { return OffsetMap::partial() };
-        let mut offset_map =
-            OffsetMap { is_partial, epoch, topic: TopicId::parse(topic), target: TopicId::parse(target), ..OffsetMap::default() };
+        let mut offset_map = OffsetMap {
+            is_partial,
+            epoch,
+            topic: TopicId::parse(topic),
+            target: TopicId::parse(target),
+            ..OffsetMap::default()
+        };
         // The last pair is the newest record, which need not be a sync.
         syncs.into_iter().for_each(|(source, target)| offset_map.record(source, target));
         offset_map
@@ -161,13 +188,20 @@ mod tests {
         offset_map.rewind(offset(6));
         assert_eq!(offset_map.source_end(), Some(offset(6)));
         offset_map.record(offset(6), offset(4));
-        assert_eq!([5, 6, 9].map(|at| offset_map.translate(offset(at), offset(20))), [0, 4, 7].map(Offset::new));
+        assert_eq!(
+            [5, 6, 9].map(|at| offset_map.translate(offset(at), offset(20))),
+            [0, 4, 7].map(Offset::new)
+        );
     }
 
     #[track_caller]
     fn check(offset_map: &OffsetMap, expected: &[(i64, Option<i64>)]) {
         for (source, target) in expected {
-            assert_eq!(offset_map.translate(offset(*source), offset(4)).map(|offset| offset.get()), *target, "{source}");
+            assert_eq!(
+                offset_map.translate(offset(*source), offset(4)).map(|offset| offset.get()),
+                *target,
+                "{source}"
+            );
         }
     }
 
@@ -175,10 +209,22 @@ mod tests {
     fn a_position_becomes_that_of_the_next_record() {
         check(
             &offset_map(),
-            &[(0, Some(0)), (5, Some(0)), (6, Some(1)), (8, Some(3)), (9, Some(3)), (10, Some(4)), (11, Some(4)), (99, Some(4))],
+            &[
+                (0, Some(0)),
+                (5, Some(0)),
+                (6, Some(1)),
+                (8, Some(3)),
+                (9, Some(3)),
+                (10, Some(4)),
+                (11, Some(4)),
+                (99, Some(4)),
+            ],
         );
         assert_eq!(offset_map().syncs.len(), 2);
-        assert_eq!((offset_map().end_min(), OffsetMap::partial().end_min()), (offset(4), offset(0)));
+        assert_eq!(
+            (offset_map().end_min(), OffsetMap::partial().end_min()),
+            (offset(4), offset(0))
+        );
         check(&OffsetMap::default(), &[(7, Some(4))]);
         check(&OffsetMap::partial(), &[(7, None)]);
     }
@@ -187,8 +233,12 @@ mod tests {
     fn a_position_among_markers_is_that_of_the_record_behind_them() {
         let mut offset_map = offset_map();
         offset_map.record(offset(20), offset(4));
-        let at = |source| offset_map.translate(offset(source), offset(9)).map(|offset| offset.get());
-        assert_eq!([at(9), at(10), at(15), at(20), at(21)], [Some(3), Some(4), Some(4), Some(4), Some(5)]);
+        let at =
+            |source| offset_map.translate(offset(source), offset(9)).map(|offset| offset.get());
+        assert_eq!(
+            [at(9), at(10), at(15), at(20), at(21)],
+            [Some(3), Some(4), Some(4), Some(4), Some(5)]
+        );
     }
 
     /// Without it, a recreated target with a few records would look complete.

@@ -13,15 +13,16 @@ use crate::types::TopicPartition;
 
 const SCHEMAS_TOPIC: &str = "_schemas";
 
-/// A `SCHEMA` record. Versions and ids are identified by the text that names them in an error message.
+/// A `SCHEMA` record. Versions and ids are identified by the text that names them in an error
+/// message.
 struct SchemaRecord {
     version: String,
     /// The id, a newline and the definition. `None` for a tombstone.
     content: Option<String>,
 }
 
-/// Fails if `target` is the registry's topic and the records of `source` would overwrite one of its schema ids or subject versions.
-/// `hint` is the suggested fix. Sends no request for other topics.
+/// Fails if `target` is the registry's topic and the records of `source` would overwrite one of its
+/// schema ids or subject versions. `hint` is the suggested fix. Sends no request for other topics.
 pub fn check_schema_conflicts(
     from: Endpoint<'_>,
     source: &TopicInfo,
@@ -33,17 +34,24 @@ pub fn check_schema_conflicts(
         return Ok(());
     }
     let unreadable = |error: ClientError, side: &str| {
-        ToolError::from(error).context(format!("cannot read the {side} to check topic '{SCHEMAS_TOPIC}' for conflicting schemas"))
+        ToolError::from(error).context(format!(
+            "cannot read the {side} to check topic '{SCHEMAS_TOPIC}' for conflicting schemas"
+        ))
     };
-    // The registry's state is its committed records, whatever isolation level the user has chosen for the copy.
-    let existing = read(to, target, Isolation::ReadCommitted).map_err(|error| unreadable(error, "target"))?;
+    // The registry's state is its committed records, whatever isolation level the user has chosen
+    // for the copy.
+    let existing =
+        read(to, target, Isolation::ReadCommitted).map_err(|error| unreadable(error, "target"))?;
     if existing.is_empty() {
         return Ok(());
     }
-    let incoming = read(from, source, from.client.config().consumer.isolation).map_err(|error| unreadable(error, "source"))?;
+    let incoming = read(from, source, from.client.config().consumer.isolation)
+        .map_err(|error| unreadable(error, "source"))?;
     let Some(conflict) = first_conflict(&incoming, &existing) else { return Ok(()) };
-    let message =
-        format!("cannot copy into topic '{SCHEMAS_TOPIC}': the source would overwrite {conflict} in the target's schema registry");
+    let message = format!(
+        "cannot copy into topic '{SCHEMAS_TOPIC}': the source would overwrite {conflict} in the \
+         target's schema registry"
+    );
     Err(ToolError::new(ToolErrorKind::SchemaConflict, message).hint(hint))
 }
 
@@ -56,7 +64,8 @@ fn first_conflict<'a>(incoming: &'a [SchemaRecord], existing: &[SchemaRecord]) -
             None => versions.remove(&record.version),
         };
     }
-    // A version that is also in the source's log counts as copied from it, so the source may delete or replace it.
+    // A version that is also in the source's log counts as copied from it, so the source may delete
+    // or replace it.
     for record in incoming {
         if versions.get(&record.version) == record.content.as_ref() {
             versions.remove(&record.version);
@@ -84,12 +93,20 @@ fn id_of(content: &str) -> &str {
 }
 
 /// Reads a topic to its end and returns its `SCHEMA` records.
-fn read(endpoint: Endpoint<'_>, topic: &TopicInfo, isolation: Isolation) -> Result<Vec<SchemaRecord>, ClientError> {
-    let tps: Vec<TopicPartition> = topic.partitions.iter().map(|partition| topic.tp(partition)).collect();
+fn read(
+    endpoint: Endpoint<'_>,
+    topic: &TopicInfo,
+    isolation: Isolation,
+) -> Result<Vec<SchemaRecord>, ClientError> {
+    let tps: Vec<TopicPartition> =
+        topic.partitions.iter().map(|partition| topic.tp(partition)).collect();
     let mut ends = endpoint.watermarks_at(&tps, isolation)?.require_all()?;
     let mut starts = Vec::new();
     for tp in &tps {
-        starts.push((tp.clone(), ends.of(tp).map_or(Position::Earliest, |(start, _)| Position::At(start))));
+        starts.push((
+            tp.clone(),
+            ends.of(tp).map_or(Position::Earliest, |(start, _)| Position::At(start)),
+        ));
     }
     let mut consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
     endpoint.wait(consumer.assign_more(&starts, &endpoint.client.cluster()))?;
@@ -99,7 +116,10 @@ fn read(endpoint: Endpoint<'_>, topic: &TopicInfo, isolation: Isolation) -> Resu
         match endpoint.wait(consumer.poll(POLL_TIMEOUT))? {
             Some(Event::Records(fetched)) => {
                 let _: ControlFlow<()> = fetched.for_each(|record| {
-                    records.extend(decode(record.key.unwrap_or_default(), record.value.unwrap_or_default()));
+                    records.extend(decode(
+                        record.key.unwrap_or_default(),
+                        record.value.unwrap_or_default(),
+                    ));
                     ControlFlow::Continue(())
                 })?;
             }
@@ -128,7 +148,11 @@ fn decode(key: &[u8], value: &[u8]) -> Option<SchemaRecord> {
         None | Some(("", _)) => String::new(),
         Some((name, _)) => format!(" of context '.{}'", name.escape_debug()),
     };
-    let mut content = format!("schema id {}{context}\n{}", value["id"].as_i64()?, value["schemaType"].as_str().unwrap_or("AVRO"));
+    let mut content = format!(
+        "schema id {}{context}\n{}",
+        value["id"].as_i64()?,
+        value["schemaType"].as_str().unwrap_or("AVRO")
+    );
     for field in ["schema", "references", "metadata", "ruleSet"] {
         if !value[field].is_null() && !value[field].as_array().is_some_and(Vec::is_empty) {
             content.push_str(&format!(" {field}={}", value[field]));
@@ -148,7 +172,9 @@ mod tests {
         for word in text.split(' ') {
             let (subject, rest) = word.split_once(',').unwrap_or((word, ""));
             let key = format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1}}"#);
-            let value = rest.split_once(',').map(|(id, schema)| format!(r#"{{"id":{id},"schema":"{schema}"}}"#));
+            let value = rest
+                .split_once(',')
+                .map(|(id, schema)| format!(r#"{{"id":{id},"schema":"{schema}"}}"#));
             records.push(decode(key.as_bytes(), value.unwrap_or_default().as_bytes()).unwrap());
         }
         records
@@ -169,7 +195,11 @@ mod tests {
             ("a,1,x a a,2,y", "a,1,x", None),
             ("a,1,x a a,2,y", "a,2,y", None),
         ] {
-            assert_eq!(first_conflict(&log(source), &log(target)), expected, "{source} into {target}");
+            assert_eq!(
+                first_conflict(&log(source), &log(target)),
+                expected,
+                "{source} into {target}"
+            );
         }
     }
 }

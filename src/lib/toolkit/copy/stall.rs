@@ -18,14 +18,19 @@ pub struct StallMonitor<'a> {
     to: Endpoint<'a>,
     setback: Arc<RetryStatus>,
     has_warned: Cell<bool>,
-    /// Set only for transactional copies, which can abort. Other copies wait for their records even after cancellation.
+    /// Set only for transactional copies, which can abort. Other copies wait for their records even
+    /// after cancellation.
     pub cancellation: Option<CancellationToken>,
     reporter: &'a dyn Reporter,
 }
 
 impl<'a> StallMonitor<'a> {
     /// `setback` is the producer's last retriable error.
-    pub fn new(to: Endpoint<'a>, setback: Arc<RetryStatus>, reporter: &'a dyn Reporter) -> StallMonitor<'a> {
+    pub fn new(
+        to: Endpoint<'a>,
+        setback: Arc<RetryStatus>,
+        reporter: &'a dyn Reporter,
+    ) -> StallMonitor<'a> {
         StallMonitor { to, setback, has_warned: Cell::default(), cancellation: None, reporter }
     }
 
@@ -40,12 +45,15 @@ impl<'a> StallMonitor<'a> {
                     .or_else(|| self.setback.last_error())
                     .map(|failure| format!(": {failure}"))
                     .unwrap_or_default();
-                self.reporter.warn(&format!("stalled waiting for the target to acknowledge records{why}"));
+                self.reporter
+                    .warn(&format!("stalled waiting for the target to acknowledge records{why}"));
             }
             std::future::pending::<Infallible>().await
         };
         let cancelled = async {
-            let Some(mut cancellation) = self.cancellation.clone() else { return std::future::pending().await };
+            let Some(mut cancellation) = self.cancellation.clone() else {
+                return std::future::pending().await;
+            };
             cancellation.cancelled().await;
             tokio::time::sleep(CANCEL_GRACE).await;
         };

@@ -6,7 +6,8 @@ use super::terminal::write_escaped;
 use super::text::excerpt;
 use super::time::format_time;
 
-const RECORD_COLUMNS: [&str; 7] = ["topic", "partition", "offset", "timestamp", "key", "value", "headers"];
+const RECORD_COLUMNS: [&str; 7] =
+    ["topic", "partition", "offset", "timestamp", "key", "value", "headers"];
 
 /// Writes the rows of one table. Null is an empty cell.
 #[derive(Debug)]
@@ -27,29 +28,46 @@ impl CsvWriter {
         if std::mem::take(&mut self.needs_header) {
             write_row(out, RECORD_COLUMNS);
         }
-        let headers =
-            record.headers.iter().map(|header| header.value.map_or(header.name.to_vec(), |value| [header.name, b"=", value].concat()));
+        let headers = record.headers.iter().map(|header| {
+            header.value.map_or(header.name.to_vec(), |value| [header.name, b"=", value].concat())
+        });
         let headers = headers.collect::<Vec<_>>().join(&b',');
-        let metadata = [record.topic, &record.partition.to_string(), &record.offset.to_string(), &format_time(record.timestamp)];
+        let metadata = [
+            record.topic,
+            &record.partition.to_string(),
+            &record.offset.to_string(),
+            &format_time(record.timestamp),
+        ];
         let contents = [record.key.unwrap_or_default(), record.value.unwrap_or_default(), &headers];
         write_row(out, metadata.map(str::as_bytes).into_iter().chain(contents));
     }
 
-    /// Appends compact JSON as a row: an object by field name, an array by position, and any other value as one cell.
+    /// Appends compact JSON as a row: an object by field name, an array by position, and any other
+    /// value as one cell.
     ///
-    /// Fails if an object has a field that the first one lacked, because the header has no column for it.
+    /// Fails if an object has a field that the first one lacked, because the header has no column
+    /// for it.
     pub fn write_json(&mut self, out: &mut Vec<u8>, value: &[u8]) -> Result<(), String> {
         if !json::is_valid(value) {
             return Err(format!("{} is not valid JSON", excerpt(value)));
         }
         let cells: Vec<&[u8]> = match value.first() {
             Some(b'{') => {
-                let columns = self.columns.get_or_insert_with(|| json::members(value).map(|(name, _)| name.into_owned()).collect());
+                let columns = self.columns.get_or_insert_with(|| {
+                    json::members(value).map(|(name, _)| name.into_owned()).collect()
+                });
                 let mut cells = vec![&b"null"[..]; columns.len()];
                 for (at, (name, cell)) in json::members(value).enumerate() {
-                    let index =
-                        [at].into_iter().chain(0..columns.len()).find(|at| columns.get(*at).is_some_and(|column| **column == *name));
-                    cells[index.ok_or_else(|| format!("field '{}' is not among the columns of the first row", excerpt(&name)))?] = cell;
+                    let index = [at]
+                        .into_iter()
+                        .chain(0..columns.len())
+                        .find(|at| columns.get(*at).is_some_and(|column| **column == *name));
+                    cells[index.ok_or_else(|| {
+                        format!(
+                            "field '{}' is not among the columns of the first row",
+                            excerpt(&name)
+                        )
+                    })?] = cell;
                 }
                 if std::mem::take(&mut self.needs_header) {
                     write_row(out, columns.iter());
@@ -61,7 +79,12 @@ impl CsvWriter {
             Some(b'n') => return Ok(()),
             _ => vec![value],
         };
-        write_row(out, cells.into_iter().map(|cell| json::content(cell).map_or(cell.into(), Option::unwrap_or_default)));
+        write_row(
+            out,
+            cells
+                .into_iter()
+                .map(|cell| json::content(cell).map_or(cell.into(), Option::unwrap_or_default)),
+        );
         Ok(())
     }
 }
@@ -87,7 +110,9 @@ fn write_cell(out: &mut Vec<u8>, cell: &[u8]) {
     let needs_quotes = cell.iter().any(|byte| b",;\t\"\n".contains(byte));
     out.extend(needs_quotes.then_some(b'"'));
     // An apostrophe makes a formula text (CWE-1236). Negative numbers are valid JSON and need none.
-    if matches!(cell.trim_ascii_start().first(), Some(b'=' | b'+' | b'-' | b'@')) && !json::is_valid(cell) {
+    if matches!(cell.trim_ascii_start().first(), Some(b'=' | b'+' | b'-' | b'@'))
+        && !json::is_valid(cell)
+    {
         out.push(b'\'');
     }
     for part in cell.split_inclusive(|byte| *byte == b'"') {

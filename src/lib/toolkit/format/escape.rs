@@ -8,7 +8,8 @@ pub fn unescape(text: &str) -> Result<Vec<u8>, ToolError> {
     let mut rest = text;
     while let Some(at) = rest.find('\\') {
         bytes.extend_from_slice(&rest.as_bytes()[..at]);
-        let (byte, after) = escape(&rest[at + 1..]).map_err(|what| ToolError::invalid(format!("{what} in '{text}'")).hint(KNOWN))?;
+        let (byte, after) = escape(&rest[at + 1..])
+            .map_err(|what| ToolError::invalid(format!("{what} in '{text}'")).hint(KNOWN))?;
         bytes.push(byte);
         rest = after;
     }
@@ -18,7 +19,8 @@ pub fn unescape(text: &str) -> Result<Vec<u8>, ToolError> {
 
 const KNOWN: &str = r"the supported escapes are \n \t \r \0 \\ and \xNN";
 
-/// Decodes one escape from `text`, which starts after the backslash. Returns the byte and the remaining text.
+/// Decodes one escape from `text`, which starts after the backslash. Returns the byte and the
+/// remaining text.
 pub(super) fn escape(text: &str) -> Result<(u8, &str), String> {
     let mut chars = text.chars();
     let byte = match chars.next() {
@@ -33,9 +35,13 @@ pub(super) fn escape(text: &str) -> Result<(u8, &str), String> {
         Some('0') => 0,
         Some('\\') => b'\\',
         Some('x') => {
-            let digits = text.get(1..3).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+            let digits = text
+                .get(1..3)
+                .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
             let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-            return byte.map(|byte| (byte, &text[3..])).ok_or_else(|| r"\x without two hex digits".to_owned());
+            return byte
+                .map(|byte| (byte, &text[3..]))
+                .ok_or_else(|| r"\x without two hex digits".to_owned());
         }
         Some(other) => return Err(format!(r"unknown escape \{other}")),
     };

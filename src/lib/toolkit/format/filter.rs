@@ -25,7 +25,8 @@ enum Field {
 }
 
 /// The hint for a syntax error.
-const GRAMMAR: &str = "use k:REGEX for the key, v:REGEX for the value or h:NAME:REGEX for a header; a leading ! inverts the match";
+const GRAMMAR: &str = "use k:REGEX for the key, v:REGEX for the value or h:NAME:REGEX for a \
+     header; a leading ! inverts the match";
 
 impl RecordFilter {
     /// Reads `[!]k:REGEX`, `[!]v:REGEX` or `[!]h:NAME:REGEX`.
@@ -34,7 +35,12 @@ impl RecordFilter {
             Some(rest) => (true, rest),
             None => (false, text),
         };
-        let invalid = || ToolError::invalid(format!("invalid --grep '{text}': expected a k:, v: or h:NAME: prefix")).hint(GRAMMAR);
+        let invalid = || {
+            ToolError::invalid(format!(
+                "invalid --grep '{text}': expected a k:, v: or h:NAME: prefix"
+            ))
+            .hint(GRAMMAR)
+        };
         let (field, pattern) = match rest.split_once(':').ok_or_else(invalid)? {
             ("k", pattern) => (Field::Key, pattern),
             ("v", pattern) => (Field::Value, pattern),
@@ -44,11 +50,13 @@ impl RecordFilter {
             }
             (_, _) => return Err(invalid()),
         };
-        let regex = Regex::new(pattern).map_err(|error| ToolError::invalid(format!("invalid --grep '{text}': {error}")))?;
+        let regex = Regex::new(pattern)
+            .map_err(|error| ToolError::invalid(format!("invalid --grep '{text}': {error}")))?;
         Ok(RecordFilter { negated, field, regex })
     }
 
-    /// Returns whether the record meets the condition. Null matches no pattern, not even the empty one.
+    /// Returns whether the record meets the condition. Null matches no pattern, not even the empty
+    /// one.
     pub fn matches(&self, view: &RecordView<'_>) -> bool {
         let found = match &self.field {
             Field::Key => view.key.is_some_and(|key| self.is_match(key)),
@@ -62,15 +70,19 @@ impl RecordFilter {
         found != self.negated
     }
 
-    /// JSON also matches if it does so without its optional escapes, so that `Müller` finds `"M\u00fcller"`.
+    /// JSON also matches if it does so without its optional escapes, so that `Müller` finds
+    /// `"M\u00fcller"`.
     fn is_match(&self, bytes: &[u8]) -> bool {
-        self.regex.is_match(bytes) || without_optional_escapes(bytes).is_some_and(|plain| self.regex.is_match(&plain))
+        self.regex.is_match(bytes)
+            || without_optional_escapes(bytes).is_some_and(|plain| self.regex.is_match(&plain))
     }
 }
 
-/// Rewrites the strings in JSON with only the escapes that JSON requires. Returns `None` for other bytes, or if nothing would change.
+/// Rewrites the strings in JSON with only the escapes that JSON requires. Returns `None` for other
+/// bytes, or if nothing would change.
 fn without_optional_escapes(bytes: &[u8]) -> Option<Vec<u8>> {
-    let has_escapes = memchr::memchr_iter(b'\\', bytes).any(|at| matches!(bytes.get(at + 1), Some(b'u' | b'/')));
+    let has_escapes =
+        memchr::memchr_iter(b'\\', bytes).any(|at| matches!(bytes.get(at + 1), Some(b'u' | b'/')));
     if !has_escapes || !json::is_valid(bytes) {
         return None;
     }

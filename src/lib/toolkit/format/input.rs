@@ -1,4 +1,5 @@
-//! The input pipeline: [`InputDecoder`] decompresses and transcodes a stream, and [`RecordParser`] frames it and maps each frame to a record.
+//! The input pipeline: [`InputDecoder`] decompresses and transcodes a stream, and [`RecordParser`]
+//! frames it and maps each frame to a record.
 
 mod ahead;
 mod canonical;
@@ -27,8 +28,10 @@ pub use fields::FieldMapping;
 pub use format::InputFormat;
 pub use parser::RecordParser;
 
-const NOT_UTF8: &str = "not valid UTF-8; convert the input, for example with 'iconv -f WINDOWS-1252 -t UTF-8'";
-const UNMARKED_UTF16: &str = "the input looks like UTF-16 without a byte order mark; convert it with iconv";
+const NOT_UTF8: &str =
+    "not valid UTF-8; convert the input, for example with 'iconv -f WINDOWS-1252 -t UTF-8'";
+const UNMARKED_UTF16: &str =
+    "the input looks like UTF-16 without a byte order mark; convert it with iconv";
 
 /// How the input is split into records.
 #[derive(Debug)]
@@ -117,7 +120,8 @@ pub enum ParseStep<'a> {
 pub struct InputError {
     /// The error message.
     pub reason: String,
-    /// The length of the malformed record. `None` if its end is unknown and parsing cannot continue.
+    /// The length of the malformed record. `None` if its end is unknown and parsing cannot
+    /// continue.
     pub consumed: Option<usize>,
 }
 
@@ -147,15 +151,21 @@ impl Framing {
 
     /// Returns a warning if the input starts with a byte order mark that this framing keeps.
     pub fn encoding_warning(&self, start: &[u8]) -> Option<&'static str> {
-        (start.starts_with(BYTE_ORDER_MARK.as_bytes()) && matches!(self, Framing::Delimited(_) | Framing::Format(_)))
-            .then_some("the input starts with a byte order mark, which becomes part of the first record; remove it with 'tail -c +4'")
+        (start.starts_with(BYTE_ORDER_MARK.as_bytes())
+            && matches!(self, Framing::Delimited(_) | Framing::Format(_)))
+        .then_some(
+            "the input starts with a byte order mark, which becomes part of the first record; \
+             remove it with 'tail -c +4'",
+        )
     }
 }
 
 impl Delimited {
     #[inline]
     fn step<'a>(&self, input: &'a [u8], at_end: bool) -> ParseStep<'a> {
-        let Some((text, consumed)) = piece(&self.record, input, at_end) else { return ParseStep::More };
+        let Some((text, consumed)) = piece(&self.record, input, at_end) else {
+            return ParseStep::More;
+        };
         ParseStep::Record(split_key(self.key.as_ref(), text), consumed)
     }
 }
@@ -170,7 +180,8 @@ fn split_key<'a>(delimiter: Option<&Delimiter>, text: &'a [u8]) -> InputRecord<'
     InputRecord { key, value: Some(Cow::Borrowed(value)), ..InputRecord::default() }
 }
 
-/// Returns the text before the delimiter and the number of bytes consumed. The last record needs no delimiter.
+/// Returns the text before the delimiter and the number of bytes consumed. The last record needs no
+/// delimiter.
 #[inline]
 fn piece<'a>(delimiter: &Delimiter, input: &'a [u8], at_end: bool) -> Option<(&'a [u8], usize)> {
     match delimiter.find(input) {
@@ -185,7 +196,8 @@ fn piece<'a>(delimiter: &Delimiter, input: &'a [u8], at_end: bool) -> Option<(&'
 pub(super) mod tests {
     use super::*;
 
-    /// All records of `input`, as if it came in chunks of `chunk` bytes: "key=value" or "value", `~` for null.
+    /// All records of `input`, as if it came in chunks of `chunk` bytes: "key=value" or "value",
+    /// `~` for null.
     pub fn all(shape: &Framing, input: &[u8], chunk: usize) -> Vec<String> {
         let mut seen = 0;
         let mut given = 0;
@@ -217,8 +229,11 @@ pub(super) mod tests {
     }
 
     fn show(parsed: &InputRecord<'_>) -> String {
-        let text =
-            |bytes: &Option<Cow<'_, [u8]>>| bytes.as_ref().map_or("~".to_owned(), |bytes| String::from_utf8_lossy(bytes).into_owned());
+        let text = |bytes: &Option<Cow<'_, [u8]>>| {
+            bytes
+                .as_ref()
+                .map_or("~".to_owned(), |bytes| String::from_utf8_lossy(bytes).into_owned())
+        };
         let mut shown = match &parsed.key {
             None => text(&parsed.value),
             key => format!("{}={}", text(key), text(&parsed.value)),
@@ -238,12 +253,19 @@ pub(super) mod tests {
     }
 
     fn delimited(record: &[u8], key: &[u8]) -> Framing {
-        Framing::Delimited(Delimited { record: Delimiter::new(record).unwrap(), key: Delimiter::new(key) })
+        Framing::Delimited(Delimited {
+            record: Delimiter::new(record).unwrap(),
+            key: Delimiter::new(key),
+        })
     }
 
     pub fn check(shape: &Framing, input: &str, expected: &[&str]) {
         for chunk in [1, 2, 3, 1000] {
-            assert_eq!(all(shape, input.as_bytes(), chunk), expected, "{shape:?} {input:?} by {chunk}");
+            assert_eq!(
+                all(shape, input.as_bytes(), chunk),
+                expected,
+                "{shape:?} {input:?} by {chunk}"
+            );
         }
     }
 
@@ -253,19 +275,32 @@ pub(super) mod tests {
         check(&delimited(b"\n", b""), "a\nb\n", &["a", "b"]);
         check(&delimited(b"\n", b""), "a\n\n\nb", &["a", "", "", "b"]);
         check(&delimited(b"\n", b""), "\n", &[""]);
-        check(&delimited(b"\n", b":"), "k:v\nno key\n:empty key\nk:\nk:v:w\n", &["k=v", "no key", "=empty key", "k=", "k=v:w"]);
+        check(
+            &delimited(b"\n", b":"),
+            "k:v\nno key\n:empty key\nk:\nk:v:w\n",
+            &["k=v", "no key", "=empty key", "k=", "k=v:w"],
+        );
         check(&delimited(b"--", b"=>"), "k=>v--v-w--last", &["k=v", "v-w", "last"]);
         check(&delimited(b"\0", b""), "a\nb\0c", &["a\nb", "c"]);
         check(&Framing::Whole, "a\nb", &["a\nb"]);
         assert_eq!(
             RecordParser::new(&Framing::Whole).step(b"", true),
-            Ok(ParseStep::Record(InputRecord { value: Some(Cow::Borrowed(b"")), ..InputRecord::default() }, 0))
+            Ok(ParseStep::Record(
+                InputRecord { value: Some(Cow::Borrowed(b"")), ..InputRecord::default() },
+                0
+            ))
         );
     }
 
     #[test]
     fn json_lines() {
-        let input = "{\"value\":\"a\",\"key\":null,\"partition\":3,\"timestamp\":5}\n \n{\"topic\":\"t\",\"value\":null}\n{\"control\":true}\nnope\n{\"value\":\"z\"}";
-        check(&Framing::JsonLines, input, &["a p3 t5", "~ in t", "! invalid JSON: expected a value at column 2", "z"]);
+        let input = "{\"value\":\"a\",\"key\":null,\"partition\":3,\"timestamp\":5}\n \n\
+             {\"topic\":\"t\",\"value\":null}\n\
+             {\"control\":true}\nnope\n{\"value\":\"z\"}";
+        check(
+            &Framing::JsonLines,
+            input,
+            &["a p3 t5", "~ in t", "! invalid JSON: expected a value at column 2", "z"],
+        );
     }
 }

@@ -4,7 +4,9 @@ use serde_json::{Value, json};
 
 use super::jsonl::write_base64;
 use super::record::RecordView;
-use crate::client::{ControlType, GroupState, InternalRecord, OffsetCommitValue, TransactionLogValue};
+use crate::client::{
+    ControlType, GroupState, InternalRecord, OffsetCommitValue, TransactionLogValue,
+};
 
 /// An internal record as JSON.
 #[derive(Debug, PartialEq)]
@@ -18,12 +20,16 @@ pub struct DecodedRecord {
 impl DecodedRecord {
     /// Decodes a record. Returns `None` if it is malformed or of an unknown type.
     pub fn of(view: &RecordView<'_>) -> Option<DecodedRecord> {
-        let decoded = InternalRecord::decode(view.topic, view.batch.control, view.key, view.value).ok()??;
+        let decoded =
+            InternalRecord::decode(view.topic, view.batch.control, view.key, view.value).ok()??;
         let (key, value) = match decoded {
-            InternalRecord::Offset { group, topic, partition, committed } => {
-                (json!({ "type": "offset", "group": group, "topic": topic, "partition": partition }), committed.as_ref().map(offset))
+            InternalRecord::Offset { group, topic, partition, committed } => (
+                json!({ "type": "offset", "group": group, "topic": topic, "partition": partition }),
+                committed.as_ref().map(offset),
+            ),
+            InternalRecord::Group { group, state } => {
+                (json!({ "type": "group", "group": group }), state.as_ref().map(group_state))
             }
-            InternalRecord::Group { group, state } => (json!({ "type": "group", "group": group }), state.as_ref().map(group_state)),
             InternalRecord::Part { kind, group, of, value } => {
                 let bytes = |value: &[u8]| {
                     let mut text = Vec::new();
@@ -32,16 +38,20 @@ impl DecodedRecord {
                 };
                 (json!({ "type": kind, "group": group, "of": of }), value.as_deref().map(bytes))
             }
-            InternalRecord::Transaction { id, state } => {
-                (json!({ "type": "transaction", "transactional_id": id }), state.as_ref().map(transaction))
-            }
+            InternalRecord::Transaction { id, state } => (
+                json!({ "type": "transaction", "transactional_id": id }),
+                state.as_ref().map(transaction),
+            ),
             InternalRecord::Marker { control, coordinator_epoch } => {
                 let marker = match control {
                     ControlType::Abort => json!("abort"),
                     ControlType::Commit => json!("commit"),
                     ControlType::Other(number) => json!(number),
                 };
-                (json!({ "type": "marker", "marker": marker }), coordinator_epoch.map(|epoch| json!({ "coordinator_epoch": epoch })))
+                (
+                    json!({ "type": "marker", "marker": marker }),
+                    coordinator_epoch.map(|epoch| json!({ "coordinator_epoch": epoch })),
+                )
             }
         };
         Some(DecodedRecord { key: key.to_string(), value: value.map(|value| value.to_string()) })
@@ -77,7 +87,9 @@ fn group_state(state: &GroupState) -> Value {
 
 fn transaction(state: &TransactionLogValue) -> Value {
     let partitions = state.transaction_partitions.iter().flatten();
-    let partitions = partitions.flat_map(|topic| topic.partition_ids.iter().map(move |partition| format!("{}-{partition}", topic.topic)));
+    let partitions = partitions.flat_map(|topic| {
+        topic.partition_ids.iter().map(move |partition| format!("{}-{partition}", topic.topic))
+    });
     json!({
         "state": state.status(), "producer_id": state.producer_id, "producer_epoch": state.producer_epoch,
         "timeout_ms": state.transaction_timeout_ms, "partitions": partitions.collect::<Vec<_>>(),
@@ -105,8 +117,12 @@ mod tests {
             marks: LogOffsets::default(),
             index: 0,
         };
-        let marker = DecodedRecord::of(&view(true, Some(b"\0\0\0\x01"), Some(b"\0\0\0\0\0\x07"))).unwrap();
-        assert_eq!(marker.line(), r#"{"key":{"marker":"commit","type":"marker"},"value":{"coordinator_epoch":7}}"#);
+        let marker =
+            DecodedRecord::of(&view(true, Some(b"\0\0\0\x01"), Some(b"\0\0\0\0\0\x07"))).unwrap();
+        assert_eq!(
+            marker.line(),
+            r#"{"key":{"marker":"commit","type":"marker"},"value":{"coordinator_epoch":7}}"#
+        );
         assert_eq!(DecodedRecord::of(&view(false, Some(b"\0\0\0\x01"), None)), None);
         assert_eq!(DecodedRecord::of(&view(true, None, None)), None);
     }

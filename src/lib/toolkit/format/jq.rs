@@ -16,7 +16,8 @@ const RESULTS_BYTES_MAX: usize = 256 << 20;
 
 /// A compiled jq expression. Its input is the record's [`jsonl`] envelope.
 ///
-/// Evaluation is not sandboxed: an expression can read the environment, loop forever or overflow the stack.
+/// Evaluation is not sandboxed: an expression can read the environment, loop forever or overflow
+/// the stack.
 pub struct JqFilter(Filter<JustLut<Val>>);
 
 /// One output of an expression.
@@ -27,20 +28,28 @@ impl JqFilter {
     /// Compiles an expression.
     pub fn parse(code: &str) -> Result<JqFilter, ToolError> {
         let invalid = |reason: Option<String>| {
-            ToolError::invalid(format!("invalid jq expression '{code}': {}", reason.unwrap_or_default()))
-                .hint("example: select(.value.total > 10) | {key, total: .value.total}")
+            ToolError::invalid(format!(
+                "invalid jq expression '{code}': {}",
+                reason.unwrap_or_default()
+            ))
+            .hint("example: select(.value.total > 10) | {key, total: .value.total}")
         };
         let arena = Arena::default();
         let modules = Loader::new(jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs()))
             .load(&arena, File { code, path: () })
             .map_err(|errors| invalid(errors.first().and_then(|(_, error)| syntax_error(error))))?;
-        let tojson: RunPtr<JustLut<Val>> = |cv| native::bome(to_json(&cv.1).map(Val::utf8_str).map_err(jaq_json::Error::str));
+        let tojson: RunPtr<JustLut<Val>> =
+            |cv| native::bome(to_json(&cv.1).map(Val::utf8_str).map_err(jaq_json::Error::str));
         let json_funs = jaq_json::funs::<JustLut<Val>>().filter(|(name, ..)| *name != "tojson");
-        let json_funs = json_funs.chain([native::run::<JustLut<Val>>(("tojson", native::v(0), tojson))]);
-        let compiler = Compiler::default().with_funs(jaq_core::funs().chain(jaq_std::funs()).chain(json_funs));
+        let json_funs =
+            json_funs.chain([native::run::<JustLut<Val>>(("tojson", native::v(0), tojson))]);
+        let compiler =
+            Compiler::default().with_funs(jaq_core::funs().chain(jaq_std::funs()).chain(json_funs));
         compiler.compile(modules).map(JqFilter).map_err(|errors| {
             let undefined = errors.iter().flat_map(|(_, undefined)| undefined).next();
-            let error = invalid(undefined.map(|(name, kind)| format!("undefined {} '{name}'", kind.as_str())));
+            let error = invalid(
+                undefined.map(|(name, kind)| format!("undefined {} '{name}'", kind.as_str())),
+            );
             if matches!(undefined, Some(("@csv" | "@tsv", _))) {
                 error.hint("return an array or an object, and add --output csv")
             } else {
@@ -49,7 +58,8 @@ impl JqFilter {
         })
     }
 
-    /// Returns the results for a record, or the message of a run-time error. No results means that the record is filtered out.
+    /// Returns the results for a record, or the message of a run-time error. No results means that
+    /// the record is filtered out.
     pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, String> {
         let parse = |embed| {
             let mut envelope = Vec::with_capacity(256 + record.value.map_or(0, <[u8]>::len));
@@ -57,7 +67,9 @@ impl JqFilter {
             jaq_json::read::parse_single(&envelope)
         };
         // jaq rejects unpaired surrogates, so such a value stays a string.
-        self.evaluate(parse(embed).or_else(|_| parse(Embed::Nothing)).map_err(|error| error.to_string())?)
+        self.evaluate(
+            parse(embed).or_else(|_| parse(Embed::Nothing)).map_err(|error| error.to_string())?,
+        )
     }
 
     /// Like [`JqFilter::run`], for an envelope that is already JSON text.
@@ -108,7 +120,8 @@ impl JqResult {
     }
 }
 
-/// Prints a value as jq does. jaq prints a superset of JSON, with `NaN`, `Infinity`, byte strings and keys of any type.
+/// Prints a value as jq does. jaq prints a superset of JSON, with `NaN`, `Infinity`, byte strings
+/// and keys of any type.
 fn to_json(value: &Val) -> Result<String, String> {
     Ok(if is_json(value) { value.to_string() } else { nearest_json(value)?.to_string() })
 }
@@ -120,7 +133,9 @@ fn is_json(value: &Val) -> bool {
         Val::Num(Num::Dec(text)) => super::json::is_valid(text.as_bytes()),
         Val::BStr(_) => false,
         Val::Arr(items) => items.iter().all(is_json),
-        Val::Obj(members) => members.iter().all(|(key, value)| matches!(key, Val::TStr(_)) && is_json(value)),
+        Val::Obj(members) => {
+            members.iter().all(|(key, value)| matches!(key, Val::TStr(_)) && is_json(value))
+        }
     }
 }
 
@@ -128,14 +143,26 @@ fn nearest_json(value: &Val) -> Result<Val, String> {
     let largest = |sign| Val::Num(Num::Dec(Rc::new(format!("{sign}1.7976931348623157e+308"))));
     let member = |(key, value): (&Val, &Val)| match key {
         Val::TStr(_) => Ok((key.clone(), nearest_json(value)?)),
-        _ => Err(format!("the object key {} is not a string; convert it with tostring", super::text::excerpt(key.to_string().as_bytes()))),
+        _ => Err(format!(
+            "the object key {} is not a string; convert it with tostring",
+            super::text::excerpt(key.to_string().as_bytes())
+        )),
     };
     Ok(match value {
         Val::Num(Num::Float(number)) if number.is_nan() => Val::Null,
-        Val::Num(Num::Float(number)) if number.is_infinite() => largest(if *number < 0.0 { "-" } else { "" }),
+        Val::Num(Num::Float(number)) if number.is_infinite() => {
+            largest(if *number < 0.0 { "-" } else { "" })
+        }
         // A spelling that JSON lacks, such as `+1.5`.
-        Val::Num(Num::Dec(text)) if !is_json(value) => nearest_json(&Val::Num(Num::Float(text.parse().unwrap_or(f64::NAN))))?,
-        Val::BStr(_) => return Err("JSON has no byte strings; convert the result of tobytes with tostring or @base64".to_owned()),
+        Val::Num(Num::Dec(text)) if !is_json(value) => {
+            nearest_json(&Val::Num(Num::Float(text.parse().unwrap_or(f64::NAN))))?
+        }
+        Val::BStr(_) => {
+            return Err(
+                "JSON has no byte strings; convert the result of tobytes with tostring or @base64"
+                    .to_owned(),
+            );
+        }
         Val::Arr(items) => items.iter().map(nearest_json).collect::<Result<_, _>>()?,
         Val::Obj(members) => Val::obj(members.iter().map(member).collect::<Result<_, _>>()?),
         Val::Null | Val::Bool(_) | Val::TStr(_) | Val::Num(_) => value.clone(),
@@ -145,8 +172,16 @@ fn nearest_json(value: &Val) -> Result<Val, String> {
 fn syntax_error(error: &load::Error<&str>) -> Option<String> {
     let (expected, found) = match error {
         load::Error::Io(_) => return Some("modules are not supported".to_owned()),
-        load::Error::Lex(errors) => errors.first().map(|(expected, found)| (expected.as_str(), *found))?,
-        load::Error::Parse(errors) => errors.first().map(|(expected, found)| (expected.as_str(), *found))?,
+        load::Error::Lex(errors) => {
+            errors.first().map(|(expected, found)| (expected.as_str(), *found))?
+        }
+        load::Error::Parse(errors) => {
+            errors.first().map(|(expected, found)| (expected.as_str(), *found))?
+        }
     };
-    Some(if found.is_empty() { format!("expected {expected} at the end") } else { format!("expected {expected} at '{found}'") })
+    Some(if found.is_empty() {
+        format!("expected {expected} at the end")
+    } else {
+        format!("expected {expected} at '{found}'")
+    })
 }

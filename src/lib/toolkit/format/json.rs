@@ -1,6 +1,7 @@
 //! Validates and navigates JSON text (RFC 8259) in place, without building a tree.
 //!
-//! Unlike `serde_json`, the scanner never allocates, and it accepts strings that are not UTF-8, which kcat writes.
+//! Unlike `serde_json`, the scanner never allocates, and it accepts strings that are not UTF-8,
+//! which kcat writes.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -69,7 +70,11 @@ impl<'a> Scanner<'a> {
     }
 
     #[inline]
-    fn require(&mut self, what: &'static str, wanted: impl Fn(u8) -> bool) -> Result<(), SyntaxError> {
+    fn require(
+        &mut self,
+        what: &'static str,
+        wanted: impl Fn(u8) -> bool,
+    ) -> Result<(), SyntaxError> {
         self.peek()?;
         if self.accept(wanted) { Ok(()) } else { Err(SyntaxError::Expected(what)) }
     }
@@ -85,7 +90,9 @@ impl<'a> Scanner<'a> {
             b'[' => self.skip_container(b']', depth + 1),
             b't' => self.skip_literal("true"),
             b'f' => self.skip_literal("false"),
-            b'N' | b'I' | b'/' => Err(SyntaxError::Expected("a value (JSON has no NaN, Infinity or comments)")),
+            b'N' | b'I' | b'/' => {
+                Err(SyntaxError::Expected("a value (JSON has no NaN, Infinity or comments)"))
+            }
             _ => self.skip_literal("null"),
         }
     }
@@ -121,7 +128,9 @@ impl<'a> Scanner<'a> {
     fn skip_escaped_string(&mut self) -> Result<(), SyntaxError> {
         while self.accept(|byte| byte == b'\\') {
             if self.accept(|byte| byte == b'u') {
-                (0..4).try_for_each(|_| self.require("a hex digit", |byte| byte.is_ascii_hexdigit()))?;
+                (0..4).try_for_each(|_| {
+                    self.require("a hex digit", |byte| byte.is_ascii_hexdigit())
+                })?;
             } else {
                 self.require("an escape sequence", |byte| b"\"\\/bfnrt".contains(&byte))?;
             }
@@ -164,7 +173,11 @@ pub(super) fn is_whitespace(byte: u8) -> bool {
 /// Returns the number of bytes before the first quote, backslash or control character.
 #[inline(always)]
 pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
-    len_before(bytes, |word| bytes_below(word, b' ') | bytes_below(word ^ splat(b'"'), 1) | bytes_below(word ^ splat(b'\\'), 1))
+    len_before(bytes, |word| {
+        bytes_below(word, b' ')
+            | bytes_below(word ^ splat(b'"'), 1)
+            | bytes_below(word ^ splat(b'\\'), 1)
+    })
 }
 
 /// Returns whether `bytes` is exactly one JSON value in UTF-8.
@@ -177,7 +190,9 @@ pub fn is_valid(bytes: &[u8]) -> bool {
 pub fn tokens(mut json: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let len = match json.first()? {
-            b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n' => Scanner::new(json).value().ok()?.len(),
+            b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n' => {
+                Scanner::new(json).value().ok()?.len()
+            }
             _ => 1,
         };
         json.split_off(..len)
@@ -200,11 +215,14 @@ pub(super) fn children(json: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut scanner = Scanner::new(json);
     std::iter::from_fn(move || {
         scanner.next_token().ok()?;
-        scanner.accept(|byte| matches!(byte, b'{' | b'[' | b',' | b':')).then(|| scanner.value().ok())?
+        scanner
+            .accept(|byte| matches!(byte, b'{' | b'[' | b',' | b':'))
+            .then(|| scanner.value().ok())?
     })
 }
 
-/// Returns the decoded names and the raw values of a valid object. A name with an unpaired surrogate stays as written.
+/// Returns the decoded names and the raw values of a valid object. A name with an unpaired
+/// surrogate stays as written.
 pub(super) fn members(json: &[u8]) -> impl Iterator<Item = (Cow<'_, [u8]>, &[u8])> {
     let mut children = children(json);
     std::iter::from_fn(move || {
@@ -213,9 +231,12 @@ pub(super) fn members(json: &[u8]) -> impl Iterator<Item = (Cow<'_, [u8]>, &[u8]
     })
 }
 
-/// Looks up a path such as `items.0.id` in valid JSON. A name may itself contain dots. The first match wins.
+/// Looks up a path such as `items.0.id` in valid JSON. A name may itself contain dots. The first
+/// match wins.
 pub(super) fn find<'a>(json: &'a [u8], path: &str) -> Option<&'a [u8]> {
-    let descend = |value, rest: &str| if rest.is_empty() { Some(value) } else { find(value, rest.strip_prefix('.')?) };
+    let descend = |value, rest: &str| {
+        if rest.is_empty() { Some(value) } else { find(value, rest.strip_prefix('.')?) }
+    };
     match json.first()? {
         b'{' => members(json)
             .filter(|(name, _)| path.as_bytes().starts_with(name))
@@ -228,18 +249,23 @@ pub(super) fn find<'a>(json: &'a [u8], path: &str) -> Option<&'a [u8]> {
     }
 }
 
-/// Decodes a valid value. A string gives its content, null gives `None`, and any other value gives its JSON text.
+/// Decodes a valid value. A string gives its content, null gives `None`, and any other value gives
+/// its JSON text.
 pub(super) fn content(json: &[u8]) -> Result<Option<Cow<'_, [u8]>>, &'static str> {
     let unescaped = match json {
         b"null" => return Ok(None),
-        [b'"', inner @ .., b'"'] if unescaped_len(inner) == inner.len() => return Ok(Some(Cow::Borrowed(inner))),
+        [b'"', inner @ .., b'"'] if unescaped_len(inner) == inner.len() => {
+            return Ok(Some(Cow::Borrowed(inner)));
+        }
         [b'"', ..] => match str::from_utf8(json) {
             Ok(text) => serde_json::from_str(text).map(String::into_bytes),
             Err(_) => serde_json::Deserializer::from_slice(json).deserialize_bytes(BytesVisitor),
         },
         _ => return Ok(Some(Cow::Borrowed(json))),
     };
-    unescaped.map(|bytes| Some(Cow::Owned(bytes))).map_err(|_| "the string has an unpaired surrogate escape")
+    unescaped
+        .map(|bytes| Some(Cow::Owned(bytes)))
+        .map_err(|_| "the string has an unpaired surrogate escape")
 }
 
 struct BytesVisitor;
@@ -268,11 +294,19 @@ mod tests {
     #[test]
     fn agrees_with_serde_json_on_every_single_byte_change() {
         for at in 0..SAMPLE.len() {
-            assert_eq!(Scanner::new(&SAMPLE.as_bytes()[..at]).value(), Err(SyntaxError::Incomplete));
+            assert_eq!(
+                Scanner::new(&SAMPLE.as_bytes()[..at]).value(),
+                Err(SyntaxError::Incomplete)
+            );
             for byte in (0..=u8::MAX).map(Some).chain([None]) {
                 let mut text = SAMPLE.as_bytes().to_vec();
                 text.splice(at..=at, byte);
-                assert_eq!(is_valid(&text), serde_json::from_slice::<&RawValue>(&text).is_ok(), "{}", text.escape_ascii());
+                assert_eq!(
+                    is_valid(&text),
+                    serde_json::from_slice::<&RawValue>(&text).is_ok(),
+                    "{}",
+                    text.escape_ascii()
+                );
                 if let Ok(value) = serde_json::from_slice::<Value>(&text) {
                     let mut compact = Vec::new();
                     write_compact(&mut compact, &text);
@@ -286,12 +320,17 @@ mod tests {
     fn nesting_is_limited() {
         let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
         assert!(is_valid(nested(DEPTH_MAX).as_bytes()));
-        assert_eq!(Scanner::new(nested(DEPTH_MAX + 1).as_bytes()).value(), Err(SyntaxError::TooDeep));
+        assert_eq!(
+            Scanner::new(nested(DEPTH_MAX + 1).as_bytes()).value(),
+            Err(SyntaxError::TooDeep)
+        );
     }
 
     #[test]
     fn paths() {
-        for (path, expected) in [("a.1", "-1.50e+3"), ("d", "[]"), ("a.b.c", r#""a longer é string \" \\""#)] {
+        for (path, expected) in
+            [("a.1", "-1.50e+3"), ("d", "[]"), ("a.b.c", r#""a longer é string \" \\""#)]
+        {
             assert_eq!(find(SAMPLE.as_bytes(), path), Some(expected.as_bytes()), "{path}");
         }
         for path in ["", "a.", "a.6", "a.0.x", "dd", "c"] {

@@ -1,5 +1,5 @@
-//! A lossless JSON Lines encoding of records. Null is `null` and empty is `""`. A field that is not UTF-8 is written as base64, with the
-//! suffix `_b64` on its name.
+//! A lossless JSON Lines encoding of records. Null is `null` and empty is `""`. A field that is not
+//! UTF-8 is written as base64, with the suffix `_b64` on its name.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,9 +24,11 @@ pub enum Embed {
 pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
     out.extend_from_slice(b"{\"topic\":");
     write_string(out, view.topic);
-    for (name, number) in
-        [(&b",\"partition\":"[..], i64::from(view.partition)), (b",\"offset\":", view.offset), (b",\"timestamp\":", view.timestamp)]
-    {
+    for (name, number) in [
+        (&b",\"partition\":"[..], i64::from(view.partition)),
+        (b",\"offset\":", view.offset),
+        (b",\"timestamp\":", view.timestamp),
+    ] {
         out.extend_from_slice(name);
         write_number(out, number);
     }
@@ -48,13 +50,22 @@ pub fn write(out: &mut Vec<u8>, view: &RecordView<'_>, embed: Embed) {
 }
 
 /// Appends an undelivered record as a line that can be produced again.
-pub fn write_failed(out: &mut Vec<u8>, record: &InputRecord<'_>, file: Option<&str>, line: u64, error: &str) {
+pub fn write_failed(
+    out: &mut Vec<u8>,
+    record: &InputRecord<'_>,
+    file: Option<&str>,
+    line: u64,
+    error: &str,
+) {
     write_cause(out, file, line, error);
     if let Some(topic) = &record.topic {
         out.extend_from_slice(b",\"topic\":");
         write_string(out, topic);
     }
-    for (name, number) in [(&b",\"partition\":"[..], record.partition.map(i64::from)), (b",\"timestamp\":", record.timestamp)] {
+    for (name, number) in [
+        (&b",\"partition\":"[..], record.partition.map(i64::from)),
+        (b",\"timestamp\":", record.timestamp),
+    ] {
         if let Some(number) = number {
             out.extend_from_slice(name);
             write_number(out, number);
@@ -87,7 +98,10 @@ fn write_cause(out: &mut Vec<u8>, file: Option<&str>, line: u64, error: &str) {
 }
 
 /// Appends the list of headers and ends the line.
-fn write_headers<'h>(out: &mut Vec<u8>, headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)>) {
+fn write_headers<'h>(
+    out: &mut Vec<u8>,
+    headers: impl Iterator<Item = (&'h [u8], Option<&'h [u8]>)>,
+) {
     out.extend_from_slice(b",\"headers\":[");
     for (at, (name, value)) in headers.enumerate() {
         if at > 0 {
@@ -102,7 +116,8 @@ fn write_headers<'h>(out: &mut Vec<u8>, headers: impl Iterator<Item = (&'h [u8],
     out.extend_from_slice(b"]}\n");
 }
 
-/// Writes a field as nested JSON if possible. `null` and JSON strings are never nested, because they would not round-trip.
+/// Writes a field as nested JSON if possible. `null` and JSON strings are never nested, because
+/// they would not round-trip.
 fn write_embedded(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>, embedded: bool) {
     let is_text = |bytes: &&[u8]| matches!(bytes.trim_ascii_start().first(), Some(b'n' | b'"'));
     match bytes.filter(|bytes| embedded && !is_text(bytes) && json::is_valid(bytes)) {
@@ -137,7 +152,9 @@ fn write_field(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>) {
 pub(super) fn write_base64(out: &mut Vec<u8>, bytes: &[u8]) {
     let start = out.len();
     out.resize(start + bytes.len().div_ceil(3) * 4, 0);
-    let written = STANDARD.encode_slice(bytes, &mut out[start..]).expect("four characters for every three bytes were reserved");
+    let written = STANDARD
+        .encode_slice(bytes, &mut out[start..])
+        .expect("four characters for every three bytes were reserved");
     out.truncate(start + written);
 }
 
@@ -200,7 +217,11 @@ mod tests {
     use super::super::record::{BatchMetadata, HeaderView, LogOffsets};
     use super::*;
 
-    fn view<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>, headers: &'a [HeaderView<'a>]) -> RecordView<'a> {
+    fn view<'a>(
+        key: Option<&'a [u8]>,
+        value: Option<&'a [u8]>,
+        headers: &'a [HeaderView<'a>],
+    ) -> RecordView<'a> {
         let batch = BatchMetadata { leader_epoch: 4, ..BatchMetadata::default() };
         RecordView {
             topic: "t",
@@ -233,17 +254,33 @@ mod tests {
         ];
         for (view, json, rest) in [
             (view(None, None, &[]), false, r#""key":null,"value":null,"headers":[]}"#),
-            (view(Some(b""), Some(b"null"), &[]), false, r#""key":"","value":"null","headers":[]}"#),
+            (
+                view(Some(b""), Some(b"null"), &[]),
+                false,
+                r#""key":"","value":"null","headers":[]}"#,
+            ),
             (
                 view(Some(b"\x01\"\\\n\x7f"), Some("é".as_bytes()), &[]),
                 false,
                 "\"key\":\"\\u0001\\\"\\\\\\n\x7f\",\"value\":\"é\",\"headers\":[]}",
             ),
-            (view(None, Some(b"\xff\x00"), &[]), false, r#""key":null,"value_b64":"/wA=","headers":[]}"#),
-            (view(None, Some(b"{\"b\": 1.0,\n \"a\": \" \\\" \"}"), &[]), true, r#""key":null,"value":{"b":1.0,"a":" \" "},"headers":[]}"#),
+            (
+                view(None, Some(b"\xff\x00"), &[]),
+                false,
+                r#""key":null,"value_b64":"/wA=","headers":[]}"#,
+            ),
+            (
+                view(None, Some(b"{\"b\": 1.0,\n \"a\": \" \\\" \"}"), &[]),
+                true,
+                r#""key":null,"value":{"b":1.0,"a":" \" "},"headers":[]}"#,
+            ),
             (view(None, Some(b" null"), &[]), true, r#""key":null,"value":" null","headers":[]}"#),
             (view(None, Some(b"\"s\""), &[]), true, r#""key":null,"value":"\"s\"","headers":[]}"#),
-            (view(None, Some(b"not json"), &[]), true, r#""key":null,"value":"not json","headers":[]}"#),
+            (
+                view(None, Some(b"not json"), &[]),
+                true,
+                r#""key":null,"value":"not json","headers":[]}"#,
+            ),
             (
                 view(None, None, &headers),
                 false,

@@ -32,9 +32,9 @@ pub struct OffsetRange {
 }
 
 /// The hint for a syntax error.
-const GRAMMAR: &str = "expected start, end, stored, N, +N (after the start), -N (before the end), N:M, :end, @TIME, @T1:T2 \
-     or @TIME:+1h; TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as \
-     @-1h";
+const GRAMMAR: &str = "expected start, end, stored, N, +N (after the start), -N (before the end), \
+     N:M, :end, @TIME, @T1:T2 or @TIME:+1h; TIME is RFC 3339, a date, epoch seconds or \
+     milliseconds, or a relative time such as @-1h";
 
 /// The maximum number of digits in an hour.
 const HOUR_DIGITS: usize = 2;
@@ -46,14 +46,19 @@ const DATE_DIGITS: [usize; 2] = [8, 12];
 const AHEAD_MS_MAX: i64 = 24 * 3_600_000;
 
 impl OffsetExpr {
-    /// Rejects a time more than a day ahead. It is probably in the wrong unit, and would make the caller delete or skip all records.
+    /// Rejects a time more than a day ahead. It is probably in the wrong unit, and would make the
+    /// caller delete or skip all records.
     pub fn reject_far_future(self, now_ms: i64) -> Result<OffsetExpr, ToolError> {
         match self {
             OffsetExpr::Time(ms) if ms.saturating_sub(now_ms) > AHEAD_MS_MAX => {
-                let failure =
-                    ToolError::invalid(format!("the time was parsed as {}, which is more than a day in the future", format_time(ms)));
-                Err(failure
-                    .hint("write a time as @2026-01-31T12:00, or in epoch seconds or milliseconds; use 'end' for the end of the log"))
+                let failure = ToolError::invalid(format!(
+                    "the time was parsed as {}, which is more than a day in the future",
+                    format_time(ms)
+                ));
+                Err(failure.hint(
+                    "write a time as @2026-01-31T12:00, or in epoch seconds or milliseconds; use \
+                     'end' for the end of the log",
+                ))
             }
             _ => Ok(self),
         }
@@ -75,7 +80,8 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<OffsetRange, ToolError> {
         let left = &text[..at];
         let right = &text[at + 1..];
         // `@12:30` is a time of day without a date, not a range of epoch milliseconds.
-        let is_hour = left.strip_prefix('@').is_some_and(|hour| hour.len() <= HOUR_DIGITS && is_number(hour));
+        let is_hour =
+            left.strip_prefix('@').is_some_and(|hour| hour.len() <= HOUR_DIGITS && is_number(hour));
         if is_hour && right.starts_with(|minute: char| minute.is_ascii_digit()) {
             continue;
         }
@@ -105,26 +111,33 @@ pub fn parse_range(text: &str, now_ms: i64) -> Result<OffsetRange, ToolError> {
     Err(invalid(text))
 }
 
-/// Parses the end of `@T1:T2`. The second `@` is optional, a number is a timestamp, and `+1h` is relative to T1.
+/// Parses the end of `@T1:T2`. The second `@` is optional, a number is a timestamp, and `+1h` is
+/// relative to T1.
 fn time_after(since_ms: i64, text: &str, now_ms: i64) -> Option<OffsetExpr> {
     time(text, if text.starts_with('+') { since_ms } else { now_ms })
 }
 
-/// Parses a time. Rejects digits that look like a date but would be read as milliseconds, and so precede all records.
+/// Parses a time. Rejects digits that look like a date but would be read as milliseconds, and so
+/// precede all records.
 fn time(text: &str, now_ms: i64) -> Option<OffsetExpr> {
     let is_like_date = text.starts_with("20") && DATE_DIGITS.contains(&text.len());
-    parse_time(text, now_ms).filter(|ms| !is_like_date || text.parse() != Ok(*ms)).map(OffsetExpr::Time)
+    parse_time(text, now_ms)
+        .filter(|ms| !is_like_date || text.parse() != Ok(*ms))
+        .map(OffsetExpr::Time)
 }
 
 fn is_number(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-fn check_order(text: &str, from: Option<OffsetExpr>, to: Option<OffsetExpr>) -> Result<(), ToolError> {
+fn check_order(
+    text: &str,
+    from: Option<OffsetExpr>,
+    to: Option<OffsetExpr>,
+) -> Result<(), ToolError> {
     let backwards = match (from, to) {
-        (Some(OffsetExpr::At(from)), Some(OffsetExpr::At(to))) | (Some(OffsetExpr::AfterStart(from)), Some(OffsetExpr::AfterStart(to))) => {
-            to < from
-        }
+        (Some(OffsetExpr::At(from)), Some(OffsetExpr::At(to)))
+        | (Some(OffsetExpr::AfterStart(from)), Some(OffsetExpr::AfterStart(to))) => to < from,
         (Some(OffsetExpr::BeforeEnd(from)), Some(OffsetExpr::BeforeEnd(to))) => from < to,
         (Some(OffsetExpr::Time(from)), Some(OffsetExpr::Time(to))) => to < from,
         (_, None) | (None, Some(_)) | (Some(_), Some(_)) => false,
@@ -192,7 +205,11 @@ mod tests {
             ("@-1h", OffsetExpr::Time(NOW - HOUR)),
             ("@2023-11-14T22:13:20Z", OffsetExpr::Time(1_700_000_000_000)),
         ] {
-            assert_eq!(parse_range(text, NOW).unwrap(), OffsetRange { from: Some(from), to: None }, "{text}");
+            assert_eq!(
+                parse_range(text, NOW).unwrap(),
+                OffsetRange { from: Some(from), to: None },
+                "{text}"
+            );
             assert_eq!(parse_offset(text, NOW).unwrap(), from, "{text}");
         }
     }
@@ -218,9 +235,15 @@ mod tests {
             ("@-2h:end", range(OffsetExpr::Time(NOW - 2 * HOUR), OffsetExpr::End)),
             (
                 "@2023-11-14T22:13:20Z:2023-11-14T23:13:20Z",
-                range(OffsetExpr::Time(1_700_000_000_000), OffsetExpr::Time(1_700_000_000_000 + HOUR)),
+                range(
+                    OffsetExpr::Time(1_700_000_000_000),
+                    OffsetExpr::Time(1_700_000_000_000 + HOUR),
+                ),
             ),
-            ("@2023-11-14T22:13:20+01:00:@now", range(OffsetExpr::Time(1_700_000_000_000 - HOUR), OffsetExpr::Time(NOW))),
+            (
+                "@2023-11-14T22:13:20+01:00:@now",
+                range(OffsetExpr::Time(1_700_000_000_000 - HOUR), OffsetExpr::Time(NOW)),
+            ),
         ] {
             assert_eq!(parse_range(text, NOW).unwrap(), expected, "{text}");
         }
@@ -255,7 +278,10 @@ mod tests {
         }
         assert!(parse_offset("1:2", NOW).is_err());
         for text in ["-10m", "@10m"] {
-            assert_eq!(parse_range(text, NOW).unwrap_err().hint.unwrap(), "for 10m ago, write @-10m");
+            assert_eq!(
+                parse_range(text, NOW).unwrap_err().hint.unwrap(),
+                "for 10m ago, write @-10m"
+            );
         }
     }
 }

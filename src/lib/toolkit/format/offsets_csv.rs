@@ -1,4 +1,5 @@
-//! Parses committed offsets from CSV written by `klog group export`, `kafka-consumer-groups.sh` or a spreadsheet.
+//! Parses committed offsets from CSV written by `klog group export`, `kafka-consumer-groups.sh` or
+//! a spreadsheet.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 /// The committed offset of each partition.
 pub type GroupOffsets = BTreeMap<TopicPartition, Offset>;
 
-/// The accepted names of the topic, partition, offset and group columns, in lower case and without punctuation.
+/// The accepted names of the topic, partition, offset and group columns, in lower case and without
+/// punctuation.
 const COLUMNS: [&[&str]; 4] = [
     &["topic", "topicname"],
     &["partition", "partitionid"],
@@ -20,33 +22,53 @@ const COLUMNS: [&[&str]; 4] = [
 /// The optional group, and the topic, partition and offset.
 type Fields = (Option<String>, [String; 3]);
 
-/// Parses a table with a header, or lines of `[group,]topic,partition,offset`. Skips other groups. Errors include the line number.
+/// Parses a table with a header, or lines of `[group,]topic,partition,offset`. Skips other groups.
+/// Errors include the line number.
 pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
-    let is_data = |line: &str| fields(line).is_some_and(|(_, [_, partition, _])| integer(&partition).is_some());
-    let title_len = text.lines().take_while(|line| !is_data(line)).position(|line| Header::parse(line).is_some());
+    let is_data = |line: &str| {
+        fields(line).is_some_and(|(_, [_, partition, _])| integer(&partition).is_some())
+    };
+    let title_len = text
+        .lines()
+        .take_while(|line| !is_data(line))
+        .position(|line| Header::parse(line).is_some());
     // If so, the first column holds groups, whatever its name.
-    let starts_with_group = text.lines().filter_map(fields).any(|(first, _)| first.as_deref() == Some(group));
+    let starts_with_group =
+        text.lines().filter_map(fields).any(|(first, _)| first.as_deref() == Some(group));
     let mut positions = GroupOffsets::new();
     let mut header = None;
     let mut has_groups = None;
     let mut lines = (1..).zip(text.lines()).skip(title_len.unwrap_or(0));
     while let Some((number, line)) = lines.next() {
-        let is_comment = line.trim_start().starts_with('#') && !line.starts_with(group) || number == 1 && line.starts_with("sep=");
+        let is_comment = line.trim_start().starts_with('#') && !line.starts_with(group)
+            || number == 1 && line.starts_with("sep=");
         if is_comment || line.trim_matches([',', ';', ' ', '\t', '"']).is_empty() {
             continue;
         }
         if let Some(found) = Header::parse(line) {
-            header = Some(Header { group: found.group.or((starts_with_group && found.columns == [1, 2, 3]).then_some(0)), ..found });
+            header = Some(Header {
+                group: found
+                    .group
+                    .or((starts_with_group && found.columns == [1, 2, 3]).then_some(0)),
+                ..found
+            });
             continue;
         }
         let wrong = |what: &str| ToolError::invalid(format!("line {number}: '{line}' {what}"));
         let unreadable = || match header {
-            Some(_) => wrong("does not have a topic, a partition number and a whole offset in the columns of the header"),
+            Some(_) => wrong(
+                "does not have a topic, a partition number and a whole offset in the columns of \
+                 the header",
+            ),
             None => wrong("is not in the format topic,partition,offset"),
         };
-        let fields = header.as_ref().map_or_else(|| fields(line), |header| header.fields(line, lines.by_ref().map(|(_, line)| line)));
+        let fields = header.as_ref().map_or_else(
+            || fields(line),
+            |header| header.fields(line, lines.by_ref().map(|(_, line)| line)),
+        );
         let (named, [topic, partition, offset]) = fields.ok_or_else(unreadable)?;
-        let (partition, offset) = integer(&partition).zip(integer(&offset)).ok_or_else(unreadable)?;
+        let (partition, offset) =
+            integer(&partition).zip(integer(&offset)).ok_or_else(unreadable)?;
         // `t,0,1,000` would otherwise be read as a line of group t.
         if *has_groups.get_or_insert(named.is_some()) != named.is_some() {
             return Err(wrong("has a different number of fields than the previous lines"));
@@ -57,8 +79,12 @@ pub fn parse(text: &str, group: &str) -> Result<GroupOffsets, ToolError> {
             _ => {}
         }
         let (tp, offset) = position(&topic, partition, offset).ok_or_else(unreadable)?;
-        if let Some(before) = positions.insert(tp.clone(), offset).filter(|before| *before != offset) {
-            return Err(wrong(&format!("conflicts with an earlier line that sets {tp} to offset {before}")));
+        if let Some(before) =
+            positions.insert(tp.clone(), offset).filter(|before| *before != offset)
+        {
+            return Err(wrong(&format!(
+                "conflicts with an earlier line that sets {tp} to offset {before}"
+            )));
         }
     }
     Ok(positions)
@@ -75,11 +101,18 @@ struct Header {
 impl Header {
     fn parse(line: &str) -> Option<Header> {
         [b',', b';', b'\t', b'|'].into_iter().find_map(|delimiter| {
-            let normalize = |name: &str| name.to_ascii_lowercase().replace([' ', '"', '-', '_', '.'], "");
+            let normalize =
+                |name: &str| name.to_ascii_lowercase().replace([' ', '"', '-', '_', '.'], "");
             let names: Vec<String> = line.split(char::from(delimiter)).map(normalize).collect();
-            let [topic, partition, offset, group] =
-                COLUMNS.map(|known| known.iter().find_map(|known| names.iter().position(|name| name == known)));
-            Some(Header { delimiter, width: names.len(), group, columns: [topic?, partition?, offset?] })
+            let [topic, partition, offset, group] = COLUMNS.map(|known| {
+                known.iter().find_map(|known| names.iter().position(|name| name == known))
+            });
+            Some(Header {
+                delimiter,
+                width: names.len(),
+                group,
+                columns: [topic?, partition?, offset?],
+            })
         })
     }
 
@@ -90,14 +123,16 @@ impl Header {
         while RowReader::new(text.as_bytes(), true, self.delimiter).read(&mut row).is_none() {
             text = text + "\n" + next.next()?;
         }
-        // An extra cell may be half of `1,000`. Empty ones are safe if the offset is the last column.
+        // An extra cell may be half of `1,000`. Empty ones are safe if the offset is the last
+        // column.
         let width = if self.columns[2] + 1 == self.width { filled_width(&row) } else { row.len() };
         let cell = |index| unquoted(&String::from_utf8_lossy(row.get(index).unwrap_or_default()));
         (width <= self.width).then(|| (self.group.map(cell), self.columns.map(cell)))
     }
 }
 
-/// Splits a line of a file without a header. Splits from the right, because a group name may contain the separator.
+/// Splits a line of a file without a header. Splits from the right, because a group name may
+/// contain the separator.
 fn fields(line: &str) -> Option<Fields> {
     // Spreadsheets write trailing empty cells.
     let line = line.trim_end_matches([',', ';', ' ', '\t']);
@@ -112,7 +147,10 @@ fn fields(line: &str) -> Option<Fields> {
 /// RFC 4180, section 2.
 fn unquoted(field: &str) -> String {
     let field = field.trim();
-    field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).map_or_else(|| field.to_owned(), |inner| inner.replace("\"\"", "\""))
+    field
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+        .map_or_else(|| field.to_owned(), |inner| inner.replace("\"\"", "\""))
 }
 
 /// Accepts `1200.0` and `1200.00`, but not `1.000`, where the point may separate thousands.
@@ -121,7 +159,10 @@ fn integer(text: &str) -> Option<i64> {
 }
 
 fn position(topic: &str, partition: i64, offset: i64) -> Option<(TopicPartition, Offset)> {
-    let tp = TopicPartition { topic: TopicName::new(topic).ok()?, partition: PartitionIndex::new(partition.try_into().ok()?)? };
+    let tp = TopicPartition {
+        topic: TopicName::new(topic).ok()?,
+        partition: PartitionIndex::new(partition.try_into().ok()?)?,
+    };
     Some((tp, Offset::new(offset)?))
 }
 
@@ -131,7 +172,9 @@ mod tests {
 
     fn check(text: &str, group: &str) -> String {
         match parse(text, group) {
-            Ok(positions) => positions.iter().map(|(tp, offset)| format!("{tp}@{offset} ")).collect(),
+            Ok(positions) => {
+                positions.iter().map(|(tp, offset)| format!("{tp}@{offset} ")).collect()
+            }
             Err(failure) => failure.message,
         }
     }
@@ -143,7 +186,8 @@ mod tests {
             "app,topic,partition,offset\ng,t,3,7\nother,t,4,9",
             "topic,offset,partition\nt,7,3",
             "sep=,\n# saved on Monday\nt,3.0,7.00",
-            "Offsets, March\n\nNote;CURRENT-OFFSET;Group;Topic;Partition\n\"a;\nb\";7;g;t;3\n;9;other;t;3",
+            "Offsets, March\n\nNote;CURRENT-OFFSET;Group;Topic;Partition\n\
+             \"a;\nb\";7;g;t;3\n;9;other;t;3",
             "\"g\",\"t\",3,7",
             "\nt, 3, 7",
             "\"g\",\"t\",3,7\n\"other\",\"t\",3,9\n\"other\",\"u\",3,9",
@@ -168,8 +212,14 @@ mod tests {
             ("t;3;1,2E+11", "line 1: 't;3;1,2E+11' is not"),
             ("t;3;1.000", "line 1: 't;3;1.000' is not"),
             ("topic,partition,offset,note\nt,3,1,000,", "line 2: 't,3,1,000,' does not"),
-            ("group,topic,partition,offset\ng,t,3,7\n,t,4,7", "line 3: ',t,4,7' has an empty group"),
-            ("t,3,7\nt,3,8", "line 2: 't,3,8' conflicts with an earlier line that sets t-3 to offset 7"),
+            (
+                "group,topic,partition,offset\ng,t,3,7\n,t,4,7",
+                "line 3: ',t,4,7' has an empty group",
+            ),
+            (
+                "t,3,7\nt,3,8",
+                "line 2: 't,3,8' conflicts with an earlier line that sets t-3 to offset 7",
+            ),
         ] {
             assert!(check(text, "g").starts_with(message), "{text}: {}", check(text, "g"));
         }

@@ -92,29 +92,45 @@ Modifiers: {hex} {base64} {json} for bytes; {hex} {big8..big64} {little8..little
 impl OutputFormat {
     /// Compiles a format. `null` is written in place of a null key, value or header value.
     pub fn parse(text: &str, null: &'static [u8]) -> Result<OutputFormat, ToolError> {
-        let invalid = |what: String| ToolError::invalid(format!("{what} in format '{text}'")).hint(GRAMMAR);
-        Ok(OutputFormat { pieces: pieces(text).map_err(invalid)?, null, zone: TimeZone::system(), rendering: Rendering::Raw })
+        let invalid =
+            |what: String| ToolError::invalid(format!("{what} in format '{text}'")).hint(GRAMMAR);
+        Ok(OutputFormat {
+            pieces: pieces(text).map_err(invalid)?,
+            null,
+            zone: TimeZone::system(),
+            rendering: Rendering::Raw,
+        })
     }
 
-    /// Sets how keys, values and headers are rendered. The format's own text is always written unchanged.
+    /// Sets how keys, values and headers are rendered. The format's own text is always written
+    /// unchanged.
     pub fn with_rendering(self, rendering: Rendering) -> OutputFormat {
         OutputFormat { rendering, ..self }
     }
 
-    /// Returns whether the format needs more than a delivery report provides: topic, partition, offset, timestamp and index.
+    /// Returns whether the format needs more than a delivery report provides: topic, partition,
+    /// offset, timestamp and index.
     pub fn needs_record(&self) -> bool {
         self.pieces.iter().any(|piece| match piece {
             Piece::Bytes(BytesField::Topic, _) | Piece::Literal(_) | Piece::Date(_) => false,
-            Piece::Number(field, _) => {
-                !matches!(field, NumberField::Partition | NumberField::Offset | NumberField::Timestamp | NumberField::Index)
-            }
-            Piece::Bytes(BytesField::Key | BytesField::Value, _) | Piece::Attribute(_) | Piece::Headers(_) => true,
+            Piece::Number(field, _) => !matches!(
+                field,
+                NumberField::Partition
+                    | NumberField::Offset
+                    | NumberField::Timestamp
+                    | NumberField::Index
+            ),
+            Piece::Bytes(BytesField::Key | BytesField::Value, _)
+            | Piece::Attribute(_)
+            | Piece::Headers(_) => true,
         })
     }
 
     /// Returns whether the format includes the timestamp.
     pub fn shows_time(&self) -> bool {
-        self.pieces.iter().any(|piece| matches!(piece, Piece::Date(_) | Piece::Number(NumberField::Timestamp, _)))
+        self.pieces
+            .iter()
+            .any(|piece| matches!(piece, Piece::Date(_) | Piece::Number(NumberField::Timestamp, _)))
     }
 
     /// Returns whether the format includes the record's position in the output.
@@ -125,9 +141,12 @@ impl OutputFormat {
     /// Fails if a size overflows its binary field, which would corrupt the framing of the output.
     pub fn check_sizes(&self, view: &RecordView<'_>) -> Result<(), ToolError> {
         let Some((size, max)) = too_large(&self.pieces, view) else { return Ok(()) };
-        let message =
-            format!("{}-{}, offset {}: size {size} exceeds the format's maximum of {max}", view.topic, view.partition, view.offset);
-        Err(ToolError::new(ToolErrorKind::FormatTooNarrow, message).hint("use {big32} or {little32}, which fit any size"))
+        let message = format!(
+            "{}-{}, offset {}: size {size} exceeds the format's maximum of {max}",
+            view.topic, view.partition, view.offset
+        );
+        Err(ToolError::new(ToolErrorKind::FormatTooNarrow, message)
+            .hint("use {big32} or {little32}, which fit any size"))
     }
 
     /// Appends the record.
@@ -152,7 +171,16 @@ impl OutputFormat {
                 Piece::Headers(Some(inner)) => {
                     for (index, header) in (0..).zip(view.headers) {
                         // Inside, %k and %v are the header's.
-                        self.write_pieces(inner, out, &RecordView { key: Some(header.name), value: header.value, index, ..*view });
+                        self.write_pieces(
+                            inner,
+                            out,
+                            &RecordView {
+                                key: Some(header.name),
+                                value: header.value,
+                                index,
+                                ..*view
+                            },
+                        );
                     }
                 }
             }
@@ -162,7 +190,9 @@ impl OutputFormat {
     fn write_bytes(&self, out: &mut Vec<u8>, bytes: Option<&[u8]>, shape: BytesEncoding) {
         match (bytes, shape) {
             (None, BytesEncoding::Json) => out.extend_from_slice(b"null"),
-            (None, BytesEncoding::Raw | BytesEncoding::Hex | BytesEncoding::Base64) => out.extend_from_slice(self.null),
+            (None, BytesEncoding::Raw | BytesEncoding::Hex | BytesEncoding::Base64) => {
+                out.extend_from_slice(self.null)
+            }
             (Some(bytes), BytesEncoding::Raw) => out.extend_from_slice(bytes),
             (Some(bytes), BytesEncoding::Hex) => write_hex(out, bytes),
             (Some(bytes), BytesEncoding::Base64) => write_base64(out, bytes),
@@ -178,7 +208,8 @@ impl OutputFormat {
     }
 
     fn write_date(&self, out: &mut Vec<u8>, ms: i64, format: &str) {
-        let shown = to_timestamp(ms).and_then(|at| strtime::format(format, &at.to_zoned(self.zone.clone())).ok());
+        let shown = to_timestamp(ms)
+            .and_then(|at| strtime::format(format, &at.to_zoned(self.zone.clone())).ok());
         match shown {
             Some(shown) => out.extend_from_slice(shown.as_bytes()),
             None => write_number(out, ms),
@@ -197,17 +228,23 @@ impl OutputFormat {
     }
 }
 
-/// Returns the first size or count that overflows, and the field's maximum. All bits set is reserved for null.
+/// Returns the first size or count that overflows, and the field's maximum. All bits set is
+/// reserved for null.
 fn too_large(pieces: &[Piece], view: &RecordView<'_>) -> Option<(i64, i64)> {
     pieces.iter().find_map(|piece| match piece {
         Piece::Number(
             field @ (NumberField::KeyLen | NumberField::ValueLen | NumberField::HeadersCount),
             NumberEncoding::Big(len @ ..4) | NumberEncoding::Little(len @ ..4),
         ) => Some((field.of(view), (1 << (8 * len)) - 2)).filter(|(size, max)| max < size),
-        Piece::Headers(Some(inner)) => {
-            view.headers.iter().find_map(|header| too_large(inner, &RecordView { key: Some(header.name), value: header.value, ..*view }))
-        }
-        Piece::Literal(_) | Piece::Bytes(..) | Piece::Number(..) | Piece::Date(_) | Piece::Attribute(_) | Piece::Headers(None) => None,
+        Piece::Headers(Some(inner)) => view.headers.iter().find_map(|header| {
+            too_large(inner, &RecordView { key: Some(header.name), value: header.value, ..*view })
+        }),
+        Piece::Literal(_)
+        | Piece::Bytes(..)
+        | Piece::Number(..)
+        | Piece::Date(_)
+        | Piece::Attribute(_)
+        | Piece::Headers(None) => None,
     })
 }
 
@@ -309,7 +346,8 @@ fn pieces(text: &str) -> Result<Vec<Piece>, String> {
     Ok(pieces)
 }
 
-/// Splits off the `{…}` modifier after a placeholder. For compatibility with kcat, other braces (`%t{%p}`) stay literal.
+/// Splits off the `{…}` modifier after a placeholder. For compatibility with kcat, other braces
+/// (`%t{%p}`) stay literal.
 pub(super) fn modifier(letter: char, text: &str) -> Result<(Option<&str>, &str), String> {
     let Some(inner) = text.strip_prefix('{') else { return Ok((None, text)) };
     let mut depth = 1;
@@ -324,7 +362,8 @@ pub(super) fn modifier(letter: char, text: &str) -> Result<(Option<&str>, &str),
             if letter == 'h' && content.replace("%%", "").contains("%h{") {
                 return Err("nested %h{…}".to_owned());
             }
-            let word = content.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') && !content.is_empty();
+            let word = content.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+                && !content.is_empty();
             return match word || matches!(letter, 'h' | 'd') {
                 true => Ok((Some(content), &inner[at + 1..])),
                 false => Ok((None, text)),
@@ -348,7 +387,9 @@ fn piece(letter: char, modifier: Option<&str>) -> Result<Piece, String> {
         'o' => number(NumberField::Offset),
         'K' => number(NumberField::KeyLen),
         'V' | 'S' => number(NumberField::ValueLen),
-        'R' if modifier.is_none() => Ok(Piece::Number(NumberField::ValueLen, NumberEncoding::Big(4))),
+        'R' if modifier.is_none() => {
+            Ok(Piece::Number(NumberField::ValueLen, NumberEncoding::Big(4)))
+        }
         'R' => number(NumberField::ValueLen),
         'H' => number(NumberField::HeadersCount),
         'T' => number(NumberField::Timestamp),
@@ -368,7 +409,8 @@ fn piece(letter: char, modifier: Option<&str>) -> Result<Piece, String> {
 
 fn date(format: Option<&str>) -> Result<Piece, String> {
     if let Some(format) = format {
-        strtime::format(format, &Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC)).map_err(|error| format!("%d{{{format}}}: {error}"))?;
+        strtime::format(format, &Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC))
+            .map_err(|error| format!("%d{{{format}}}: {error}"))?;
     }
     Ok(Piece::Date(format.map(str::to_owned)))
 }
@@ -379,7 +421,11 @@ fn attribute(modifier: Option<&str>) -> Result<Piece, String> {
         Some("timestamp-type") => Attribute::TimestampType,
         Some("txn") => Attribute::Transaction,
         Some("control") => Attribute::Control,
-        None | Some(_) => return Err("%a requires {compression}, {timestamp-type}, {txn} or {control}".to_owned()),
+        None | Some(_) => {
+            return Err(
+                "%a requires {compression}, {timestamp-type}, {txn} or {control}".to_owned()
+            );
+        }
     };
     Ok(Piece::Attribute(attribute))
 }
@@ -400,7 +446,9 @@ fn number_encoding(letter: char, modifier: Option<&str>) -> Result<NumberEncodin
         return Ok(NumberEncoding::Hex);
     }
     let binary = BINARY.iter().find(|(name, _)| *name == modifier);
-    binary.map(|(_, shape)| *shape).ok_or_else(|| format!("unknown modifier {{{modifier}}} of %{letter}"))
+    binary
+        .map(|(_, shape)| *shape)
+        .ok_or_else(|| format!("unknown modifier {{{modifier}}} of %{letter}"))
 }
 
 const BINARY: &[(&str, NumberEncoding)] = &[
@@ -420,7 +468,8 @@ mod tests {
     use super::super::record::{BatchMetadata, HeaderView, LogOffsets};
     use super::*;
 
-    const HEADERS: &[HeaderView<'static>] = &[HeaderView { name: b"a", value: Some(b"1") }, HeaderView { name: b"b", value: None }];
+    const HEADERS: &[HeaderView<'static>] =
+        &[HeaderView { name: b"a", value: Some(b"1") }, HeaderView { name: b"b", value: None }];
 
     fn view() -> RecordView<'static> {
         RecordView {
@@ -468,10 +517,16 @@ mod tests {
             ("%d", b"2023-11-14T22:13:20.123Z"),
             ("%d{%Y/%m/%d %H}", b"2023/11/14 22"),
             ("%e %x %y", b"5 9 1"),
-            ("%a{compression} %a{timestamp-type} %a{txn} %a{control}", b"zstd CreateTime true false"),
+            (
+                "%a{compression} %a{timestamp-type} %a{txn} %a{control}",
+                b"zstd CreateTime true false",
+            ),
             ("%[ %| %]", b"1 300 400"),
             ("%i 100%%", b"7 100%"),
-            ("%v{hex} %v{base64} %v{json} %k{json} %t{json}", b"76ff dv8= {\"base64\":\"dv8=\"} null \"orders\""),
+            (
+                "%v{hex} %v{base64} %v{json} %k{json} %t{json}",
+                b"76ff dv8= {\"base64\":\"dv8=\"} null \"orders\"",
+            ),
             ("%o{big32}%o{little16}%o{big8}%o{hex}", b"\0\0\x01\x02\x02\x01\x02102"),
             (r"\x41\0\\", b"A\0\\"),
             ("{%t}{%p}", b"{orders}{2}"),
@@ -491,7 +546,9 @@ mod tests {
 
     #[test]
     fn invalid_input_is_rejected() {
-        for format in ["%", "%q", "%v{hxe}", "%p{base64}", "%a", "%a{x}", "%h{%k", r"\q", "%d{%", "%d{%!}"] {
+        for format in
+            ["%", "%q", "%v{hxe}", "%p{base64}", "%a", "%a{x}", "%h{%k", r"\q", "%d{%", "%d{%!}"]
+        {
             assert!(OutputFormat::parse(format, b"").is_err(), "{format}");
         }
     }

@@ -32,7 +32,11 @@ pub struct RecordView<'a> {
 
 impl<'a> RecordView<'a> {
     /// Returns the view of a fetched record. `headers` comes from [`HeaderView::all`].
-    pub fn of(fetched: &'a Fetched, record: &ConsumerRecord<'a>, headers: &'a [HeaderView<'a>]) -> RecordView<'a> {
+    pub fn of(
+        fetched: &'a Fetched,
+        record: &ConsumerRecord<'a>,
+        headers: &'a [HeaderView<'a>],
+    ) -> RecordView<'a> {
         RecordView {
             topic: fetched.tp().topic.as_str(),
             partition: fetched.tp().partition.get(),
@@ -120,7 +124,11 @@ impl LogOffsets {
     pub fn of(fetched: &Fetched) -> LogOffsets {
         let marks = fetched.partition_offsets();
         let at = |offset: Option<Offset>| offset.map_or(-1, |offset| offset.get());
-        LogOffsets { log_start: at(marks.log_start), last_stable: at(marks.last_stable), high_watermark: at(marks.high_watermark) }
+        LogOffsets {
+            log_start: at(marks.log_start),
+            last_stable: at(marks.last_stable),
+            high_watermark: at(marks.high_watermark),
+        }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Searches eight bytes at a time in an integer (SWAR). For the short fields of JSON and CSV, this is faster than a call to `memchr`.
+//! Searches eight bytes at a time in an integer (SWAR). For the short fields of JSON and CSV, this
+//! is faster than a call to `memchr`.
 
 /// Returns a word whose bytes are all `byte`.
 #[inline(always)]
@@ -6,7 +7,8 @@ pub(super) fn splat(byte: u8) -> u64 {
     u64::from_le_bytes([byte; 8])
 }
 
-/// Sets the top bit of each byte below `limit`, which is at most 128. A borrow can add false matches, but only after a true one.
+/// Sets the top bit of each byte below `limit`, which is at most 128. A borrow can add false
+/// matches, but only after a true one.
 #[inline(always)]
 pub(super) fn bytes_below(word: u64, limit: u8) -> u64 {
     word.wrapping_sub(splat(limit)) & !word & splat(0x80)

@@ -20,7 +20,11 @@ impl Rendering {
     pub fn write(self, out: &mut Vec<u8>, bytes: &[u8]) {
         match self {
             Rendering::Raw => out.extend_from_slice(bytes),
-            Rendering::Coloured if matches!(bytes.first(), Some(b'{' | b'[')) && json::is_valid(bytes) => write_coloured(out, bytes),
+            Rendering::Coloured
+                if matches!(bytes.first(), Some(b'{' | b'[')) && json::is_valid(bytes) =>
+            {
+                write_coloured(out, bytes)
+            }
             Rendering::Escaped | Rendering::Coloured => write_escaped(out, bytes),
         }
     }
@@ -76,10 +80,18 @@ mod tests {
     fn renderings() {
         for (rendering, input, expected) in [
             (Rendering::Raw, &b"\x1b[2J\r"[..], "\x1b[2J\r"),
-            (Rendering::Escaped, b"\x1b[2J\r\n\t\xff\xc2\x9b\xc3\xa9", "\\x1b[2J\\r\n\t\\xff\\u009bé"),
+            (
+                Rendering::Escaped,
+                b"\x1b[2J\r\n\t\xff\xc2\x9b\xc3\xa9",
+                "\\x1b[2J\\r\n\t\\xff\\u009bé",
+            ),
             (Rendering::Escaped, b"[1]", "[1]"),
             (Rendering::Coloured, b"[\x07", "[\\x07"),
-            (Rendering::Coloured, b"{\"a\" :[1,\"\xc2\x9b\"]}", "{\x1b[34m\"a\"\x1b[0m :[\x1b[33m1\x1b[0m,\x1b[32m\"\\u009b\"\x1b[0m]}"),
+            (
+                Rendering::Coloured,
+                b"{\"a\" :[1,\"\xc2\x9b\"]}",
+                "{\x1b[34m\"a\"\x1b[0m :[\x1b[33m1\x1b[0m,\x1b[32m\"\\u009b\"\x1b[0m]}",
+            ),
         ] {
             let mut out = Vec::new();
             rendering.write(&mut out, input);

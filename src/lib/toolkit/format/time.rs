@@ -8,7 +8,8 @@ use jiff::{Span, Timestamp, Zoned, civil};
 
 use crate::types::WallMs;
 
-/// Numbers of this length are epoch seconds (1973 to 2286). As milliseconds they would fall in early 1970.
+/// Numbers of this length are epoch seconds (1973 to 2286). As milliseconds they would fall in
+/// early 1970.
 const SECONDS_DIGITS: std::ops::RangeInclusive<usize> = 9..=10;
 /// The same years in epoch milliseconds.
 const MILLISECONDS_DIGITS: std::ops::RangeInclusive<usize> = 12..=13;
@@ -20,15 +21,18 @@ pub fn now_ms() -> i64 {
     WallMs::from(SystemTime::now()).0
 }
 
-/// Parses a time to epoch milliseconds. Accepts RFC 3339, a local date with optional time, epoch seconds or milliseconds, `now`, and
-/// durations relative to `now_ms` such as `-1h`. Local times are rejected if `TZ` names an unknown zone.
+/// Parses a time to epoch milliseconds. Accepts RFC 3339, a local date with optional time, epoch
+/// seconds or milliseconds, `now`, and durations relative to `now_ms` such as `-1h`. Local times
+/// are rejected if `TZ` names an unknown zone.
 pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     parse_time_in(text, now_ms, unknown_zone().is_none().then(TimeZone::system).as_ref())
 }
 
-/// Parses an absolute time in a record's data: a date, or epoch seconds or milliseconds with an optional fraction.
+/// Parses an absolute time in a record's data: a date, or epoch seconds or milliseconds with an
+/// optional fraction.
 ///
-/// Numbers of other lengths are rejected. They are probably microseconds, or a spreadsheet's day count.
+/// Numbers of other lengths are rejected. They are probably microseconds, or a spreadsheet's day
+/// count.
 pub(super) fn parse_record_time(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
@@ -37,35 +41,54 @@ pub(super) fn parse_record_time(text: &str) -> Option<i64> {
     let number: i64 = whole.parse().ok()?;
     let append_digit = |number, digit: u8| number * 10 + i64::from(digit - b'0');
     match whole.len() {
-        digits if SECONDS_DIGITS.contains(&digits) => Some(fraction.bytes().chain(*b"000").take(3).fold(number, append_digit)),
+        digits if SECONDS_DIGITS.contains(&digits) => {
+            Some(fraction.bytes().chain(*b"000").take(3).fold(number, append_digit))
+        }
         digits => MILLISECONDS_DIGITS.contains(&digits).then_some(number),
     }
 }
 
 /// Parses RFC 3339 or a local date with optional time.
 pub(super) fn parse_record_date(text: &str) -> Option<i64> {
-    static ZONE: LazyLock<Option<TimeZone>> = LazyLock::new(|| unknown_zone().is_none().then(TimeZone::system));
-    text.starts_with(|first: char| first.is_ascii_digit()).then(|| parse_time_in(text, 0, ZONE.as_ref()))?
+    static ZONE: LazyLock<Option<TimeZone>> =
+        LazyLock::new(|| unknown_zone().is_none().then(TimeZone::system));
+    text.starts_with(|first: char| first.is_ascii_digit())
+        .then(|| parse_time_in(text, 0, ZONE.as_ref()))?
 }
 
-/// Returns an error message if `TZ` names an unknown zone. Falling back to UTC could delete the wrong records.
+/// Returns an error message if `TZ` names an unknown zone. Falling back to UTC could delete the
+/// wrong records.
 pub(super) fn unknown_zone() -> Option<&'static str> {
     static MESSAGE: LazyLock<Option<String>> = LazyLock::new(|| {
-        let is_plain = |name: &str| ["", "UTC", "GMT"].contains(&name.trim_start_matches(':').trim_start_matches("Etc/"));
-        let name = std::env::var("TZ").ok().filter(|name| !is_plain(name) && TimeZone::try_system().is_err())?;
-        Some(format!("unknown time zone '{name}' in TZ: install tzdata, or include a UTC offset as in 2026-01-31T12:00+01:00"))
+        let is_plain = |name: &str| {
+            ["", "UTC", "GMT"].contains(&name.trim_start_matches(':').trim_start_matches("Etc/"))
+        };
+        let name = std::env::var("TZ")
+            .ok()
+            .filter(|name| !is_plain(name) && TimeZone::try_system().is_err())?;
+        Some(format!(
+            "unknown time zone '{name}' in TZ: install tzdata, or include a UTC offset as in \
+             2026-01-31T12:00+01:00"
+        ))
     });
     MESSAGE.as_deref()
 }
 
 /// Returns the message to append to text that [`parse_time`] rejected.
 pub fn invalid_time_message() -> String {
-    unknown_zone().map_or_else(|| "is not a valid time".to_owned(), |why| format!("is not a valid time; {why}"))
+    unknown_zone().map_or_else(
+        || "is not a valid time".to_owned(),
+        |why| format!("is not a valid time; {why}"),
+    )
 }
 
 /// Rejects timestamps before 1970, as Kafka's producer does. -1 means no timestamp.
 pub(super) fn check_timestamp(ms: i64) -> Result<i64, String> {
-    if ms < -1 { Err(format!("invalid timestamp {ms}: expected epoch milliseconds, or -1 for none")) } else { Ok(ms) }
+    if ms < -1 {
+        Err(format!("invalid timestamp {ms}: expected epoch milliseconds, or -1 for none"))
+    } else {
+        Ok(ms)
+    }
 }
 
 fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64> {
@@ -75,7 +98,16 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
     if text == "now" {
         return Some(now_ms);
     }
-    let date = |text: &str| Some(text.parse::<civil::DateTime>().ok()?.to_zoned(zone?.clone()).ok()?.timestamp().as_millisecond());
+    let date = |text: &str| {
+        Some(
+            text.parse::<civil::DateTime>()
+                .ok()?
+                .to_zoned(zone?.clone())
+                .ok()?
+                .timestamp()
+                .as_millisecond(),
+        )
+    };
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         let number: i64 = text.parse().ok()?;
         return Some(match text.len() {
@@ -85,16 +117,27 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
         });
     }
     if let Some(span) = text.strip_prefix(['-', '+']) {
-        let span = parse_span(span).filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
-        let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
-        let then: Zoned = if text.starts_with('-') { now.checked_sub(span).ok()? } else { now.checked_add(span).ok()? };
+        let span =
+            parse_span(span).filter(|_| span.starts_with(|first: char| first.is_ascii_digit()))?;
+        let now = Timestamp::from_millisecond(now_ms)
+            .ok()?
+            .to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
+        let then: Zoned = if text.starts_with('-') {
+            now.checked_sub(span).ok()?
+        } else {
+            now.checked_add(span).ok()?
+        };
         return Some(then.timestamp().as_millisecond());
     }
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(at.as_millisecond());
     }
     // `civil::DateTime` would ignore a zone in brackets.
-    if text.contains('[') { Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond()) } else { date(text) }
+    if text.contains('[') {
+        Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond())
+    } else {
+        date(text)
+    }
 }
 
 /// Converts a record timestamp. Returns `None` for -1 and for values out of range.
@@ -104,7 +147,8 @@ pub(super) fn to_timestamp(ms: i64) -> Option<Timestamp> {
 
 /// Formats a timestamp as RFC 3339 in UTC. -1 and values out of range are written as numbers.
 pub fn format_time(ms: i64) -> String {
-    to_timestamp(ms).map_or_else(|| ms.to_string(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
+    to_timestamp(ms)
+        .map_or_else(|| ms.to_string(), |at| at.strftime("%Y-%m-%dT%H:%M:%S%.3fZ").to_string())
 }
 
 /// Parses `10s`, `1m30s` or a number of seconds.
@@ -167,7 +211,9 @@ mod tests {
 
     #[test]
     fn durations() {
-        for (text, ms) in [("10", 10_000), ("10s", 10_000), ("1m30s", 90_000), ("250ms", 250), ("1d", 86_400_000)] {
+        for (text, ms) in
+            [("10", 10_000), ("10s", 10_000), ("1m30s", 90_000), ("250ms", 250), ("1d", 86_400_000)]
+        {
             assert_eq!(parse_duration(text).unwrap(), Duration::from_millis(ms), "{text}");
         }
         for text in ["", "x", "-1s", "1,000s"] {

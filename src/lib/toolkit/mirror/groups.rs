@@ -4,7 +4,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checkpoints, GROUP_PREFIX, Mirror, Skipped, is_unknown_topic};
-use crate::client::{ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently};
+use crate::client::{
+    ClientError, CommittedOffset, ErrorCode, GroupKind, concurrently, try_concurrently,
+};
 use crate::toolkit::error::Context;
 use crate::toolkit::format::text::{list_of, shell_quote};
 use crate::toolkit::lag::share_group_error;
@@ -16,8 +18,13 @@ type CommittedOffsets = BTreeMap<TopicPartition, CommittedOffset>;
 type GroupKinds = BTreeMap<String, GroupKind>;
 
 impl Mirror<'_> {
-    /// Syncs the selected groups and adds those that changed to `synced`. If a broker is unavailable, syncs the rest and then fails.
-    pub(super) fn sync_groups(&self, checkpoints: &Checkpoints, synced: &mut BTreeSet<String>) -> Result<(), ToolError> {
+    /// Syncs the selected groups and adds those that changed to `synced`. If a broker is
+    /// unavailable, syncs the rest and then fails.
+    pub(super) fn sync_groups(
+        &self,
+        checkpoints: &Checkpoints,
+        synced: &mut BTreeSet<String>,
+    ) -> Result<(), ToolError> {
         if self.options.groups.is_empty() || checkpoints.is_empty() {
             return Ok(());
         }
@@ -25,25 +32,41 @@ impl Mirror<'_> {
         let (wanted, mut complete) = self.selected_groups()?;
         let tps: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let mut ends = self.to.watermarks(&tps)?;
-        let mut unknown: BTreeMap<TopicPartition, ClientError> = ends.failed.drain(..).collect_map();
+        let mut unknown: BTreeMap<TopicPartition, ClientError> =
+            ends.failed.drain(..).collect_map();
         // Follow mode mirrors a deleted target again and syncs its groups then.
         unknown.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
         let read = self.from.wait(concurrently(wanted.keys().map(async |group| {
             let mut committed = source_admin.group_offsets(group, Some(&tps)).await?;
-            self.rewind_to_truncation(&mut committed, checkpoints).await.map(|unsure| (committed, unsure))
+            self.rewind_to_truncation(&mut committed, checkpoints)
+                .await
+                .map(|unsure| (committed, unsure))
         })));
         let mut groups = Vec::new();
         for ((group, kind), read) in wanted.iter().zip(read) {
             match read {
-                _ if *kind == GroupKind::Share => self.skip(Skipped::Group(group.clone()), share_group_error(group)),
-                Err(error) => complete = self.skip_unless_retriable(Skipped::Group(group.clone()), error.into()).and(complete),
+                _ if *kind == GroupKind::Share => {
+                    self.skip(Skipped::Group(group.clone()), share_group_error(group))
+                }
+                Err(error) => {
+                    complete = self
+                        .skip_unless_retriable(Skipped::Group(group.clone()), error.into())
+                        .and(complete)
+                }
                 Ok((committed, unsure)) => {
                     if let Some(error) = unsure {
-                        complete = Err(error).with_context(|| format!("cannot sync all offsets of group '{group}'"));
+                        complete = Err(error)
+                            .with_context(|| format!("cannot sync all offsets of group '{group}'"));
                     }
-                    if let Some((tp, error)) = committed.keys().find_map(|tp| unknown.remove_entry(tp)) {
-                        complete =
-                            Err(error).with_context(|| format!("cannot sync offsets in {tp} for group '{group}' or any other group"));
+                    if let Some((tp, error)) =
+                        committed.keys().find_map(|tp| unknown.remove_entry(tp))
+                    {
+                        complete = Err(error).with_context(|| {
+                            format!(
+                                "cannot sync offsets in {tp} for group '{group}' or any other \
+                                 group"
+                            )
+                        });
                     }
                     groups.extend((!committed.is_empty()).then_some((group, committed)));
                 }
@@ -63,27 +86,44 @@ impl Mirror<'_> {
     /// Lists the selected source groups. The inner result is an error if the list is incomplete.
     pub(super) fn selected_groups(&self) -> Result<(GroupKinds, Result<(), ToolError>), ToolError> {
         let (listed, mut failed) = self.from.wait(self.from.client.admin().list_groups())?;
-        let complete = failed.pop_first().map_or(Ok(()), |(_, error)| Err(error).context("cannot list groups in the source"));
-        let mut wanted: GroupKinds = listed.into_iter().map(|listing| (listing.group, listing.kind)).collect_map();
-        let is_mirror =
-            |group: &str| group == self.name || group.strip_prefix(GROUP_PREFIX).is_some_and(|id| id.is_empty() || id.starts_with('-'));
-        wanted.retain(|group, _| !is_mirror(group) && self.options.groups.iter().any(|(_, pattern)| pattern.is_match(group)));
+        let complete = failed
+            .pop_first()
+            .map_or(Ok(()), |(_, error)| Err(error).context("cannot list groups in the source"));
+        let mut wanted: GroupKinds =
+            listed.into_iter().map(|listing| (listing.group, listing.kind)).collect_map();
+        let is_mirror = |group: &str| {
+            group == self.name
+                || group
+                    .strip_prefix(GROUP_PREFIX)
+                    .is_some_and(|id| id.is_empty() || id.starts_with('-'))
+        };
+        wanted.retain(|group, _| {
+            !is_mirror(group)
+                && self.options.groups.iter().any(|(_, pattern)| pattern.is_match(group))
+        });
         if complete.is_ok() {
             self.warn_unmatched(&wanted);
         }
         Ok((wanted, complete))
     }
 
-    /// Warns about patterns that match no group. Consumers of a mistyped or hidden group would start over in the target.
+    /// Warns about patterns that match no group. Consumers of a mistyped or hidden group would
+    /// start over in the target.
     fn warn_unmatched(&self, found: &GroupKinds) {
         for (text, pattern) in &self.options.groups {
-            if !found.keys().any(|group| pattern.is_match(group)) && self.unmatched_patterns.borrow_mut().insert(text.clone()) {
-                self.reporter.warn(&format!("no group in the source matches '{text}', or you are not authorized to describe it"));
+            if !found.keys().any(|group| pattern.is_match(group))
+                && self.unmatched_patterns.borrow_mut().insert(text.clone())
+            {
+                self.reporter.warn(&format!(
+                    "no group in the source matches '{text}', or you are not authorized to \
+                     describe it"
+                ));
             }
         }
     }
 
-    /// Translates and commits one group's offsets. `ends` are the target's watermarks. Returns whether anything was committed.
+    /// Translates and commits one group's offsets. `ends` are the target's watermarks. Returns
+    /// whether anything was committed.
     async fn sync_group(
         &self,
         group: &str,
@@ -100,34 +140,60 @@ impl Mirror<'_> {
         let mut offsets = Vec::new();
         let mut before_others = Vec::new();
         for (tp, committed) in committed {
-            let (Some((at, offset_map)), Some((start, end))) = (checkpoints.get(&tp), ends.of(&tp)) else { continue };
-            // Never move a group backwards in the target, unless its offset there is beyond the end.
+            let (Some((at, offset_map)), Some((start, end))) = (checkpoints.get(&tp), ends.of(&tp))
+            else {
+                continue;
+            };
+            // Never move a group backwards in the target, unless its offset there is beyond the
+            // end.
             let existing = existing.get(&tp).filter(|existing| existing.offset <= end);
             let is_behind = |offset| existing.is_some_and(|existing| offset < existing.offset);
-            let is_there = |offset| existing.is_some_and(|existing| existing.offset == offset && existing.metadata == committed.metadata);
-            // Cap the offset at the last mirrored record, so that the group skips nothing that other producers wrote to the target.
-            match offset_map.translate(committed.offset.min(*at), offset_map.end_min().clamp(start, end)) {
-                Some(offset) if is_behind(offset) => {
-                    self.reporter.debug(&format!("group '{group}' is already ahead in {tp} in the target"))
-                }
+            let is_there = |offset| {
+                existing.is_some_and(|existing| {
+                    existing.offset == offset && existing.metadata == committed.metadata
+                })
+            };
+            // Cap the offset at the last mirrored record, so that the group skips nothing that
+            // other producers wrote to the target.
+            match offset_map
+                .translate(committed.offset.min(*at), offset_map.end_min().clamp(start, end))
+            {
+                Some(offset) if is_behind(offset) => self
+                    .reporter
+                    .debug(&format!("group '{group}' is already ahead in {tp} in the target")),
                 Some(offset) if is_there(offset) => {}
                 Some(offset) => {
                     if offset_map.source_end().is_none() && start < end {
                         before_others.push(tp.clone());
                     }
-                    offsets.push((tp, CommittedOffset { metadata: committed.metadata, ..CommittedOffset::at(offset) }));
+                    offsets.push((
+                        tp,
+                        CommittedOffset {
+                            metadata: committed.metadata,
+                            ..CommittedOffset::at(offset)
+                        },
+                    ));
                 }
-                // An earlier run may have synced this offset. Whether the group has advanced since is unknown.
+                // An earlier run may have synced this offset. Whether the group has advanced since
+                // is unknown.
                 None if let Some(existing) = existing => {
                     let message = self.too_old(group, &tp, committed.offset).message;
-                    if offset_map.covers_target(existing.offset) || !self.untranslated_groups.borrow_mut().insert(group.to_owned()) {
+                    if offset_map.covers_target(existing.offset)
+                        || !self.untranslated_groups.borrow_mut().insert(group.to_owned())
+                    {
                         self.reporter.debug(&message);
                     } else {
-                        self.reporter
-                            .warn(&format!("{message}; the group stays at offset {} there and may receive duplicates", existing.offset));
+                        self.reporter.warn(&format!(
+                            "{message}; the group stays at offset {} there and may receive \
+                             duplicates",
+                            existing.offset
+                        ));
                     }
                 }
-                None => self.skip(Skipped::Group(group.to_owned()), self.too_old(group, &tp, committed.offset)),
+                None => self.skip(
+                    Skipped::Group(group.to_owned()),
+                    self.too_old(group, &tp, committed.offset),
+                ),
             }
         }
         if offsets.is_empty() {
@@ -135,44 +201,70 @@ impl Mirror<'_> {
         }
         // In a topic that is recreated meanwhile, these offsets would make the group skip records.
         let target_id = |tp: &TopicPartition| checkpoints.get(tp)?.1.target;
-        let ids = offsets.iter().filter_map(|(tp, _)| Some((tp.clone(), target_id(tp)?))).collect_map();
+        let ids =
+            offsets.iter().filter_map(|(tp, _)| Some((tp.clone(), target_id(tp)?))).collect_map();
         let outcomes = admin.commit_group_offsets_by_id(group, &offsets, &ids).await?;
-        let is_refused = |code| outcomes.iter().any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)));
+        let is_refused = |code| {
+            outcomes
+                .iter()
+                .any(|(_, outcome)| outcome.as_ref().is_err_and(|error| error.code() == Some(code)))
+        };
         if is_refused(ErrorCode::GroupIdNotFound) {
-            let message = format!("cannot sync group '{group}': it rejects offset commits in the target (it may be a share group)");
-            self.skip(Skipped::Group(group.to_owned()), ToolError::new(ToolErrorKind::UnsupportedGroupType, message));
+            let message = format!(
+                "cannot sync group '{group}': it rejects offset commits in the target (it may be \
+                 a share group)"
+            );
+            self.skip(
+                Skipped::Group(group.to_owned()),
+                ToolError::new(ToolErrorKind::UnsupportedGroupType, message),
+            );
             return Ok(false);
         }
         if is_refused(ErrorCode::UnknownMemberId) {
             // The group is already consuming from the target.
             if self.active_groups.borrow_mut().insert(group.to_owned()) {
-                self.reporter.warn(&format!("skipping group '{group}': it has active members in the target"));
+                self.reporter.warn(&format!(
+                    "skipping group '{group}': it has active members in the target"
+                ));
             }
             return Ok(false);
         }
-        outcomes.into_iter().try_for_each(|(_, outcome)| outcome).context("cannot commit offsets in the target")?;
+        outcomes
+            .into_iter()
+            .try_for_each(|(_, outcome)| outcome)
+            .context("cannot commit offsets in the target")?;
         if !before_others.is_empty() {
             let tps = list_of(before_others);
-            self.reporter
-                .warn(&format!("group '{group}' will consume all existing records of {tps} in the target: none is known to be mirrored"));
+            self.reporter.warn(&format!(
+                "group '{group}' will consume all existing records of {tps} in the target: none \
+                 is known to be mirrored"
+            ));
         }
         Ok(true)
     }
 
-    /// Rewinds offsets to the truncation point if the source was truncated after the commit. Removes offsets that cannot be checked and
-    /// returns the reason.
+    /// Rewinds offsets to the truncation point if the source was truncated after the commit.
+    /// Removes offsets that cannot be checked and returns the reason.
     async fn rewind_to_truncation(
         &self,
         positions: &mut CommittedOffsets,
         checkpoints: &Checkpoints,
     ) -> Result<Option<ClientError>, ClientError> {
         let mut why = None;
-        let is_ours = |tp, epoch| checkpoints.get(tp).is_some_and(|(_, offset_map)| offset_map.epoch == Some(epoch));
-        let other = positions.iter().filter_map(|(tp, at)| Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?)));
-        for (tp, found) in self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()).await? {
+        let is_ours = |tp, epoch| {
+            checkpoints.get(tp).is_some_and(|(_, offset_map)| offset_map.epoch == Some(epoch))
+        };
+        let other = positions.iter().filter_map(|(tp, at)| {
+            Some((tp.clone(), at.epoch.filter(|epoch| !is_ours(tp, *epoch))?))
+        });
+        for (tp, found) in
+            self.from.client.admin().ends_of_epochs(&other.collect::<Vec<_>>()).await?
+        {
             match found {
                 Ok(None) => {}
-                Ok(Some((_, end))) => _ = positions.entry(tp).and_modify(|at| at.offset = at.offset.min(end)),
+                Ok(Some((_, end))) => {
+                    _ = positions.entry(tp).and_modify(|at| at.offset = at.offset.min(end))
+                }
                 Err(error) => {
                     positions.remove(&tp);
                     why = if is_unknown_topic(&error) { why } else { Some(error) };
@@ -183,9 +275,13 @@ impl Mirror<'_> {
     }
 
     fn too_old(&self, group: &str, tp: &TopicPartition, at: Offset) -> ToolError {
-        let message = format!("cannot sync group '{group}' in {tp}: offset {at} was mirrored too long ago to translate to the target");
+        let message = format!(
+            "cannot sync group '{group}' in {tp}: offset {at} was mirrored too long ago to \
+             translate to the target"
+        );
         ToolError::new(ToolErrorKind::OffsetTooOld, message).hint(format!(
-            "let the group catch up in the source, or set its offsets in the target with: klog group reset{} {}",
+            "let the group catch up in the source, or set its offsets in the target with: klog \
+             group reset{} {}",
             self.options.target_args,
             shell_quote(group)
         ))

@@ -1,8 +1,9 @@
 //! Detects cycles of mirrors in follow mode, without marking the records.
 //!
-//! Each mirror publishes the lineage of its target topics: the source topic, and everything in the source topic's own lineage. There is
-//! a loop if the target appears in the lineage of the source. A lineage is the metadata of an offset commit for partition 0.
-//! Entries expire, so a mirror that was killed does not prevent a failback.
+//! Each mirror publishes the lineage of its target topics: the source topic, and everything in the
+//! source topic's own lineage. There is a loop if the target appears in the lineage of the source.
+//! A lineage is the metadata of an offset commit for partition 0. Entries expire, so a mirror that
+//! was killed does not prevent a failback.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -48,7 +49,11 @@ pub(super) struct LoopDetector<'a> {
 }
 
 impl<'a> LoopDetector<'a> {
-    pub(super) fn new(from: Endpoint<'a>, to: Endpoint<'a>, reporter: &'a dyn Reporter) -> LoopDetector<'a> {
+    pub(super) fn new(
+        from: Endpoint<'a>,
+        to: Endpoint<'a>,
+        reporter: &'a dyn Reporter,
+    ) -> LoopDetector<'a> {
         LoopDetector {
             from,
             to,
@@ -60,13 +65,18 @@ impl<'a> LoopDetector<'a> {
         }
     }
 
-    /// Fails if a topic is part of a loop, and otherwise renews its lineage. Committing the target's `ends` keeps the group's lag low.
-    pub(super) fn check(&self, mut ends: BTreeMap<TopicPartition, Offset>) -> Result<(), ToolError> {
+    /// Fails if a topic is part of a loop, and otherwise renews its lineage. Committing the
+    /// target's `ends` keeps the group's lag low.
+    pub(super) fn check(
+        &self,
+        mut ends: BTreeMap<TopicPartition, Offset>,
+    ) -> Result<(), ToolError> {
         if Instant::now() < self.retry_at.get() {
             return Ok(());
         }
         ends.retain(|tp, _| tp.partition.get() == 0);
-        // Check before publishing, so that the mirror that closes a loop fails and the established ones continue.
+        // Check before publishing, so that the mirror that closes a loop fails and the established
+        // ones continue.
         let Some(mut lineages) = self.check_source(&ends)? else { return Ok(()) };
         let expires = jiff::Timestamp::now().as_second() + LIFETIME.as_secs().cast_signed();
         for tp in ends.keys() {
@@ -77,58 +87,99 @@ impl<'a> LoopDetector<'a> {
         }
         self.publish(&ends, lineages);
         self.published.borrow_mut().extend(ends.clone());
-        // Two mirrors that start together both pass the first check. The one that publishes last fails this one.
+        // Two mirrors that start together both pass the first check. The one that publishes last
+        // fails this one.
         self.check_source(&ends).map(drop)
     }
 
-    fn check_source(&self, ends: &BTreeMap<TopicPartition, Offset>) -> Result<Option<Lineages>, ToolError> {
+    fn check_source(
+        &self,
+        ends: &BTreeMap<TopicPartition, Offset>,
+    ) -> Result<Option<Lineages>, ToolError> {
         let lineages = self.read(self.from, ends);
         for (tp, lineage) in lineages.iter().flatten() {
-            if identity(self.to, tp).is_some_and(|target| lineage.iter().any(|upstream| upstream.origin == target)) {
-                let message = format!("mirror loop: topic '{}' is already being mirrored from the target to the source", tp.topic);
-                let hint = "stop the other mirror, or select different topics with -t; if it was killed, retry in a minute";
+            if identity(self.to, tp)
+                .is_some_and(|target| lineage.iter().any(|upstream| upstream.origin == target))
+            {
+                let message = format!(
+                    "mirror loop: topic '{}' is already being mirrored from the target to the \
+                     source",
+                    tp.topic
+                );
+                let hint = "stop the other mirror, or select different topics with -t; if it was \
+                     killed, retry in a minute";
                 return Err(ToolError::new(ToolErrorKind::MirrorLoop, message).hint(hint));
             }
         }
         Ok(lineages)
     }
 
-    /// Replaces this mirror's entries in the target. If two mirrors race, the loser restores its entries at its next checkpoint.
+    /// Replaces this mirror's entries in the target. If two mirrors race, the loser restores its
+    /// entries at its next checkpoint.
     fn publish(&self, ends: &BTreeMap<TopicPartition, Offset>, mut own: Lineages) {
         let Some(mut existing) = self.read(self.to, ends) else { return };
         let commits = ends.iter().map(|(tp, end)| {
             let mut lineage = own.remove(tp).unwrap_or_default();
             let source = identity(self.from, tp);
-            lineage.extend(existing.remove(tp).into_iter().flatten().filter(|upstream| Some(&upstream.via) != source.as_ref()));
-            (tp.clone(), CommittedOffset { metadata: encode(&lineage), ..CommittedOffset::at(*end) })
+            lineage.extend(
+                existing
+                    .remove(tp)
+                    .into_iter()
+                    .flatten()
+                    .filter(|upstream| Some(&upstream.via) != source.as_ref()),
+            );
+            (
+                tp.clone(),
+                CommittedOffset { metadata: encode(&lineage), ..CommittedOffset::at(*end) },
+            )
         });
         let commits: Vec<_> = commits.collect();
         self.attempt(self.to, async {
-            let outcomes = self.to.client.admin().commit_group_offsets(GROUP, &commits, Some(LIFETIME)).await?;
+            let outcomes = self
+                .to
+                .client
+                .admin()
+                .commit_group_offsets(GROUP, &commits, Some(LIFETIME))
+                .await?;
             outcomes.into_iter().try_for_each(|(_, outcome)| outcome).map(|()| self.failures.set(0))
         });
     }
 
     /// Returns the unexpired entries, or `None` if there are no topics or the request fails.
-    fn read(&self, endpoint: Endpoint<'_>, ends: &BTreeMap<TopicPartition, Offset>) -> Option<Lineages> {
+    fn read(
+        &self,
+        endpoint: Endpoint<'_>,
+        ends: &BTreeMap<TopicPartition, Offset>,
+    ) -> Option<Lineages> {
         if ends.is_empty() {
             return None;
         }
         // A request that names the partitions would fail as a whole if ACLs hid one of them.
-        let mut committed = self.attempt(endpoint, endpoint.client.admin().group_offsets(GROUP, None))?;
+        let mut committed =
+            self.attempt(endpoint, endpoint.client.admin().group_offsets(GROUP, None))?;
         committed.retain(|tp, _| ends.contains_key(tp));
         let now = jiff::Timestamp::now().as_second();
-        Some(committed.into_iter().map(|(tp, committed)| (tp, decode(&committed.metadata, now))).collect_map())
+        Some(
+            committed
+                .into_iter()
+                .map(|(tp, committed)| (tp, decode(&committed.metadata, now)))
+                .collect_map(),
+        )
     }
 
     /// Mirroring continues if a request fails, and the next checkpoint tries again.
-    fn attempt<T>(&self, endpoint: Endpoint<'_>, request: impl Future<Output = Result<T, ClientError>>) -> Option<T> {
-        let (why, is_transient) = match endpoint.wait(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await }) {
-            Ok(Ok(response)) => return Some(response),
-            Ok(Err(error)) if super::is_unknown_topic(&error) => return None,
-            Ok(Err(error)) => (error.to_string(), error.is_retriable()),
-            Err(_) => ("its coordinator does not respond".to_owned(), true),
-        };
+    fn attempt<T>(
+        &self,
+        endpoint: Endpoint<'_>,
+        request: impl Future<Output = Result<T, ClientError>>,
+    ) -> Option<T> {
+        let (why, is_transient) =
+            match endpoint.wait(async { tokio::time::timeout(REQUEST_TIMEOUT, request).await }) {
+                Ok(Ok(response)) => return Some(response),
+                Ok(Err(error)) if super::is_unknown_topic(&error) => return None,
+                Ok(Err(error)) => (error.to_string(), error.is_retriable()),
+                Err(_) => ("its coordinator does not respond".to_owned(), true),
+            };
         if is_transient {
             self.failures.update(|count| count.saturating_add(1));
             if self.failures.get() < FAILURES_MAX {
@@ -137,7 +188,9 @@ impl<'a> LoopDetector<'a> {
             self.retry_at.set(Instant::now() + BACKOFF);
         }
         if !self.has_warned.replace(true) {
-            self.reporter.warn(&format!("mirror loops may go undetected: cannot use group '{GROUP}': {why}"));
+            self.reporter.warn(&format!(
+                "mirror loops may go undetected: cannot use group '{GROUP}': {why}"
+            ));
         }
         None
     }
@@ -149,7 +202,8 @@ impl Drop for LoopDetector<'_> {
     }
 }
 
-/// Identifies one cluster's copy of a topic. Cluster ids are not always unique, but old brokers have no topic ids.
+/// Identifies one cluster's copy of a topic. Cluster ids are not always unique, but old brokers
+/// have no topic ids.
 fn identity(endpoint: Endpoint<'_>, tp: &TopicPartition) -> Option<String> {
     let cluster = endpoint.client.cluster();
     cluster.topic_id(&tp.topic).map(|id| id.to_string()).or_else(|| cluster.id.clone())
@@ -157,12 +211,17 @@ fn identity(endpoint: Endpoint<'_>, tp: &TopicPartition) -> Option<String> {
 
 /// Encodes as many leading entries as fit in commit metadata.
 fn encode(lineage: &[Upstream]) -> String {
-    let mut prefixes = (0..=lineage.len()).rev().filter_map(|len| serde_json::to_string(lineage.get(..len)?).ok());
+    let mut prefixes =
+        (0..=lineage.len()).rev().filter_map(|len| serde_json::to_string(lineage.get(..len)?).ok());
     prefixes.find(|text| text.len() <= METADATA_BYTES_MAX).unwrap_or_default()
 }
 
 fn decode(text: &str, now: i64) -> Vec<Upstream> {
-    serde_json::from_str::<Vec<Upstream>>(text).into_iter().flatten().filter(|upstream| upstream.expires > now).collect()
+    serde_json::from_str::<Vec<Upstream>>(text)
+        .into_iter()
+        .flatten()
+        .filter(|upstream| upstream.expires > now)
+        .collect()
 }
 
 #[cfg(test)]
@@ -171,7 +230,9 @@ mod tests {
 
     #[test]
     fn entries_expire_and_fit_in_commit_metadata() {
-        let lineage: Vec<_> = (1..=200).map(|expires| Upstream { origin: "a".into(), via: "b".into(), expires }).collect();
+        let lineage: Vec<_> = (1..=200)
+            .map(|expires| Upstream { origin: "a".into(), via: "b".into(), expires })
+            .collect();
         let text = encode(&lineage);
         assert!(text.len() <= METADATA_BYTES_MAX);
         assert_eq!(decode(&text, 7)[0].expires, 8);

@@ -1,7 +1,7 @@
 //! Mirrors topics, configs, records and consumer group offsets from one cluster to another.
 //!
-//! Checkpoints are offset commits in the source cluster, with an [`OffsetMap`] as metadata. A run resumes from the last checkpoint, so
-//! delivery is at-least-once.
+//! Checkpoints are offset commits in the source cluster, with an [`OffsetMap`] as metadata. A run
+//! resumes from the last checkpoint, so delivery is at-least-once.
 
 mod groups;
 mod loops;
@@ -15,7 +15,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::client::{ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, Position, TopicInfo, Topics, try_concurrently};
+use crate::client::{
+    ClientError, Cluster, CommittedOffset, ErrorCode, Isolation, Position, TopicInfo, Topics,
+    try_concurrently,
+};
 use crate::toolkit::copy::checkpoint::{CHECKPOINT_RETENTION, METADATA_BYTES_MAX};
 use crate::toolkit::copy::offset_map::OffsetMap;
 use crate::toolkit::copy::{Copier, CopyOutcome, Route, target_deleted};
@@ -32,7 +35,8 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The prefix of default checkpoint group names.
 const GROUP_PREFIX: &str = "klog-mirror";
-/// How often follow mode retries a record that the target's configs reject. A config change takes time to reach the leader.
+/// How often follow mode retries a record that the target's configs reject. A config change takes
+/// time to reach the leader.
 const REJECTIONS_MAX: u32 = 3;
 /// The hint for a target that lost records.
 const RESTART_HINT: &str = "run the same command again to mirror it from the beginning";
@@ -47,7 +51,8 @@ type Configs = BTreeMap<String, String>;
 
 /// The parameters of a [`Mirror`].
 pub struct MirrorOptions<'a> {
-    /// The consumer group in the source that stores checkpoints. The default is derived from the target's cluster id.
+    /// The consumer group in the source that stores checkpoints. The default is derived from the
+    /// target's cluster id.
     pub name: Option<&'a str>,
     /// Selects the groups whose offsets are synced. Each pattern is paired with its original text.
     pub groups: Vec<(String, regex::Regex)>,
@@ -74,13 +79,15 @@ pub struct MirrorSummary {
     pub groups: usize,
     /// The time spent copying.
     pub elapsed: Duration,
-    /// Whether the run was cancelled before it reached the end offsets. Always false in follow mode.
+    /// Whether the run was cancelled before it reached the end offsets. Always false in follow
+    /// mode.
     pub is_incomplete: bool,
     /// One error for each skipped topic or group.
     pub skipped: Vec<ToolError>,
 }
 
-/// Mirrors one cluster to another. Call [`Self::prepare_topics`], [`Self::start_offsets`] and [`Self::run`] in that order.
+/// Mirrors one cluster to another. Call [`Self::prepare_topics`], [`Self::start_offsets`] and
+/// [`Self::run`] in that order.
 pub struct Mirror<'a> {
     from: Endpoint<'a>,
     to: Endpoint<'a>,
@@ -91,9 +98,11 @@ pub struct Mirror<'a> {
     target_id: Option<String>,
     /// The last seen config overrides of each source topic, in the order of their next sync.
     topic_configs: RefCell<VecDeque<(TopicName, Configs)>>,
-    /// The overrides of removed topics. They are unset in the target if the topic is recreated without them.
+    /// The overrides of removed topics. They are unset in the target if the topic is recreated
+    /// without them.
     removed_configs: RefCell<BTreeMap<TopicName, Configs>>,
-    /// Whether each target topic had records when this run first saw it. If so, its retention is never lowered.
+    /// Whether each target topic had records when this run first saw it. If so, its retention is
+    /// never lowered.
     had_records: RefCell<BTreeMap<TopicName, bool>>,
     /// Skipped topics and groups, with the reason.
     skipped: RefCell<BTreeMap<Skipped, ToolError>>,
@@ -141,7 +150,12 @@ impl<'a> Mirror<'a> {
         reporter: &'a dyn Reporter,
     ) -> Mirror<'a> {
         // Checkpoints are valid for one target only, so each target gets its own group.
-        let default_name = || target.id.as_ref().map_or_else(|| GROUP_PREFIX.to_owned(), |id| format!("{GROUP_PREFIX}-{id}"));
+        let default_name = || {
+            target
+                .id
+                .as_ref()
+                .map_or_else(|| GROUP_PREFIX.to_owned(), |id| format!("{GROUP_PREFIX}-{id}"))
+        };
         Mirror {
             from,
             to,
@@ -179,7 +193,8 @@ impl<'a> Mirror<'a> {
         }
     }
 
-    /// Handles a source topic that was deleted between two requests. This is an error except in follow mode.
+    /// Handles a source topic that was deleted between two requests. This is an error except in
+    /// follow mode.
     fn on_source_deleted(&self, topic: &TopicName) -> Result<(), ToolError> {
         if self.options.follows {
             self.reporter.info(&format!("deleted in the source: {topic}"));
@@ -189,25 +204,42 @@ impl<'a> Mirror<'a> {
     }
 
     /// Determines where to resume each partition of `topics`, except the partitions in `read`.
-    pub fn start_offsets(&self, topics: &[TopicInfo], read: &BTreeSet<TopicPartition>) -> Result<StartOffsets, ToolError> {
+    pub fn start_offsets(
+        &self,
+        topics: &[TopicInfo],
+        read: &BTreeSet<TopicPartition>,
+    ) -> Result<StartOffsets, ToolError> {
         let follow = self.options.follows;
         let mut tps = Vec::new();
         let mut deleted_topics = BTreeSet::new();
-        let list = async |topic: &TopicInfo| match offsets::list_partitions(self.from.client, topic.name.as_str(), None).await {
+        let list = async |topic: &TopicInfo| match offsets::list_partitions(
+            self.from.client,
+            topic.name.as_str(),
+            None,
+        )
+        .await
+        {
             Err(error) if is_unknown_topic(&error) => Ok(None),
             found => found.map(Some),
         };
-        for (topic, found) in topics.iter().zip(self.from.wait(try_concurrently(topics.iter().map(list)))?) {
+        for (topic, found) in
+            topics.iter().zip(self.from.wait(try_concurrently(topics.iter().map(list)))?)
+        {
             match found {
                 None => drop(deleted_topics.insert(topic.name.clone())),
                 // Partitions added since `topics` was fetched do not exist in the target yet.
-                Some(found) => tps.extend(found.into_iter().filter(|tp| topic.partition(tp.partition).is_some())),
+                Some(found) => tps
+                    .extend(found.into_iter().filter(|tp| topic.partition(tp.partition).is_some())),
             }
         }
         tps.retain(|tp| !read.contains(tp));
         let mut target = self.to.watermarks(&tps)?;
         if follow {
-            self.loops.check(tps.iter().map(|tp| (tp.clone(), target.of(tp).map_or(Offset::ZERO, |(_, end)| end))).collect_map())?;
+            self.loops.check(
+                tps.iter()
+                    .map(|tp| (tp.clone(), target.of(tp).map_or(Offset::ZERO, |(_, end)| end)))
+                    .collect_map(),
+            )?;
         }
         let as_of = self.from.client.cluster();
         let mut saved = self.load_checkpoints(&tps, &as_of, &mut target)?;
@@ -221,9 +253,18 @@ impl<'a> Mirror<'a> {
                 deleted_topics.insert(tp.topic);
             } else if follow && error.is_retriable() {
                 // Follow mode waits for a leader, as it does during the run.
-                self.reporter.warn(&format!("{error}; mirroring of this partition starts when its leader is available"));
-                let earlier = saved.get(&tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default());
-                positions.push((tp, earlier.map_or(Position::Earliest, |(at, offset_map)| Position::resumed(*at, offset_map.epoch)), None));
+                self.reporter.warn(&format!(
+                    "{error}; mirroring of this partition starts when its leader is available"
+                ));
+                let earlier =
+                    saved.get(&tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default());
+                positions.push((
+                    tp,
+                    earlier.map_or(Position::Earliest, |(at, offset_map)| {
+                        Position::resumed(*at, offset_map.epoch)
+                    }),
+                    None,
+                ));
             } else {
                 return Err(error.into());
             }
@@ -233,15 +274,26 @@ impl<'a> Mirror<'a> {
         let mut total = 0;
         for tp in &tps {
             let Some((start, end)) = ends.of(tp) else { continue };
-            let (at, epoch) =
-                saved.get(tp).filter(|(at, _)| start <= *at).map_or((start, None), |(at, offset_map)| (end.min(*at), offset_map.epoch));
+            let (at, epoch) = saved
+                .get(tp)
+                .filter(|(at, _)| start <= *at)
+                .map_or((start, None), |(at, offset_map)| (end.min(*at), offset_map.epoch));
             total += (end - at).get();
             if follow || at < end {
-                positions.push((tp.clone(), Position::resumed(at, epoch), (!follow).then_some(end)));
-            } else if saved.get(tp).is_none_or(|(_, offset_map)| *offset_map == OffsetMap::default()) {
-                // Checkpoint empty partitions too. Groups have offsets in them, and the next run must detect skipped records.
+                positions.push((
+                    tp.clone(),
+                    Position::resumed(at, epoch),
+                    (!follow).then_some(end),
+                ));
+            } else if saved
+                .get(tp)
+                .is_none_or(|(_, offset_map)| *offset_map == OffsetMap::default())
+            {
+                // Checkpoint empty partitions too. Groups have offsets in them, and the next run
+                // must detect skipped records.
                 let mut offset_map = OffsetMap::default();
-                (offset_map.topic, offset_map.target) = (as_of.topic_id(&tp.topic), self.to.client.cluster().topic_id(&tp.topic));
+                (offset_map.topic, offset_map.target) =
+                    (as_of.topic_id(&tp.topic), self.to.client.cluster().topic_id(&tp.topic));
                 saved.insert(tp.clone(), (at, offset_map));
             }
         }
@@ -249,61 +301,102 @@ impl<'a> Mirror<'a> {
     }
 
     /// Reports partitions in which the run may cause duplicates or a gap.
-    fn report_discontinuities(&self, tps: &[TopicPartition], saved: &Checkpoints, source: &Watermarks, target: &Watermarks) {
+    fn report_discontinuities(
+        &self,
+        tps: &[TopicPartition],
+        saved: &Checkpoints,
+        source: &Watermarks,
+        target: &Watermarks,
+    ) {
         let mut added = BTreeSet::new();
         for tp in tps {
             let Some((start, end)) = source.of(tp) else { continue };
-            let is_first = saved.get(tp).is_none_or(|(_, offset_map)| offset_map.source_end().is_none());
+            let is_first =
+                saved.get(tp).is_none_or(|(_, offset_map)| offset_map.source_end().is_none());
             if start < end && is_first && target.of(tp).is_some_and(|(start, end)| start < end) {
                 added.insert(tp.topic.as_str());
             }
             // The checkpoint for a new target is 0, regardless of the source's log start offset.
-            if let Some((at, _)) = saved.get(tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default()) {
+            if let Some((at, _)) =
+                saved.get(tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default())
+            {
                 offsets::warn_skipped(self.reporter, tp, *at..start, None);
                 if end < *at && !self.options.follows {
-                    let advice = "new records at those offsets are mirrored with --follow, or once the log grows past that offset";
-                    self.reporter.warn(&format!("{tp} was truncated in the source after being mirrored up to offset {at}; {advice}"));
+                    let advice = "new records at those offsets are mirrored with --follow, or \
+                         once the log grows past that offset";
+                    self.reporter.warn(&format!(
+                        "{tp} was truncated in the source after being mirrored up to offset {at}; \
+                         {advice}"
+                    ));
                 }
             }
         }
         if !added.is_empty() {
             let names = added.into_iter().collect::<Vec<_>>().join(", ");
-            self.reporter.info(&format!("appending all source records to target topics that are not empty: {names}"));
+            self.reporter.info(&format!(
+                "appending all source records to target topics that are not empty: {names}"
+            ));
         }
     }
 
-    /// Loads the checkpoints of earlier runs, dropping those whose source or target topic was recreated.
-    fn load_checkpoints(&self, tps: &[TopicPartition], from: &Cluster, target: &mut Watermarks) -> Result<Checkpoints, ToolError> {
-        let committed = self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
-        let mut saved: Checkpoints = committed.into_iter().map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata)))).collect_map();
+    /// Loads the checkpoints of earlier runs, dropping those whose source or target topic was
+    /// recreated.
+    fn load_checkpoints(
+        &self,
+        tps: &[TopicPartition],
+        from: &Cluster,
+        target: &mut Watermarks,
+    ) -> Result<Checkpoints, ToolError> {
+        let committed =
+            self.from.wait(self.from.client.admin().group_offsets(&self.name, Some(tps)))?;
+        let mut saved: Checkpoints = committed
+            .into_iter()
+            .map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata))))
+            .collect_map();
         // The offsets may have been reset manually.
         saved.values_mut().for_each(|(at, offset_map)| offset_map.rewind(*at));
         let to = self.to.client.cluster();
         saved.retain(|tp, (_, offset_map)| !from.is_recreated(&tp.topic, offset_map.topic));
-        let of_others: Checkpoints =
-            saved.extract_if(.., |tp, (_, offset_map)| to.is_recreated(&tp.topic, offset_map.target)).collect_map();
-        if let Some(tp) = of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end)) {
+        let of_others: Checkpoints = saved
+            .extract_if(.., |tp, (_, offset_map)| to.is_recreated(&tp.topic, offset_map.target))
+            .collect_map();
+        if let Some(tp) =
+            of_others.keys().find(|tp| target.of(tp).is_some_and(|(start, end)| start < end))
+        {
             self.reporter.warn(&format!(
-                "target topic '{}' is not the one that mirror '{}' last wrote to: it was recreated, or this is another cluster \
-                 with the same id, which needs its own --name",
+                "target topic '{}' is not the one that mirror '{}' last wrote to: it was \
+                 recreated, or this is another cluster with the same id, which needs its own \
+                 --name",
                 tp.topic, self.name
             ));
         }
-        // Older brokers have no topic ids. A target that ends before the mirrored records also counts as recreated.
-        saved.retain(|tp, (_, offset_map)| target.of(tp).is_none_or(|(_, end)| offset_map.end_min() <= end));
-        match target.failed.drain(..).find(|(tp, _)| saved.get(tp).is_some_and(|(_, offset_map)| offset_map.target.is_none())) {
-            Some((tp, error)) => Err(error).with_context(|| format!("cannot get the end offset of {tp} in the target")),
+        // Older brokers have no topic ids. A target that ends before the mirrored records also
+        // counts as recreated.
+        saved.retain(|tp, (_, offset_map)| {
+            target.of(tp).is_none_or(|(_, end)| offset_map.end_min() <= end)
+        });
+        match target.failed.drain(..).find(|(tp, _)| {
+            saved.get(tp).is_some_and(|(_, offset_map)| offset_map.target.is_none())
+        }) {
+            Some((tp, error)) => Err(error)
+                .with_context(|| format!("cannot get the end offset of {tp} in the target")),
             None => Ok(saved),
         }
     }
 
     /// Syncs configs and starts copying new topics and partitions, except the topics in `left`.
-    fn discover_partitions(&self, copier: &mut Copier<'_>, select: TopicSelector<'_>, left: &BTreeSet<TopicName>) -> Result<(), ToolError> {
+    fn discover_partitions(
+        &self,
+        copier: &mut Copier<'_>,
+        select: TopicSelector<'_>,
+        left: &BTreeSet<TopicName>,
+    ) -> Result<(), ToolError> {
         self.sync_configs(&std::mem::take(&mut copier.recreated))?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
         let read = copier.partitions();
         let is_new = |topic: &TopicInfo| {
-            !left.contains(&topic.name) && topic.partitions.iter().any(|partition| !read.contains(&topic.tp(partition)))
+            !left.contains(&topic.name)
+                && topic.partitions.iter().any(|partition| !read.contains(&topic.tp(partition)))
         };
         let topics: Vec<TopicInfo> = select(&source).into_iter().filter(is_new).collect();
         if topics.is_empty() {
@@ -320,9 +413,13 @@ impl<'a> Mirror<'a> {
             Err(error) if is_unknown_topic(&error) => return Ok(()),
             read => read?,
         }
-        let names: BTreeSet<&str> = start_offsets.positions.iter().map(|(tp, ..)| tp.topic.as_str()).collect();
+        let names: BTreeSet<&str> =
+            start_offsets.positions.iter().map(|(tp, ..)| tp.topic.as_str()).collect();
         if !names.is_empty() {
-            self.reporter.info(&format!("new in the source: {}", names.into_iter().collect::<Vec<_>>().join(", ")));
+            self.reporter.info(&format!(
+                "new in the source: {}",
+                names.into_iter().collect::<Vec<_>>().join(", ")
+            ));
         }
         Ok(())
     }
@@ -331,21 +428,31 @@ impl<'a> Mirror<'a> {
     fn target(&self, source: &Cluster) -> Result<Arc<Cluster>, ToolError> {
         let target = self.to.wait(self.to.client.metadata(Topics::All))?;
         if target.id != self.target_id {
-            // Checkpoints would go to the old cluster's group, and the next run would copy everything again.
-            return Err(ToolError::new(ToolErrorKind::TargetReplaced, "the target was replaced by a different cluster").hint(RESTART_HINT));
+            // Checkpoints would go to the old cluster's group, and the next run would copy
+            // everything again.
+            return Err(ToolError::new(
+                ToolErrorKind::TargetReplaced,
+                "the target was replaced by a different cluster",
+            )
+            .hint(RESTART_HINT));
         }
         require_distinct_clusters(source, &target)?;
         Ok(target)
     }
 
-    fn copier(&self, topics: &[TopicInfo], start_offsets: &StartOffsets) -> Result<Copier<'_>, ToolError> {
+    fn copier(
+        &self,
+        topics: &[TopicInfo],
+        start_offsets: &StartOffsets,
+    ) -> Result<Copier<'_>, ToolError> {
         let mut copier = Copier::new(self.from, self.to, None, self.reporter)?;
         copier.add_routes(&routes(topics))?;
         copier.assign(&start_offsets.positions, &start_offsets.saved, &start_offsets.as_of)?;
         Ok(copier)
     }
 
-    /// Restarts after the target rejected a record, which may depend on a config change that is not synced yet. Returns `None` to give up.
+    /// Restarts after the target rejected a record, which may depend on a config change that is not
+    /// synced yet. Returns `None` to give up.
     fn retry_rejected(
         &self,
         error: &ToolError,
@@ -354,18 +461,30 @@ impl<'a> Mirror<'a> {
         rejections: &mut BTreeMap<Option<(TopicPartition, u64)>, u32>,
     ) -> Option<(Copier<'_>, Checkpoints)> {
         // Without idempotence each retry causes duplicates, so all records share one retry limit.
-        let record = Some(failed.first_undelivered()?).filter(|_| self.to.client.config().producer.is_idempotent());
-        let count = Some(rejections.entry(record).or_default()).filter(|count| is_rejected_by_config(error) && **count < REJECTIONS_MAX)?;
+        let record = Some(failed.first_undelivered()?)
+            .filter(|_| self.to.client.config().producer.is_idempotent());
+        let count = Some(rejections.entry(record).or_default())
+            .filter(|count| is_rejected_by_config(error) && **count < REJECTIONS_MAX)?;
         match *count {
-            0 => self.reporter.info(&format!("{error:#}; retrying with the source's current topic configs")),
-            _ => self.from.wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT * *count).await }),
+            0 => self
+                .reporter
+                .info(&format!("{error:#}; retrying with the source's current topic configs")),
+            _ => self
+                .from
+                .wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT * *count).await }),
         }
         *count += 1;
-        self.restart(failed, select).inspect_err(|error| self.reporter.debug(&format!("{error:#}"))).ok()
+        self.restart(failed, select)
+            .inspect_err(|error| self.reporter.debug(&format!("{error:#}")))
+            .ok()
     }
 
     /// Commits the progress of the failed copier and creates a new one.
-    fn restart(&self, failed: &mut Copier<'_>, select: TopicSelector<'_>) -> Result<(Copier<'_>, Checkpoints), ToolError> {
+    fn restart(
+        &self,
+        failed: &mut Copier<'_>,
+        select: TopicSelector<'_>,
+    ) -> Result<(Copier<'_>, Checkpoints), ToolError> {
         let delivered = failed.checkpoint_after_failure();
         self.commit(&delivered)?;
         let source = self.from.wait(self.from.client.metadata(Topics::All))?;
@@ -374,17 +493,20 @@ impl<'a> Mirror<'a> {
             return Err(ToolError::new(ToolErrorKind::NoTopicsLeft, "no topics left to mirror"));
         }
         let mut start_offsets = self.start_offsets(&topics, &BTreeSet::new())?;
-        // Commit metadata holds only the newest offset syncs, and lagging groups need the older ones.
+        // Commit metadata holds only the newest offset syncs, and lagging groups need the older
+        // ones.
         for (tp, complete) in delivered {
-            if let Some(saved) = start_offsets.saved.get_mut(&tp).filter(|saved| saved.0 == complete.0) {
+            if let Some(saved) =
+                start_offsets.saved.get_mut(&tp).filter(|saved| saved.0 == complete.0)
+            {
                 *saved = complete;
             }
         }
         Ok((self.copier(&topics, &start_offsets)?.with_totals_of(failed), start_offsets.saved))
     }
 
-    /// Copies records until the end offsets or cancellation. Follow mode uses `select` to discover new topics. `on_progress` receives the
-    /// number of acknowledged records.
+    /// Copies records until the end offsets or cancellation. Follow mode uses `select` to discover
+    /// new topics. `on_progress` receives the number of acknowledged records.
     pub fn run(
         &self,
         topics: &[TopicInfo],
@@ -401,16 +523,30 @@ impl<'a> Mirror<'a> {
         let mut is_behind = false;
         let mut rejections = BTreeMap::new();
         let outcome = loop {
-            let outcome = self.copy_until_checkpoint(&mut copier, &mut checkpoints, began, cancellation, &mut on_progress);
-            if let (Err(error), Some(select), false) = (&outcome, select, cancellation.is_cancelled())
-                && let Some(restart) = self.retry_rejected(error, &mut copier, select, &mut rejections)
+            let outcome = self.copy_until_checkpoint(
+                &mut copier,
+                &mut checkpoints,
+                began,
+                cancellation,
+                &mut on_progress,
+            );
+            if let (Err(error), Some(select), false) =
+                (&outcome, select, cancellation.is_cancelled())
+                && let Some(restart) =
+                    self.retry_rejected(error, &mut copier, select, &mut rejections)
             {
                 (copier, checkpoints) = restart;
                 continue;
             }
-            let outcome = outcome.map_err(|error| self.checkpoint_and_fail(&mut copier, error, cancellation))?;
+            let outcome = outcome
+                .map_err(|error| self.checkpoint_and_fail(&mut copier, error, cancellation))?;
             rejections.clear();
-            let checked = self.checkpoint(&mut copier, &mut checkpoints, &mut synced, select.filter(|_| outcome == CopyOutcome::Yielded));
+            let checked = self.checkpoint(
+                &mut copier,
+                &mut checkpoints,
+                &mut synced,
+                select.filter(|_| outcome == CopyOutcome::Yielded),
+            );
             match checked {
                 // Keep copying. The next checkpoint replaces this one.
                 Err(error) if outcome == CopyOutcome::Yielded && error.is_retriable() => {
@@ -421,8 +557,12 @@ impl<'a> Mirror<'a> {
                 checked => is_behind = checked.map(|()| false)?,
             }
             if self.options.follows && outcome == CopyOutcome::Yielded {
-                let end = |tp: &TopicPartition| checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min());
-                self.loops.check(copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect_map())?;
+                let end = |tp: &TopicPartition| {
+                    checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min())
+                };
+                self.loops.check(
+                    copier.partitions().iter().map(|tp| (tp.clone(), end(tp))).collect_map(),
+                )?;
             }
             if outcome != CopyOutcome::Yielded {
                 break outcome;
@@ -438,19 +578,32 @@ impl<'a> Mirror<'a> {
         })
     }
 
-    /// Commits the progress so far, so that the next run does not duplicate it. Returns the error, with a hint if there is one.
-    fn checkpoint_and_fail(&self, copier: &mut Copier<'_>, failure: ToolError, cancellation: &CancellationToken) -> ToolError {
+    /// Commits the progress so far, so that the next run does not duplicate it. Returns the error,
+    /// with a hint if there is one.
+    fn checkpoint_and_fail(
+        &self,
+        copier: &mut Copier<'_>,
+        failure: ToolError,
+        cancellation: &CancellationToken,
+    ) -> ToolError {
         let delivered = copier.checkpoint_after_failure();
         let mut saved = self.commit(&delivered);
         if !matches!(failure.kind, ToolErrorKind::TargetTruncated) {
-            return if matches!(failure.kind, ToolErrorKind::TargetDeleted) { failure.hint(RESTART_HINT) } else { failure };
+            return if matches!(failure.kind, ToolErrorKind::TargetDeleted) {
+                failure.hint(RESTART_HINT)
+            } else {
+                failure
+            };
         }
         // The next run can learn of the truncation only from this checkpoint.
         let is_worth_a_try = |saved: &Result<_, ToolError>| {
-            self.options.follows && !cancellation.is_cancelled() && saved.as_ref().is_err_and(ToolError::is_retriable)
+            self.options.follows
+                && !cancellation.is_cancelled()
+                && saved.as_ref().is_err_and(ToolError::is_retriable)
         };
         if is_worth_a_try(&saved) {
-            self.reporter.warn(&format!("{failure}; waiting for the source cluster to checkpoint the loss"));
+            self.reporter
+                .warn(&format!("{failure}; waiting for the source cluster to checkpoint the loss"));
         }
         while is_worth_a_try(&saved) {
             self.from.wait(async { tokio::time::sleep(offsets::BEST_EFFORT_TIMEOUT).await });
@@ -459,14 +612,21 @@ impl<'a> Mirror<'a> {
         match saved {
             Ok(_) => failure.hint(RESTART_HINT),
             Err(error) => {
-                let reset =
-                    format!("klog group reset{} {} -t TOPIC:PARTITION --to earliest", self.options.source_args, shell_quote(&self.name));
-                failure.hint(format!("cannot checkpoint the loss ({error:#}); the next run skips the lost records unless you run: {reset}"))
+                let reset = format!(
+                    "klog group reset{} {} -t TOPIC:PARTITION --to earliest",
+                    self.options.source_args,
+                    shell_quote(&self.name)
+                );
+                failure.hint(format!(
+                    "cannot checkpoint the loss ({error:#}); the next run skips the lost records \
+                     unless you run: {reset}"
+                ))
             }
         }
     }
 
-    /// Commits checkpoints, removes deleted topics and syncs groups. With `select`, also discovers new topics.
+    /// Commits checkpoints, removes deleted topics and syncs groups. With `select`, also discovers
+    /// new topics.
     fn checkpoint(
         &self,
         copier: &mut Copier<'_>,
@@ -483,13 +643,20 @@ impl<'a> Mirror<'a> {
         let before = copier.partitions();
         self.remove_topics(copier, checkpoints, &deleted_topics, DELETED, source_deleted)?;
         self.remove_topics(copier, checkpoints, &copier.topics_with_deleted_target(), LOST, lost)?;
-        let deleted_topics = if select.is_some() { self.commit_with_timeout(checkpoints) } else { self.commit(checkpoints) }?;
+        let deleted_topics = if select.is_some() {
+            self.commit_with_timeout(checkpoints)
+        } else {
+            self.commit(checkpoints)
+        }?;
         self.remove_topics(copier, checkpoints, &deleted_topics, DELETED, source_deleted)?;
         let groups = self.sync_groups(checkpoints, synced);
         // Do not add these again yet: another broker may still list a topic that was just deleted.
-        let left: BTreeSet<TopicName> = (&before - &copier.partitions()).into_iter().map(|tp| tp.topic).collect();
-        let discovered = select.map_or(Ok(()), |select| self.discover_partitions(copier, select, &left));
-        // Discovery may have recreated the target of a topic that gained partitions. That topic must restart from the beginning.
+        let left: BTreeSet<TopicName> =
+            (&before - &copier.partitions()).into_iter().map(|tp| tp.topic).collect();
+        let discovered =
+            select.map_or(Ok(()), |select| self.discover_partitions(copier, select, &left));
+        // Discovery may have recreated the target of a topic that gained partitions. That topic
+        // must restart from the beginning.
         self.remove_topics(copier, checkpoints, &copier.topics_with_deleted_target(), LOST, lost)?;
         discovered.and(groups)
     }
@@ -504,23 +671,33 @@ impl<'a> Mirror<'a> {
         failure: impl Fn(&TopicName) -> ToolError,
     ) -> Result<(), ToolError> {
         let Some(first) = topics.first() else { return Ok(()) };
-        let mut left: Checkpoints = checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect_map();
+        let mut left: Checkpoints =
+            checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect_map();
         if !self.options.follows {
             // Avoid duplicates in the other topics.
             drop(self.commit(checkpoints));
             return Err(failure(first));
         }
         copier.remove_topics(topics);
-        // A topic recreated with fewer partitions is also removed. It resumes from this commit, so write nothing more until then.
-        if let Ok(now) = self.from.wait(self.from.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned())))) {
+        // A topic recreated with fewer partitions is also removed. It resumes from this commit, so
+        // write nothing more until then.
+        if let Ok(now) = self
+            .from
+            .wait(self.from.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned()))))
+        {
             left.retain(|tp, (_, offset_map)| {
-                now.topics.get(&tp.topic).is_some_and(|topic| topic.id.is_some() && topic.id == offset_map.topic)
+                now.topics
+                    .get(&tp.topic)
+                    .is_some_and(|topic| topic.id.is_some() && topic.id == offset_map.topic)
             });
             copier.stop_writing_current(&now);
             drop(self.commit(&left));
         }
         self.stop_syncing_configs(topics);
-        self.reporter.info(&format!("{why}: {}", topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")));
+        self.reporter.info(&format!(
+            "{why}: {}",
+            topics.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ")
+        ));
         Ok(())
     }
 
@@ -530,30 +707,53 @@ impl<'a> Mirror<'a> {
     }
 
     /// Like [`Self::commit`], limited to [`CHECKPOINT_TIMEOUT`].
-    fn commit_with_timeout(&self, checkpoints: &Checkpoints) -> Result<BTreeSet<TopicName>, ToolError> {
+    fn commit_with_timeout(
+        &self,
+        checkpoints: &Checkpoints,
+    ) -> Result<BTreeSet<TopicName>, ToolError> {
         let late = |_| {
-            let failure = format!("cannot commit the mirror's offsets in the source within {} s", CHECKPOINT_TIMEOUT.as_secs());
+            let failure = format!(
+                "cannot commit the mirror's offsets in the source within {} s",
+                CHECKPOINT_TIMEOUT.as_secs()
+            );
             ClientError::broker(&self.name, ErrorCode::RequestTimedOut, Some(failure))
         };
-        self.from.wait(async { tokio::time::timeout(CHECKPOINT_TIMEOUT, self.commit_async(checkpoints)).await }).map_err(late)?
+        self.from
+            .wait(async {
+                tokio::time::timeout(CHECKPOINT_TIMEOUT, self.commit_async(checkpoints)).await
+            })
+            .map_err(late)?
     }
 
     /// The async form of [`Self::commit`].
-    async fn commit_async(&self, checkpoints: &Checkpoints) -> Result<BTreeSet<TopicName>, ToolError> {
+    async fn commit_async(
+        &self,
+        checkpoints: &Checkpoints,
+    ) -> Result<BTreeSet<TopicName>, ToolError> {
         let offset = |(tp, (at, offset_map)): (&TopicPartition, &(Offset, OffsetMap))| {
-            (tp.clone(), CommittedOffset { metadata: offset_map.encode(METADATA_BYTES_MAX), ..CommittedOffset::at(*at) })
+            (
+                tp.clone(),
+                CommittedOffset {
+                    metadata: offset_map.encode(METADATA_BYTES_MAX),
+                    ..CommittedOffset::at(*at)
+                },
+            )
         };
-        let offsets: Vec<(TopicPartition, CommittedOffset)> = checkpoints.iter().map(offset).collect();
+        let offsets: Vec<(TopicPartition, CommittedOffset)> =
+            checkpoints.iter().map(offset).collect();
         let mut deleted_topics = BTreeSet::new();
         if offsets.is_empty() {
             return Ok(deleted_topics);
         }
         let admin = self.from.client.admin();
-        let (outcomes, can_expire) = admin.commit_group_offsets_preferring(&self.name, &offsets, Some(CHECKPOINT_RETENTION)).await?;
+        let (outcomes, can_expire) = admin
+            .commit_group_offsets_preferring(&self.name, &offsets, Some(CHECKPOINT_RETENTION))
+            .await?;
         if can_expire && !self.has_reported_expiry.replace(true) {
             self.reporter.warn(
-                "the source cannot keep the mirror's progress beyond its offsets.retention.minutes (seven days by default); \
-                 a run after a longer pause may copy records again",
+                "the source cannot keep the mirror's progress beyond its \
+                 offsets.retention.minutes (seven days by default); a run after a longer pause \
+                 may copy records again",
             );
         }
         for (tp, outcome) in outcomes {
@@ -561,41 +761,63 @@ impl<'a> Mirror<'a> {
                 Err(error) if is_unknown_topic(&error) => {
                     deleted_topics.insert(tp.topic);
                 }
-                outcome => outcome.with_context(|| format!("cannot commit the mirror's offset for {tp}"))?,
+                outcome => outcome
+                    .with_context(|| format!("cannot commit the mirror's offset for {tp}"))?,
             }
         }
         Ok(deleted_topics)
     }
 }
 
-/// Fails if source and target are the same cluster. Topic ids are compared too, because clusters started from one container image share a
-/// cluster id.
+/// Fails if source and target are the same cluster. Topic ids are compared too, because clusters
+/// started from one container image share a cluster id.
 pub fn require_distinct_clusters(source: &Cluster, target: &Cluster) -> Result<(), ToolError> {
-    let is_on_both = |topic: &TopicInfo| target.topics.get(&topic.name).is_some_and(|existing| existing.id == topic.id);
-    if source.id.is_some() && source.id == target.id && (source.topics.is_empty() || source.topics.values().any(is_on_both)) {
-        return Err(ToolError::invalid("source and target are the same cluster").hint("use 'klog topic copy' to copy within a cluster"));
+    let is_on_both = |topic: &TopicInfo| {
+        target.topics.get(&topic.name).is_some_and(|existing| existing.id == topic.id)
+    };
+    if source.id.is_some()
+        && source.id == target.id
+        && (source.topics.is_empty() || source.topics.values().any(is_on_both))
+    {
+        return Err(ToolError::invalid("source and target are the same cluster")
+            .hint("use 'klog topic copy' to copy within a cluster"));
     }
     Ok(())
 }
 
 /// Routes each partition to the same topic name and partition number.
 fn routes(topics: &[TopicInfo]) -> BTreeMap<TopicName, Route> {
-    topics.iter().map(|topic| (topic.name.clone(), Route { to: topic.name.clone(), keeps_partitions: true })).collect_map()
+    topics
+        .iter()
+        .map(|topic| (topic.name.clone(), Route { to: topic.name.clone(), keeps_partitions: true }))
+        .collect_map()
 }
 
 fn is_unknown_topic(error: &ClientError) -> bool {
-    let by_code = matches!(error.code(), Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId));
+    let by_code = matches!(
+        error.code(),
+        Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
+    );
     // A partition disappears only if its topic was recreated.
-    by_code || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
+    by_code
+        || matches!(error, ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
 }
 
 /// Returns whether the target might accept the record with different topic configs.
 fn is_rejected_by_config(error: &ToolError) -> bool {
     use ErrorCode::{InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
-    let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &error.kind else { return false };
-    matches!(cause.code(), Some(MessageTooLarge | RecordListTooLarge | InvalidRecord | InvalidTimestamp))
+    let (ToolErrorKind::Client(cause) | ToolErrorKind::Delivery(cause)) = &error.kind else {
+        return false;
+    };
+    matches!(
+        cause.code(),
+        Some(MessageTooLarge | RecordListTooLarge | InvalidRecord | InvalidTimestamp)
+    )
 }
 
 fn source_deleted(topic: &TopicName) -> ToolError {
-    ToolError::new(ToolErrorKind::SourceDeleted, format!("topic '{topic}' was deleted in the source while mirroring"))
+    ToolError::new(
+        ToolErrorKind::SourceDeleted,
+        format!("topic '{topic}' was deleted in the source while mirroring"),
+    )
 }

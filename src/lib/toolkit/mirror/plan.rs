@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::topics::partition_count;
 use super::{Configs, Mirror};
-use crate::client::{AlterOp, Cluster, GroupKind, NewTopic, TopicInfo, concurrently, try_concurrently};
+use crate::client::{
+    AlterOp, Cluster, GroupKind, NewTopic, TopicInfo, concurrently, try_concurrently,
+};
 use crate::toolkit::error::Context as _;
 use crate::toolkit::lag::share_group_error;
 use crate::toolkit::topic_config::new_topic_like;
@@ -33,30 +35,50 @@ pub enum PlanEvent<'a> {
 
 impl Mirror<'_> {
     /// Reports what a run would do, without changing either cluster.
-    pub fn plan(&self, topics: &[TopicInfo], target: &Cluster, on_event: &mut dyn FnMut(PlanEvent<'_>)) -> Result<(), ToolError> {
-        let each = self
-            .from
-            .wait(try_concurrently(topics.iter().map(|topic| offsets::list_partitions(self.from.client, topic.name.as_str(), None))))?;
+    pub fn plan(
+        &self,
+        topics: &[TopicInfo],
+        target: &Cluster,
+        on_event: &mut dyn FnMut(PlanEvent<'_>),
+    ) -> Result<(), ToolError> {
+        let each =
+            self.from.wait(try_concurrently(topics.iter().map(|topic| {
+                offsets::list_partitions(self.from.client, topic.name.as_str(), None)
+            })))?;
         let ends = self.from.watermarks(&each.concat())?.require_all()?;
-        let is_there =
-            |tp: &TopicPartition| target.topics.get(&tp.topic).is_some_and(|existing| existing.partition(tp.partition).is_some());
+        let is_there = |tp: &TopicPartition| {
+            target
+                .topics
+                .get(&tp.topic)
+                .is_some_and(|existing| existing.partition(tp.partition).is_some())
+        };
         let existing: Vec<TopicPartition> = each.concat().into_iter().filter(is_there).collect();
         let saved = || {
             let mut targets = self.to.watermarks(&existing)?;
-            let saved = self.load_checkpoints(&existing, &self.from.client.cluster(), &mut targets)?;
+            let saved =
+                self.load_checkpoints(&existing, &self.from.client.cluster(), &mut targets)?;
             self.report_discontinuities(&existing, &saved, &ends, &targets);
             Ok::<_, ToolError>(saved)
         };
         // Report the error and continue with the rest of the plan.
-        let saved = if existing.is_empty() { Ok(BTreeMap::new()) } else { saved().context("cannot read the progress of earlier runs") };
+        let saved = if existing.is_empty() {
+            Ok(BTreeMap::new())
+        } else {
+            saved().context("cannot read the progress of earlier runs")
+        };
         let saved = saved.map_err(|error| on_event(PlanEvent::Failed(error))).unwrap_or_default();
         let left = |tp: &TopicPartition| {
-            ends.of(tp).map(|(start, end)| (end - saved.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get())
+            ends.of(tp).map(|(start, end)| {
+                (end - saved.get(tp).map_or(start, |(at, _)| start.max(*at).min(end))).get()
+            })
         };
-        let topic_configs = self.to.wait(concurrently(topics.iter().map(|topic| self.plan_configs(topic, target))));
+        let topic_configs =
+            self.to.wait(concurrently(topics.iter().map(|topic| self.plan_configs(topic, target))));
         for ((topic, tps), topic_configs) in topics.iter().zip(&each).zip(topic_configs) {
             on_event(match self.check_schemas(topic, target).and(topic_configs) {
-                Ok(configs) => PlanEvent::Topic { topic, records: tps.iter().filter_map(left).sum(), configs },
+                Ok(configs) => {
+                    PlanEvent::Topic { topic, records: tps.iter().filter_map(left).sum(), configs }
+                }
                 Err(error) => PlanEvent::TopicFailed(topic, error),
             });
         }
@@ -66,47 +88,85 @@ impl Mirror<'_> {
         Ok(())
     }
 
-    fn plan_groups(&self, tps: &[TopicPartition], on_event: &mut dyn FnMut(PlanEvent<'_>)) -> Result<(), ToolError> {
+    fn plan_groups(
+        &self,
+        tps: &[TopicPartition],
+        on_event: &mut dyn FnMut(PlanEvent<'_>),
+    ) -> Result<(), ToolError> {
         if self.options.groups.is_empty() {
             return Ok(());
         }
         let (wanted, complete) = self.selected_groups()?;
         let admin = self.from.client.admin();
-        let committed = self.from.wait(concurrently(wanted.keys().map(|group| admin.group_offsets(group, Some(tps)))));
+        let committed = self
+            .from
+            .wait(concurrently(wanted.keys().map(|group| admin.group_offsets(group, Some(tps)))));
         let mut names = Vec::new();
         for ((group, kind), committed) in wanted.iter().zip(committed) {
             match committed {
-                _ if *kind == GroupKind::Share => on_event(PlanEvent::GroupFailed(group, share_group_error(group))),
+                _ if *kind == GroupKind::Share => {
+                    on_event(PlanEvent::GroupFailed(group, share_group_error(group)))
+                }
                 Err(error) => on_event(PlanEvent::GroupFailed(group, error.into())),
                 Ok(committed) => names.extend((!committed.is_empty()).then_some(group.as_str())),
             }
         }
         if !names.is_empty() {
-            self.reporter.info(&format!("groups whose offsets would be synced, unless already ahead in the target: {}", names.join(", ")));
+            self.reporter.info(&format!(
+                "groups whose offsets would be synced, unless already ahead in the target: {}",
+                names.join(", ")
+            ));
         }
         complete
     }
 
     /// Returns the configs that a run would set in the target, or the error that it would hit.
-    async fn plan_configs(&self, topic: &TopicInfo, target: &Cluster) -> Result<Configs, ToolError> {
+    async fn plan_configs(
+        &self,
+        topic: &TopicInfo,
+        target: &Cluster,
+    ) -> Result<Configs, ToolError> {
         let in_the = |side: &str| format!("topic '{}' in the {side}", topic.name);
         let new = NewTopic {
             replicas: self.options.replicas,
-            ..new_topic_like(self.from.client, topic, self.reporter).await.with_context(|| in_the("source"))?
+            ..new_topic_like(self.from.client, topic, self.reporter)
+                .await
+                .with_context(|| in_the("source"))?
         };
-        let mut set = self.validate(topic, new, target.topics.get(&topic.name)).await.with_context(|| in_the("target"))?;
+        let mut set = self
+            .validate(topic, new, target.topics.get(&topic.name))
+            .await
+            .with_context(|| in_the("target"))?;
         set.retain(|name, _| !self.unsupported_configs.borrow().contains(name));
         Ok(set)
     }
 
     /// Sends the requests of a run with `validate_only`.
-    async fn validate(&self, topic: &TopicInfo, new: NewTopic, existing: Option<&TopicInfo>) -> Result<Configs, ToolError> {
-        let Some(existing) = existing else { return self.validate_create(&new).await.map(|()| new.configs) };
+    async fn validate(
+        &self,
+        topic: &TopicInfo,
+        new: NewTopic,
+        existing: Option<&TopicInfo>,
+    ) -> Result<Configs, ToolError> {
+        let Some(existing) = existing else {
+            return self.validate_create(&new).await.map(|()| new.configs);
+        };
         if existing.partitions.len() < topic.partitions.len() {
-            self.to.client.admin().create_partitions(&topic.name, partition_count(topic), &[], true).await?;
+            self.to
+                .client
+                .admin()
+                .create_partitions(&topic.name, partition_count(topic), &[], true)
+                .await?;
         }
-        let changes = self.changes(&topic.name, &self.current_overrides(topic, &new).await, &new.configs).await?;
+        let changes = self
+            .changes(&topic.name, &self.current_overrides(topic, &new).await, &new.configs)
+            .await?;
         self.alter(&topic.name, &changes, true).await?;
-        Ok(changes.into_iter().filter_map(|(name, op)| if let AlterOp::Set(value) = op { Some((name, value)) } else { None }).collect_map())
+        Ok(changes
+            .into_iter()
+            .filter_map(
+                |(name, op)| if let AlterOp::Set(value) = op { Some((name, value)) } else { None },
+            )
+            .collect_map())
     }
 }

@@ -22,21 +22,37 @@ pub struct Providers {
 }
 
 impl Providers {
-    /// Returns the providers `env`, `file` and `directory`, for a file in `directory` that cannot declare any.
+    /// Returns the providers `env`, `file` and `directory`, for a file in `directory` that cannot
+    /// declare any.
     pub fn predeclared(directory: &Path) -> Providers {
-        let classes = [("env", "EnvVarConfigProvider"), ("file", "FileConfigProvider"), ("directory", "DirectoryConfigProvider")];
+        let classes = [
+            ("env", "EnvVarConfigProvider"),
+            ("file", "FileConfigProvider"),
+            ("directory", "DirectoryConfigProvider"),
+        ];
         Providers {
             classes: classes.map(|(name, class)| (name.to_owned(), Some(class.to_owned()))).into(),
             directory: directory.to_owned(),
         }
     }
 
-    /// Removes the provider declarations from `entries`. Parameters are ignored: they only restrict variables from untrusted sources.
+    /// Removes the provider declarations from `entries`. Parameters are ignored: they only restrict
+    /// variables from untrusted sources.
     pub fn take_from(entries: &mut Vec<Property>) -> Providers {
-        let is_ours = |entry: &mut Property| entry.key.strip_prefix(PROVIDERS).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        let declared: BTreeMap<String, String> = entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect_map();
+        let is_ours = |entry: &mut Property| {
+            entry
+                .key
+                .strip_prefix(PROVIDERS)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        };
+        let declared: BTreeMap<String, String> =
+            entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect_map();
         let names = declared.get(PROVIDERS).into_iter().flat_map(|names| items(names));
-        let classes = names.map(|name| (name.to_owned(), declared.get(&format!("{PROVIDERS}.{name}.class")).cloned())).collect_map();
+        let classes = names
+            .map(|name| {
+                (name.to_owned(), declared.get(&format!("{PROVIDERS}.{name}.class")).cloned())
+            })
+            .collect_map();
         Providers { classes, directory: PathBuf::new() }
     }
 
@@ -47,7 +63,8 @@ impl Providers {
 
     /// Substitutes each `${PROVIDER:KEY}` and `${PROVIDER:PATH:KEY}`, without recursion.
     ///
-    /// Fails if a variable cannot be resolved. Kafka keeps the literal text instead, which makes a guessable password.
+    /// Fails if a variable cannot be resolved. Kafka keeps the literal text instead, which makes a
+    /// guessable password.
     pub fn substitute(&self, value: &str) -> Result<String, String> {
         let mut whole = String::new();
         let mut rest = value;
@@ -60,7 +77,8 @@ impl Providers {
                 rest = after;
                 continue;
             };
-            // If the `}` is missing, the variable extends into the following text, which may be a password.
+            // If the `}` is missing, the variable extends into the following text, which may be a
+            // password.
             let shown = variable.split(['"', '\'', ' ']).next().unwrap_or_default();
             whole += &provided.map_err(|why| format!("${{{shown}}}: {why}"))?;
             rest = behind;
@@ -71,22 +89,30 @@ impl Providers {
     /// Returns the variables in `value` that [`Self::substitute`] replaces, as they are written.
     pub fn variables(&self, value: &str) -> Vec<String> {
         let variables = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
-        let declared = variables.filter(|variable| variable.split_once(':').is_some_and(|(name, _)| self.classes.contains_key(name)));
+        let declared = variables.filter(|variable| {
+            variable.split_once(':').is_some_and(|(name, _)| self.classes.contains_key(name))
+        });
         declared.map(|variable| format!("${{{variable}}}")).collect()
     }
 
     /// Returns whether `value` has a variable whose provider is not declared.
     pub fn has_unknown_provider(&self, value: &str) -> bool {
-        let mut names = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
+        let mut names = value
+            .split("${")
+            .skip(1)
+            .filter_map(|rest| Some(rest.split_once('}')?.0.split_once(':')?.0));
         names.any(|name| !self.classes.contains_key(name))
     }
 
-    /// Returns whether `value` has text that looks like a variable but is not substituted, such as a shell's `${NAME}` or `$NAME`.
+    /// Returns whether `value` has text that looks like a variable but is not substituted, such as
+    /// a shell's `${NAME}` or `$NAME`.
     pub fn has_literal_variable(&self, value: &str) -> bool {
         let is_name = |name: &str| {
-            name.starts_with(|c: char| c.is_ascii_uppercase()) && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
+            name.starts_with(|c: char| c.is_ascii_uppercase())
+                && name.bytes().all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
         };
-        let mut variables = value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        let mut variables =
+            value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
         variables.any(|variable| !variable.contains(':'))
             || self.has_unknown_provider(value)
             || value.strip_prefix('$').is_some_and(is_name)
@@ -95,24 +121,31 @@ impl Providers {
     /// Resolves one variable. Returns `None` if its provider is not declared.
     fn provided(&self, variable: &str) -> Option<Result<String, String>> {
         let (name, rest) = variable.split_once(':')?;
-        let Some(class) = self.classes.get(name)? else { return Some(Err(format!("{PROVIDERS}.{name}.class is not set"))) };
+        let Some(class) = self.classes.get(name)? else {
+            return Some(Err(format!("{PROVIDERS}.{name}.class is not set")));
+        };
         let (path, key) = rest.split_once(':').unwrap_or(("", rest));
         Some(match (class.rsplit('.').next(), path) {
             (Some("EnvVarConfigProvider"), "") => variable_of(key),
-            (Some("EnvVarConfigProvider"), _) => Err(format!("EnvVarConfigProvider takes no path: use ${{{name}:VARIABLE}}")),
-            (Some("FileConfigProvider" | "DirectoryConfigProvider"), "") => Err(format!("missing path: use ${{{name}:PATH:KEY}}")),
+            (Some("EnvVarConfigProvider"), _) => {
+                Err(format!("EnvVarConfigProvider takes no path: use ${{{name}:VARIABLE}}"))
+            }
+            (Some("FileConfigProvider" | "DirectoryConfigProvider"), "") => {
+                Err(format!("missing path: use ${{{name}:PATH:KEY}}"))
+            }
             (Some("FileConfigProvider"), _) => property(&self.directory.join(path), key),
             (Some("DirectoryConfigProvider"), _) => file_in(&self.directory.join(path), key),
-            (_, _) => {
-                Err("unsupported provider class: expected EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider".to_owned())
-            }
+            (_, _) => Err("unsupported provider class: expected EnvVarConfigProvider, \
+                     FileConfigProvider or DirectoryConfigProvider"
+                .to_owned()),
         })
     }
 }
 
 fn variable_of(key: &str) -> Result<String, String> {
     // `VarError` would reveal a value that is not UTF-8.
-    std::env::var(key).map_err(|_| "the environment variable is not set, or is not valid UTF-8".to_owned())
+    std::env::var(key)
+        .map_err(|_| "the environment variable is not set, or is not valid UTF-8".to_owned())
 }
 
 fn file_in(directory: &Path, name: &str) -> Result<String, String> {
@@ -123,7 +156,11 @@ fn file_in(directory: &Path, name: &str) -> Result<String, String> {
 
 fn property(path: &Path, key: &str) -> Result<String, String> {
     let entries = properties::read(path).map_err(|error| error.to_string())?;
-    entries.into_iter().find(|entry| entry.key == key).map(|entry| entry.value).ok_or_else(|| "the file has no such key".to_owned())
+    entries
+        .into_iter()
+        .find(|entry| entry.key == key)
+        .map(|entry| entry.value)
+        .ok_or_else(|| "the file has no such key".to_owned())
 }
 
 #[cfg(test)]
@@ -137,18 +174,26 @@ mod tests {
         let declared = "config.providers=e, f,d,vault,bare\nconfig.providers.e.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
             config.providers.f.class=FileConfigProvider\nconfig.providers.f.param.allowed.paths=/\nconfig.providers.d.class=DirectoryConfigProvider
             config.providers.vault.class=com.example.Vault\nconfig.providers.unnamed.class=FileConfigProvider\nconfig.providersx=1";
-        for (name, text) in [("said", declared), ("secrets", "a=1\nb = ${e:PATH}"), ("one", "s3cret\n")] {
+        for (name, text) in
+            [("said", declared), ("secrets", "a=1\nb = ${e:PATH}"), ("one", "s3cret\n")]
+        {
             std::fs::write(directory.path().join(name), text).expect("writes");
         }
         let mut entries = properties::read(directory.path().join("said")).expect("reads");
         let providers = Providers::take_from(&mut entries);
-        assert_eq!(entries.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>(), ["config.providersx"]);
+        assert_eq!(
+            entries.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>(),
+            ["config.providersx"]
+        );
         for (value, expected) in [
             ("${e:PATH}", Ok(std::env::var("PATH").expect("is set").as_str())),
             ("x=\"${f:AT/secrets:a}\" ${f:AT/secrets:b}!", Ok("x=\"1\" ${e:PATH}!")),
             ("<${d:AT:one}>", Ok("<s3cret>")),
             ("a=\"${e:U\" password=\"s3cret\" b=\"${e:B}\"", Err("${e:U}: ")),
-            ("$ ${ ${e} ${unnamed:a:b} ${${f:AT/secrets:a}} ${e:", Ok("$ ${ ${e} ${unnamed:a:b} ${1} ${e:")),
+            (
+                "$ ${ ${e} ${unnamed:a:b} ${${f:AT/secrets:a}} ${e:",
+                Ok("$ ${ ${e} ${unnamed:a:b} ${1} ${e:"),
+            ),
             ("${e:KLOG_NOT_SET}", Err("${e:KLOG_NOT_SET}: the environment variable is not set")),
             ("${e:a:b}", Err("use ${e:VARIABLE}")),
             ("${f:a}", Err("use ${f:PATH:KEY}")),
@@ -158,7 +203,12 @@ mod tests {
             ("${vault:a:b}", Err("unsupported provider class")),
             ("${bare:a}", Err("config.providers.bare.class is not set")),
         ] {
-            match (providers.resolve(&value.replace("AT/", &format!("{at}/")).replace(":AT:", &format!(":{at}:"))), expected) {
+            match (
+                providers.resolve(
+                    &value.replace("AT/", &format!("{at}/")).replace(":AT:", &format!(":{at}:")),
+                ),
+                expected,
+            ) {
                 (Ok(got), Ok(expected)) => assert_eq!(got, expected),
                 (Err(got), Err(expected)) => assert!(got.contains(expected), "{got}"),
                 (got, _) => panic!("{value}: {got:?}"),

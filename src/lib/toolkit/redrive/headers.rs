@@ -1,4 +1,5 @@
-//! Parses the error headers that Spring, Quarkus, Kafka Connect, Kafka Streams (KIP-1034) and share groups (KIP-1191) add to a dead letter.
+//! Parses the error headers that Spring, Quarkus, Kafka Connect, Kafka Streams (KIP-1034) and share
+//! groups (KIP-1191) add to a dead letter.
 
 use crate::client::Header;
 use crate::toolkit::format::record::HeaderView;
@@ -17,7 +18,8 @@ const ERROR_PREFIXES: [&[u8]; 11] = [
     b"springDeserializerException",
     b"deserialization-failure-",
 ];
-/// The error headers of Spring Cloud Stream and Quarkus that [`field_of`] does not know. Applications use their prefixes too.
+/// The error headers of Spring Cloud Stream and Quarkus that [`field_of`] does not know.
+/// Applications use their prefixes too.
 const OTHER_ERROR_HEADERS: [&[u8]; 6] = [
     b"x-original-timestamp",
     b"x-original-timestamp-type",
@@ -30,13 +32,15 @@ const OTHER_ERROR_HEADERS: [&[u8]; 6] = [
 /// The error headers of a record's last failure. The values are not validated.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ErrorHeaders<'a> {
-    /// The framework that wrote the headers. `None` if the record has none that name an origin or an error.
+    /// The framework that wrote the headers. `None` if the record has none that name an origin or
+    /// an error.
     pub framework: Option<Framework>,
     pub topic: Option<&'a [u8]>,
     pub partition: Option<&'a [u8]>,
     pub offset: Option<&'a [u8]>,
     error: Option<&'a [u8]>,
-    /// Spring wraps each exception of a listener in the same class, so the root cause is more specific.
+    /// Spring wraps each exception of a listener in the same class, so the root cause is more
+    /// specific.
     cause: Option<&'a [u8]>,
 }
 
@@ -62,8 +66,8 @@ enum Field {
 }
 
 impl<'a> ErrorHeaders<'a> {
-    /// Each failure appends its headers, so the last one of each name wins, and the framework that named a topic last. Only Quarkus
-    /// puts its headers in front of the earlier ones.
+    /// Each failure appends its headers, so the last one of each name wins, and the framework that
+    /// named a topic last. Only Quarkus puts its headers in front of the earlier ones.
     pub fn parse(headers: impl Iterator<Item = Header<'a>>) -> ErrorHeaders<'a> {
         let mut all = [ErrorHeaders::default(); 7];
         let mut last = None;
@@ -84,17 +88,23 @@ impl<'a> ErrorHeaders<'a> {
                 *slot = header.value;
             }
         }
-        last.map_or_else(ErrorHeaders::default, |framework| ErrorHeaders { framework: last, ..all[framework as usize] })
+        last.map_or_else(ErrorHeaders::default, |framework| ErrorHeaders {
+            framework: last,
+            ..all[framework as usize]
+        })
     }
 
-    /// Returns the exception class, or a share group's reason. It is empty if the headers have neither.
+    /// Returns the exception class, or a share group's reason. It is empty if the headers have
+    /// neither.
     pub fn error(&self) -> &'a [u8] {
         self.cause.or(self.error).unwrap_or_default()
     }
 }
 
 fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
-    use Framework::{Connect, Quarkus, ShareGroup, Spring, SpringCloudStream, SpringRetry, Streams};
+    use Framework::{
+        Connect, Quarkus, ShareGroup, Spring, SpringCloudStream, SpringRetry, Streams,
+    };
     Some(match name {
         b"kafka_dlt-original-topic" => (Spring, Field::Topic),
         b"kafka_dlt-original-partition" => (Spring, Field::Partition),
@@ -133,7 +143,9 @@ fn field_of(name: &[u8]) -> Option<(Framework, Field)> {
 
 /// Returns whether a redrive removes the header.
 pub fn is_error_header(name: &[u8]) -> bool {
-    field_of(name).is_some() || OTHER_ERROR_HEADERS.contains(&name) || ERROR_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    field_of(name).is_some()
+        || OTHER_ERROR_HEADERS.contains(&name)
+        || ERROR_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns whether the headers name an original topic.
@@ -143,8 +155,10 @@ pub fn is_dead_letter(headers: &[HeaderView<'_>]) -> bool {
 
 /// Returns the number in one of the headers that Spring writes in binary.
 pub fn binary_number(header: &HeaderView<'_>) -> Option<i64> {
-    let name =
-        [&b"kafka_dlt-"[..], b"kafka_", b"x-"].into_iter().find_map(|prefix| header.name.strip_prefix(prefix)).unwrap_or(header.name);
+    let name = [&b"kafka_dlt-"[..], b"kafka_", b"x-"]
+        .into_iter()
+        .find_map(|prefix| header.name.strip_prefix(prefix))
+        .unwrap_or(header.name);
     match name {
         b"original-partition"
         | b"original-offset"
@@ -157,7 +171,8 @@ pub fn binary_number(header: &HeaderView<'_>) -> Option<i64> {
     }
 }
 
-/// Parses decimal text, or a big-endian integer of up to 8 bytes. Every realistic binary value starts with a byte that is not printable.
+/// Parses decimal text, or a big-endian integer of up to 8 bytes. Every realistic binary value
+/// starts with a byte that is not printable.
 pub fn number(bytes: &[u8]) -> Option<i64> {
     let first = *bytes.first()?;
     if (b' '..=b'~').contains(&first) {

@@ -1,7 +1,8 @@
 //! The ledger: a compacted topic that stores which offsets of one dead-letter topic have been sent.
 //!
-//! A record covers one block of offsets of one partition. Its key is `TOPIC_ID:PARTITION:FIRST_OFFSET`, and its value lists all ranges of
-//! the block that have been sent, as `START:END,…`. A value only grows, so compaction loses nothing.
+//! A record covers one block of offsets of one partition. Its key is
+//! `TOPIC_ID:PARTITION:FIRST_OFFSET`, and its value lists all ranges of the block that have been
+//! sent, as `START:END,…`. A value only grows, so compaction loses nothing.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -58,7 +59,8 @@ impl Ledger {
         }
     }
 
-    /// Creates the ledger topic if it is missing, with the replication factor of the dead-letter topic.
+    /// Creates the ledger topic if it is missing, with the replication factor of the dead-letter
+    /// topic.
     pub fn create(&self, endpoint: Endpoint<'_>, source: &TopicInfo) -> Result<(), ToolError> {
         if self.exists(endpoint)? {
             return Ok(());
@@ -67,12 +69,16 @@ impl Ledger {
         let new = NewTopic {
             name: self.tp.topic.to_string(),
             partitions: Some(1),
-            replicas: replicas.and_then(|count| i16::try_from(count).ok()).filter(|count| *count > 0),
+            replicas: replicas
+                .and_then(|count| i16::try_from(count).ok())
+                .filter(|count| *count > 0),
             configs: BTreeMap::from([("cleanup.policy".to_owned(), "compact".to_owned())]),
             ..NewTopic::default()
         };
         for (_, outcome) in endpoint.wait(endpoint.client.admin().create_topics(&[new], false))? {
-            if outcome.as_ref().err().and_then(ClientError::code) != Some(ErrorCode::TopicAlreadyExists) {
+            if outcome.as_ref().err().and_then(ClientError::code)
+                != Some(ErrorCode::TopicAlreadyExists)
+            {
                 outcome.context("cannot create the topic that records which records were sent")?;
             }
         }
@@ -81,28 +87,51 @@ impl Ledger {
     }
 
     /// Reads the committed records before `end`, or else before the last stable offset.
-    pub fn load(&mut self, endpoint: Endpoint<'_>, end: Option<Offset>, reporter: &dyn Reporter) -> Result<(), ToolError> {
-        let watermarks = endpoint.watermarks_at(std::slice::from_ref(&self.tp), Isolation::ReadCommitted)?.require_all()?;
+    pub fn load(
+        &mut self,
+        endpoint: Endpoint<'_>,
+        end: Option<Offset>,
+        reporter: &dyn Reporter,
+    ) -> Result<(), ToolError> {
+        let watermarks = endpoint
+            .watermarks_at(std::slice::from_ref(&self.tp), Isolation::ReadCommitted)?
+            .require_all()?;
         let (start, stable) = watermarks.of(&self.tp).unwrap_or_default();
         let ranges = Ranges::from([(self.tp.clone(), start..end.unwrap_or(stable))]);
-        read_records(endpoint, ranges, Isolation::ReadCommitted, reporter, &mut |fetched, record| {
-            let Some(value) = record.value else { return Ok(()) };
-            self.add_record(record.key.unwrap_or_default(), value).ok_or_else(|| {
-                cannot_redrive(format!("{}, offset {}: not a list of redriven offsets", fetched.tp(), record.offset))
-                    .hint(format!("to forget which records were sent, run 'klog topic delete {}'", fetched.tp().topic))
-            })
-        })?;
+        read_records(
+            endpoint,
+            ranges,
+            Isolation::ReadCommitted,
+            reporter,
+            &mut |fetched, record| {
+                let Some(value) = record.value else { return Ok(()) };
+                self.add_record(record.key.unwrap_or_default(), value).ok_or_else(|| {
+                    cannot_redrive(format!(
+                        "{}, offset {}: not a list of redriven offsets",
+                        fetched.tp(),
+                        record.offset
+                    ))
+                    .hint(format!(
+                        "to forget which records were sent, run 'klog topic delete {}'",
+                        fetched.tp().topic
+                    ))
+                })
+            },
+        )?;
         self.sent.iter_mut().for_each(OffsetSet::normalize);
         Ok(())
     }
 
-    /// Returns `None` if the record is malformed. Ignores one of an earlier topic with the same name.
+    /// Returns `None` if the record is malformed. Ignores one of an earlier topic with the same
+    /// name.
     fn add_record(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
         let mut parts = str::from_utf8(key).ok()?.split(':');
         let topic_id = parts.next()?;
         let partition = parts.next()?.parse::<usize>().ok()?;
         let is_same_topic = topic_id == self.topic_id || topic_id == "-" || self.topic_id == "-";
-        let Some(sent) = self.sent.get_mut(partition).filter(|_| is_same_topic) else { return Some(()) };
+        let Some(sent) = self.sent.get_mut(partition).filter(|_| is_same_topic) else {
+            return Some(());
+        };
         for range in str::from_utf8(value).ok()?.split_terminator(',') {
             let (start, end) = range.split_once(':')?;
             sent.0.push(Offset::new(start.parse().ok()?)?..Offset::new(end.parse().ok()?)?);
@@ -110,10 +139,15 @@ impl Ledger {
         Some(())
     }
 
-    /// Marks sorted ranges as sent. Returns the key and the new value of each block that they touch.
+    /// Marks sorted ranges as sent. Returns the key and the new value of each block that they
+    /// touch.
     pub fn add(&mut self, partition: usize, ranges: Vec<Range<Offset>>) -> Vec<(String, String)> {
-        let mut blocks: Vec<i64> =
-            ranges.iter().flat_map(|range| range.start.get() / BLOCK_OFFSETS..=(range.end.get() - 1) / BLOCK_OFFSETS).collect();
+        let mut blocks: Vec<i64> = ranges
+            .iter()
+            .flat_map(|range| {
+                range.start.get() / BLOCK_OFFSETS..=(range.end.get() - 1) / BLOCK_OFFSETS
+            })
+            .collect();
         blocks.dedup();
         let sent = &mut self.sent[partition];
         sent.0.extend(ranges);
@@ -121,7 +155,8 @@ impl Ledger {
         let record = |block: i64| {
             let first = Offset::ZERO + RecordCount::new(block * BLOCK_OFFSETS);
             let ranges = sent.within(first..first + RecordCount::new(BLOCK_OFFSETS));
-            let value = list_of(ranges.iter().map(|range| format!("{}:{}", range.start, range.end)));
+            let value =
+                list_of(ranges.iter().map(|range| format!("{}:{}", range.start, range.end)));
             (format!("{}:{partition}:{first}", self.topic_id), value)
         };
         blocks.into_iter().map(record).collect()
@@ -134,7 +169,9 @@ pub struct OffsetSet(Vec<Range<Offset>>);
 
 impl OffsetSet {
     pub fn contains(&self, offset: Offset) -> bool {
-        self.0.get(self.0.partition_point(|range| range.end <= offset)).is_some_and(|range| range.start <= offset)
+        self.0
+            .get(self.0.partition_point(|range| range.end <= offset))
+            .is_some_and(|range| range.start <= offset)
     }
 
     /// Returns the smallest range that holds all offsets.
@@ -166,7 +203,10 @@ impl OffsetSet {
     /// Returns the non-empty intersections with `bounds`.
     pub fn within(&self, bounds: Range<Offset>) -> Vec<Range<Offset>> {
         let rest = &self.0[self.0.partition_point(|range| range.end <= bounds.start)..];
-        rest.iter().map(|range| range.start.max(bounds.start)..range.end.min(bounds.end)).take_while(|range| !range.is_empty()).collect()
+        rest.iter()
+            .map(|range| range.start.max(bounds.start)..range.end.min(bounds.end))
+            .take_while(|range| !range.is_empty())
+            .collect()
     }
 
     fn normalize(&mut self) {

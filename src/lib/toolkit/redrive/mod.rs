@@ -1,7 +1,8 @@
 //! Sends dead letters back to the topics that they came from, each at most once.
 //!
-//! [`Redrive::plan`] reads the dead-letter topic, applies the filter and checks every selected record, without writing anything.
-//! [`Redrive::send`] reads the selected offsets again and sends them in transactions, together with the updates of the ledger.
+//! [`Redrive::plan`] reads the dead-letter topic, applies the filter and checks every selected
+//! record, without writing anything. [`Redrive::send`] reads the selected offsets again and sends
+//! them in transactions, together with the updates of the ledger.
 
 mod headers;
 mod ledger;
@@ -46,15 +47,18 @@ pub struct RedriveParams {
     pub overwrite: bool,
 }
 
-/// A checked selection of dead letters. The client must have the [`CLIENT_PROPERTIES`](super::copy::CLIENT_PROPERTIES) of a copy, except
-/// that its isolation level is free: it applies only to dead letters and originals.
+/// A checked selection of dead letters. The client must have the
+/// [`CLIENT_PROPERTIES`](super::copy::CLIENT_PROPERTIES) of a copy, except that its isolation level
+/// is free: it applies only to dead letters and originals.
 #[derive(Debug)]
 pub struct Redrive {
     /// The records to send, sorted by target and then by decreasing count.
     pub counts: Vec<RedriveCount>,
-    /// The number of records in the range that earlier runs have sent, whether or not they match the filter.
+    /// The number of records in the range that earlier runs have sent, whether or not they match
+    /// the filter.
     pub already_sent: u64,
-    /// The number of records that may replace newer state. `counts` includes them only with [`RedriveParams::overwrite`].
+    /// The number of records that may replace newer state. `counts` includes them only with
+    /// [`RedriveParams::overwrite`].
     pub outdated: u64,
     /// The topics that are read besides the dead-letter topic and its ledger, sorted.
     pub also_read: Vec<TopicName>,
@@ -84,7 +88,8 @@ pub struct RedriveCount {
 pub struct RedriveOutcome {
     /// The number of records in committed transactions.
     pub sent: u64,
-    /// [`Redrive::already_sent`], plus the records that another run has sent since the plan was made.
+    /// [`Redrive::already_sent`], plus the records that another run has sent since the plan was
+    /// made.
     pub already_sent: u64,
     /// The number of records that were not sent because they may replace newer state.
     pub held_back: u64,
@@ -117,17 +122,28 @@ impl Redrive {
 }
 
 /// Returns the recorded partition of a dead letter that returns to its original topic.
-fn recorded_partition(errors: &ErrorHeaders<'_>, target: &TopicInfo) -> Result<Option<PartitionIndex>, ToolError> {
-    let Some(header) = errors.partition.filter(|_| errors.topic == Some(target.name.as_str().as_bytes())) else { return Ok(None) };
+fn recorded_partition(
+    errors: &ErrorHeaders<'_>,
+    target: &TopicInfo,
+) -> Result<Option<PartitionIndex>, ToolError> {
+    let Some(header) =
+        errors.partition.filter(|_| errors.topic == Some(target.name.as_str().as_bytes()))
+    else {
+        return Ok(None);
+    };
     let Some(number) = headers::number(header).and_then(|number| i32::try_from(number).ok()) else {
-        return Err(cannot_redrive(format!("its original partition '{}' is not a number", excerpt(header))));
+        return Err(cannot_redrive(format!(
+            "its original partition '{}' is not a number",
+            excerpt(header)
+        )));
     };
     // Kafka Streams writes -1 if it does not know the partition.
     match PartitionIndex::new(number) {
-        Some(partition) if target.partition(partition).is_none() => {
-            Err(cannot_redrive(format!("its original partition {}-{partition} does not exist", target.name))
-                .hint("add partitions with 'klog topic grow', or choose another topic with --to"))
-        }
+        Some(partition) if target.partition(partition).is_none() => Err(cannot_redrive(format!(
+            "its original partition {}-{partition} does not exist",
+            target.name
+        ))
+        .hint("add partitions with 'klog topic grow', or choose another topic with --to")),
         partition => Ok(partition),
     }
 }
@@ -137,14 +153,19 @@ fn remove_letters(selected: &mut [OffsetSet], letters: &[LetterId]) -> u64 {
     let mut removed = 0;
     for letters in letters.chunk_by(|a, b| a.partition == b.partition) {
         let set = &mut selected[letters[0].partition];
-        let offsets: Vec<Offset> = letters.iter().map(|letter| letter.offset).filter(|offset| set.contains(*offset)).collect();
+        let offsets: Vec<Offset> = letters
+            .iter()
+            .map(|letter| letter.offset)
+            .filter(|offset| set.contains(*offset))
+            .collect();
         removed += offsets.len() as u64;
         set.remove(&offsets);
     }
     removed
 }
 
-/// Returns whether a topic holds the state of a broker, a registry or klog. A redrive neither copies from nor writes to such a topic.
+/// Returns whether a topic holds the state of a broker, a registry or klog. A redrive neither
+/// copies from nor writes to such a topic.
 fn is_reserved(name: &TopicName) -> bool {
     name.as_str().starts_with("__") || name.as_str() == "_schemas"
 }
@@ -204,12 +225,18 @@ fn read_fetches(
     visit: &mut FetchVisitor<'_>,
 ) -> Result<(), ToolError> {
     let truncated = |tp: &TopicPartition| {
-        ToolError::new(ToolErrorKind::SourceTruncated, format!("{tp} was truncated while it was read")).hint("run the command again")
+        ToolError::new(
+            ToolErrorKind::SourceTruncated,
+            format!("{tp} was truncated while it was read"),
+        )
+        .hint("run the command again")
     };
     let mut reader = endpoint.wait(RangeReader::start(consumer, ranges))?;
     while !reader.is_done() {
         match endpoint.wait(reader.next(consumer, reporter))? {
-            Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => return Err(truncated(fetched.tp())),
+            Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
+                return Err(truncated(fetched.tp()));
+            }
             Some(RangeEvent::Records { fetched, end }) => visit(&fetched, end)?,
             Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp)),
             Some(RangeEvent::Failed { error, was_finished: false, .. }) => return Err(error.into()),

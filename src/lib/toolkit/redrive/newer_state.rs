@@ -1,8 +1,9 @@
 //! Finds the dead letters that would replace a newer value or a tombstone in a compacted target.
 //!
-//! A record of the target is newer if it follows the original in its partition. Without the original's offset there, the order is unknown
-//! and every record with the key counts as newer: a dead letter's timestamp may be that of the failure. An equal value replaces nothing.
-//! Another dead letter of the same run is newer if its original is, unless it is certain to be sent later.
+//! A record of the target is newer if it follows the original in its partition. Without the
+//! original's offset there, the order is unknown and every record with the key counts as newer: a
+//! dead letter's timestamp may be that of the failure. An equal value replaces nothing. Another
+//! dead letter of the same run is newer if its original is, unless it is certain to be sent later.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -74,12 +75,30 @@ struct Version {
 }
 
 impl NewerState {
-    /// Registers a dead letter whose key may have state in `tp`. `original` is the offset of its original there.
-    pub fn add(&mut self, id: LetterId, tp: TopicPartition, original: Option<Offset>, errors: &ErrorHeaders<'_>, record: &NewRecord<'_>) {
+    /// Registers a dead letter whose key may have state in `tp`. `original` is the offset of its
+    /// original there.
+    pub fn add(
+        &mut self,
+        id: LetterId,
+        tp: TopicPartition,
+        original: Option<Offset>,
+        errors: &ErrorHeaders<'_>,
+        record: &NewRecord<'_>,
+    ) {
         let value_hash = record.value.map(|value| self.hasher.hash_one(value));
         let partition_hash = self.hasher.hash_one((errors.topic, errors.partition));
-        let source = errors.offset.and_then(number).and_then(Offset::new).map(|offset| Source { partition_hash, offset });
-        let key = self.partitions.entry(tp).or_default().keys.entry(record.key.unwrap_or_default().to_vec()).or_default();
+        let source = errors
+            .offset
+            .and_then(number)
+            .and_then(Offset::new)
+            .map(|offset| Source { partition_hash, offset });
+        let key = self
+            .partitions
+            .entry(tp)
+            .or_default()
+            .keys
+            .entry(record.key.unwrap_or_default().to_vec())
+            .or_default();
         key.letters.push(Letter { id, value_hash, original, source });
     }
 
@@ -88,9 +107,13 @@ impl NewerState {
         self.partitions.keys()
     }
 
-    /// Reads the targets up to their ends, and returns the dead letters that would replace newer state, sorted. A later call reads only
-    /// what has been added since.
-    pub fn scan(&mut self, endpoint: Endpoint<'_>, reporter: &dyn Reporter) -> Result<Vec<LetterId>, ToolError> {
+    /// Reads the targets up to their ends, and returns the dead letters that would replace newer
+    /// state, sorted. A later call reads only what has been added since.
+    pub fn scan(
+        &mut self,
+        endpoint: Endpoint<'_>,
+        reporter: &dyn Reporter,
+    ) -> Result<Vec<LetterId>, ToolError> {
         if self.partitions.is_empty() {
             return Ok(Vec::new());
         }
@@ -115,7 +138,12 @@ impl NewerState {
         let mut outdated = Vec::new();
         for partition in self.partitions.values() {
             for key in partition.keys.values() {
-                outdated.extend(key.letters.iter().filter(|letter| key.is_newer_than(letter, partition.log_start)).map(|letter| letter.id));
+                outdated.extend(
+                    key.letters
+                        .iter()
+                        .filter(|letter| key.is_newer_than(letter, partition.log_start))
+                        .map(|letter| letter.id),
+                );
                 outdated.extend(key.overtaken_letters());
             }
         }
@@ -124,11 +152,23 @@ impl NewerState {
         Ok(outdated)
     }
 
-    fn read(&mut self, endpoint: Endpoint<'_>, ranges: Ranges, isolation: Isolation, reporter: &dyn Reporter) -> Result<(), ToolError> {
+    fn read(
+        &mut self,
+        endpoint: Endpoint<'_>,
+        ranges: Ranges,
+        isolation: Isolation,
+        reporter: &dyn Reporter,
+    ) -> Result<(), ToolError> {
         read_records(endpoint, ranges, isolation, reporter, &mut |fetched, record| {
             let partition = self.partitions.get_mut(fetched.tp());
-            let Some(key) = partition.and_then(|partition| partition.keys.get_mut(record.key?)) else { return Ok(()) };
-            let version = Some(Version { offset: record.offset, value_hash: record.value.map(|value| self.hasher.hash_one(value)) });
+            let Some(key) = partition.and_then(|partition| partition.keys.get_mut(record.key?))
+            else {
+                return Ok(());
+            };
+            let version = Some(Version {
+                offset: record.offset,
+                value_hash: record.value.map(|value| self.hasher.hash_one(value)),
+            });
             match isolation {
                 Isolation::ReadCommitted => key.committed = version,
                 Isolation::ReadUncommitted => key.unstable = version,
@@ -139,7 +179,8 @@ impl NewerState {
 }
 
 impl Partition {
-    /// Returns the offset of the earliest original. Forgets offsets past `end`, which belong to an earlier topic with this name.
+    /// Returns the offset of the earliest original. Forgets offsets past `end`, which belong to an
+    /// earlier topic with this name.
     fn first_relevant(&mut self, end: Offset) -> Offset {
         let mut first = end;
         for letter in self.keys.values_mut().flat_map(|key| &mut key.letters) {
@@ -151,7 +192,8 @@ impl Partition {
 }
 
 impl Key {
-    /// Returns the dead letters that could be sent after one with a newer original and another value.
+    /// Returns the dead letters that could be sent after one with a newer original and another
+    /// value.
     fn overtaken_letters(&self) -> Vec<LetterId> {
         let mut newest: BTreeMap<u64, (Offset, &Letter)> = BTreeMap::new();
         for letter in &self.letters {
@@ -164,7 +206,8 @@ impl Key {
         let is_overtaken = |letter: &&Letter| {
             let Some(source) = letter.source else { return false };
             let (offset, newer) = newest[&source.partition_hash];
-            let is_sent_first = letter.id.partition == newer.id.partition && letter.id.offset < newer.id.offset;
+            let is_sent_first =
+                letter.id.partition == newer.id.partition && letter.id.offset < newer.id.offset;
             offset > source.offset && newer.value_hash != letter.value_hash && !is_sent_first
         };
         self.letters.iter().filter(is_overtaken).map(|letter| letter.id).collect()
@@ -172,9 +215,12 @@ impl Key {
 
     fn is_newer_than(&self, letter: &Letter, log_start: Offset) -> bool {
         let mut versions = self.committed.iter().chain(&self.unstable);
-        let Some(original) = letter.original else { return versions.any(|version| version.value_hash != letter.value_hash) };
+        let Some(original) = letter.original else {
+            return versions.any(|version| version.value_hash != letter.value_hash);
+        };
         if versions.clone().all(|version| version.offset < original) {
-            // Unless retention has deleted the original, compaction has removed it and then the tombstone that replaced it.
+            // Unless retention has deleted the original, compaction has removed it and then the
+            // tombstone that replaced it.
             return original >= log_start && letter.value_hash.is_some();
         }
         versions.any(|version| version.offset > original && version.value_hash != letter.value_hash)

@@ -7,8 +7,13 @@ use super::ledger::{Ledger, OffsetSet};
 use super::newer_state::{LetterId, NewerState};
 use super::originals::{Contents, Originals};
 use super::target::Target;
-use super::{Redrive, RedriveCount, RedriveParams, at_record, cannot_redrive, index_of, read_records, recorded_partition, remove_letters};
-use crate::client::{ClientError, ConsumerRecord, ErrorCode, Fetched, Isolation, NewRecord, TopicInfo};
+use super::{
+    Redrive, RedriveCount, RedriveParams, at_record, cannot_redrive, index_of, read_records,
+    recorded_partition, remove_letters,
+};
+use crate::client::{
+    ClientError, ConsumerRecord, ErrorCode, Fetched, Isolation, NewRecord, TopicInfo,
+};
 use crate::toolkit::format::filter::Predicate;
 use crate::toolkit::format::record::{HeaderView, RecordView};
 use crate::toolkit::format::text::{count_of, excerpt};
@@ -43,8 +48,9 @@ struct Tally {
 }
 
 impl Redrive {
-    /// Reads the range and selects the records that pass `filter`. The filter sees a dead letter with its error headers, and with the key,
-    /// the value and the headers of its original if that has to be fetched. Fails if a selected record cannot be sent.
+    /// Reads the range and selects the records that pass `filter`. The filter sees a dead letter
+    /// with its error headers, and with the key, the value and the headers of its original if that
+    /// has to be fetched. Fails if a selected record cannot be sent.
     pub fn plan(
         endpoint: Endpoint<'_>,
         params: RedriveParams,
@@ -52,15 +58,22 @@ impl Redrive {
         reporter: &dyn Reporter,
     ) -> Result<Redrive, ToolError> {
         let source = endpoint.wait(endpoint.client.refresh_topic(&params.topic, false))?;
-        let targets = params.to.iter().map(|to| Target::find(endpoint, to, &source, reporter)).collect::<Result<_, _>>()?;
+        let targets = params
+            .to
+            .iter()
+            .map(|to| Target::find(endpoint, to, &source, reporter))
+            .collect::<Result<_, _>>()?;
         let mut ledger = Ledger::of(&source);
         if ledger.exists(endpoint)? {
             ledger.load(endpoint, None, reporter)?;
         }
         let ranges = ranges(endpoint, &params, &source, &ledger, reporter)?;
         let times = TimeFilter::bounded(params.range);
-        let by_index: Vec<_> =
-            source.partitions.iter().map(|partition| ranges.get(&source.tp(partition)).cloned().unwrap_or_default()).collect();
+        let by_index: Vec<_> = source
+            .partitions
+            .iter()
+            .map(|partition| ranges.get(&source.tp(partition)).cloned().unwrap_or_default())
+            .collect();
         let plan = Redrive {
             counts: Vec::new(),
             already_sent: 0,
@@ -75,29 +88,38 @@ impl Redrive {
         };
         let mut planner = Planner { plan, endpoint, reporter, tally: Tally::default() };
         let mut originals = Originals::new(endpoint, reporter);
-        // The offset after the previous record. A range includes the markers before its record, so that they do not split the set.
+        // The offset after the previous record. A range includes the markers before its record, so
+        // that they do not split the set.
         let mut previous_ends: Vec<Offset> = by_index.iter().map(|range| range.start).collect();
-        read_records(endpoint, ranges, endpoint.client.config().consumer.isolation, reporter, &mut |fetched, record| {
-            let partition = index_of(fetched.tp());
-            let start = std::mem::replace(&mut previous_ends[partition], record.offset.next());
-            if !times.contains(record.timestamp.map_or(-1, |time| time.0)) {
-                return Ok(());
-            }
-            if !planner.plan.params.again && ledger.sent[partition].contains(record.offset) {
-                planner.plan.already_sent += 1;
-                return Ok(());
-            }
-            let errors = ErrorHeaders::parse(record.headers);
-            let contents = originals.contents(record, &errors)?;
-            if let Some(filter) = &mut filter
-                && !passes(&mut **filter, fetched, record, &contents)?
-            {
-                return Ok(());
-            }
-            planner.check(fetched.tp(), record, &errors, &contents).map_err(|error| at_record(error, fetched.tp(), record.offset))?;
-            planner.plan.selected[partition].push(start..record.offset.next());
-            Ok(())
-        })?;
+        read_records(
+            endpoint,
+            ranges,
+            endpoint.client.config().consumer.isolation,
+            reporter,
+            &mut |fetched, record| {
+                let partition = index_of(fetched.tp());
+                let start = std::mem::replace(&mut previous_ends[partition], record.offset.next());
+                if !times.contains(record.timestamp.map_or(-1, |time| time.0)) {
+                    return Ok(());
+                }
+                if !planner.plan.params.again && ledger.sent[partition].contains(record.offset) {
+                    planner.plan.already_sent += 1;
+                    return Ok(());
+                }
+                let errors = ErrorHeaders::parse(record.headers);
+                let contents = originals.contents(record, &errors)?;
+                if let Some(filter) = &mut filter
+                    && !passes(&mut **filter, fetched, record, &contents)?
+                {
+                    return Ok(());
+                }
+                planner
+                    .check(fetched.tp(), record, &errors, &contents)
+                    .map_err(|error| at_record(error, fetched.tp(), record.offset))?;
+                planner.plan.selected[partition].push(start..record.offset.next());
+                Ok(())
+            },
+        )?;
         planner.name_topics_read(&originals);
         planner.tally.warn(reporter);
         planner.find_outdated()?;
@@ -125,12 +147,20 @@ impl Planner<'_> {
         if let Some(reason) = target.rejection(&record, letter.batch.compression, producer) {
             let partition = tp.partition;
             let offset = letter.offset;
-            let hint = format!("to send the records around it, use -p {partition} with -o :{offset}, and then with -o {}", offset.next());
+            let hint = format!(
+                "to send the records around it, use -p {partition} with -o :{offset}, and then \
+                 with -o {}",
+                offset.next()
+            );
             return Err(cannot_redrive(reason).hint(hint));
         }
         self.tally.count_contents(letter, errors, contents, &target.info.name);
-        let of_key = record.key.and_then(|key| producer.partitioner.partition_of_key(key, target.info.partitions.len()));
-        self.tally.moved_keys += u64::from(record.partition.zip(of_key).is_some_and(|(recorded, of_key)| recorded != of_key));
+        let of_key = record.key.and_then(|key| {
+            producer.partitioner.partition_of_key(key, target.info.partitions.len())
+        });
+        self.tally.moved_keys += u64::from(
+            record.partition.zip(of_key).is_some_and(|(recorded, of_key)| recorded != of_key),
+        );
         let count = self.tally.count(index, errors.error());
         if target.is_compacted {
             let id = LetterId { partition: index_of(tp), offset: letter.offset, count };
@@ -141,14 +171,21 @@ impl Planner<'_> {
 
     /// Looks up the topic that the headers name, and returns its index in `targets`.
     fn add_target(&mut self, errors: &ErrorHeaders<'_>) -> Result<usize, ToolError> {
-        const HINT: &str = "choose a topic with --to, or leave such records out with -o, --grep or --jq";
-        let name = errors.topic.ok_or_else(|| cannot_redrive("no header names its original topic").hint(HINT))?;
-        let name = TopicName::new(&String::from_utf8_lossy(name))
-            .map_err(|_| cannot_redrive(format!("its original topic '{}' is not a valid name", excerpt(name))).hint(HINT))?;
-        let target = Target::find(self.endpoint, &name, &self.plan.source, self.reporter).map_err(|error| match error.client_error() {
-            None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
-            Some(_) => error,
+        const HINT: &str =
+            "choose a topic with --to, or leave such records out with -o, --grep or --jq";
+        let name = errors
+            .topic
+            .ok_or_else(|| cannot_redrive("no header names its original topic").hint(HINT))?;
+        let name = TopicName::new(&String::from_utf8_lossy(name)).map_err(|_| {
+            cannot_redrive(format!("its original topic '{}' is not a valid name", excerpt(name)))
+                .hint(HINT)
         })?;
+        let target = Target::find(self.endpoint, &name, &self.plan.source, self.reporter).map_err(
+            |error| match error.client_error() {
+                None | Some(ClientError::UnknownTopic { .. }) => error.hint(HINT),
+                Some(_) => error,
+            },
+        )?;
         self.plan.targets.push(target);
         Ok(self.plan.targets.len() - 1)
     }
@@ -157,20 +194,29 @@ impl Planner<'_> {
     fn name_topics_read(&mut self, originals: &Originals<'_>) {
         let with_originals = originals.topics();
         for topic in &with_originals {
-            self.reporter.info(&format!("reading originals from topic '{topic}', which the dead letters name"));
+            self.reporter.info(&format!(
+                "reading originals from topic '{topic}', which the dead letters name"
+            ));
         }
-        let compacted: BTreeSet<&TopicName> = self.plan.newer_state.partitions().map(|tp| &tp.topic).collect();
+        let compacted: BTreeSet<&TopicName> =
+            self.plan.newer_state.partitions().map(|tp| &tp.topic).collect();
         for topic in &compacted {
-            self.reporter.info(&format!("reading the compacted target '{topic}' to look for newer state"));
+            self.reporter
+                .info(&format!("reading the compacted target '{topic}' to look for newer state"));
         }
-        self.plan.also_read = with_originals.union(&compacted).map(|topic| (*topic).clone()).collect();
+        self.plan.also_read =
+            with_originals.union(&compacted).map(|topic| (*topic).clone()).collect();
     }
 
-    /// Counts the records that would replace newer state, and deselects them unless that is allowed.
+    /// Counts the records that would replace newer state, and deselects them unless that is
+    /// allowed.
     fn find_outdated(&mut self) -> Result<(), ToolError> {
         const UNCHECKED: &str = "cannot check a compacted target for newer state";
         let overwrites = self.plan.params.overwrite;
-        let is_denied = |error: &ToolError| error.client_error().and_then(ClientError::code) == Some(ErrorCode::TopicAuthorizationFailed);
+        let is_denied = |error: &ToolError| {
+            error.client_error().and_then(ClientError::code)
+                == Some(ErrorCode::TopicAuthorizationFailed)
+        };
         let outdated = match self.plan.newer_state.scan(self.endpoint, self.reporter) {
             Ok(outdated) => outdated,
             Err(error) if is_denied(&error) && overwrites => {
@@ -178,7 +224,9 @@ impl Planner<'_> {
                 Vec::new()
             }
             Err(error) if is_denied(&error) => {
-                return Err(error.context(UNCHECKED).hint("get 'read' on the target, or send without the check with --overwrite"));
+                return Err(error
+                    .context(UNCHECKED)
+                    .hint("get 'read' on the target, or send without the check with --overwrite"));
             }
             Err(error) => return Err(error.context(UNCHECKED)),
         };
@@ -195,7 +243,10 @@ impl Planner<'_> {
             let name = &self.plan.targets[target].info.name;
             let action = if overwrites { "sending anyway" } else { "holding back" };
             let records = count_of(records, "record");
-            self.reporter.warn(&format!("{records}: the key has a value or a tombstone in '{name}' that may be newer; {action}"));
+            self.reporter.warn(&format!(
+                "{records}: the key has a value or a tombstone in '{name}' that may be newer; \
+                 {action}"
+            ));
         }
         if !overwrites {
             remove_letters(&mut self.plan.selected, &outdated);
@@ -205,10 +256,18 @@ impl Planner<'_> {
 
     fn finish(self) -> Redrive {
         let mut plan = self.plan;
-        for (target, error, records) in self.tally.counts.into_iter().filter(|(_, _, records)| *records > 0) {
-            plan.counts.push(RedriveCount { target: plan.targets[target].info.name.clone(), error: excerpt(&error), records });
+        for (target, error, records) in
+            self.tally.counts.into_iter().filter(|(_, _, records)| *records > 0)
+        {
+            plan.counts.push(RedriveCount {
+                target: plan.targets[target].info.name.clone(),
+                error: excerpt(&error),
+                records,
+            });
         }
-        plan.counts.sort_unstable_by(|a, b| (&a.target, b.records, &a.error).cmp(&(&b.target, a.records, &b.error)));
+        plan.counts.sort_unstable_by(|a, b| {
+            (&a.target, b.records, &a.error).cmp(&(&b.target, a.records, &b.error))
+        });
         plan
     }
 }
@@ -216,9 +275,15 @@ impl Planner<'_> {
 impl Tally {
     /// Counts a record, and returns the index of its count.
     fn count(&mut self, target: usize, error: &[u8]) -> usize {
-        let index = match self.counts.iter().position(|(known, known_error, _)| *known == target && known_error == error) {
+        let index = match self
+            .counts
+            .iter()
+            .position(|(known, known_error, _)| *known == target && known_error == error)
+        {
             Some(index) => index,
-            None if self.counts.len() >= COUNTS_MAX && error != OTHER_ERRORS => return self.count(target, OTHER_ERRORS),
+            None if self.counts.len() >= COUNTS_MAX && error != OTHER_ERRORS => {
+                return self.count(target, OTHER_ERRORS);
+            }
             None => {
                 self.counts.push((target, error.to_vec(), 0));
                 self.counts.len() - 1
@@ -228,14 +293,27 @@ impl Tally {
         index
     }
 
-    fn count_contents(&mut self, letter: &ConsumerRecord<'_>, errors: &ErrorHeaders<'_>, contents: &Contents<'_>, target: &TopicName) {
+    fn count_contents(
+        &mut self,
+        letter: &ConsumerRecord<'_>,
+        errors: &ErrorHeaders<'_>,
+        contents: &Contents<'_>,
+        target: &TopicName,
+    ) {
         match contents {
             Contents::Own | Contents::Missing(_) => {}
             Contents::OwnWithoutHeaders => self.without_headers += 1,
             Contents::Original(original) => {
-                self.newer_originals += u64::from(letter.key.or(letter.value).is_none() && original.timestamp > letter.timestamp);
-                if let Some(topic) = errors.topic.filter(|topic| *topic != target.as_str().as_bytes()) {
-                    *self.foreign_originals.entry((String::from_utf8_lossy(topic).into_owned(), target.clone())).or_default() += 1;
+                self.newer_originals += u64::from(
+                    letter.key.or(letter.value).is_none() && original.timestamp > letter.timestamp,
+                );
+                if let Some(topic) =
+                    errors.topic.filter(|topic| *topic != target.as_str().as_bytes())
+                {
+                    *self
+                        .foreign_originals
+                        .entry((String::from_utf8_lossy(topic).into_owned(), target.clone()))
+                        .or_default() += 1;
                 }
             }
         }
@@ -243,20 +321,35 @@ impl Tally {
 
     fn warn(&self, reporter: &dyn Reporter) {
         let warnings = [
-            (self.moved_keys, "the key now maps to another partition; using the recorded partition anyway"),
-            (self.without_headers, "the original is unavailable, and a share group does not copy headers; sending only key and value"),
-            (self.newer_originals, "the original is newer than the dead letter; if its topic was recreated, it is a different record"),
+            (
+                self.moved_keys,
+                "the key now maps to another partition; using the recorded partition anyway",
+            ),
+            (
+                self.without_headers,
+                "the original is unavailable, and a share group does not copy headers; sending \
+                 only key and value",
+            ),
+            (
+                self.newer_originals,
+                "the original is newer than the dead letter; if its topic was recreated, it is a \
+                 different record",
+            ),
         ];
         for (count, text) in warnings.into_iter().filter(|(count, _)| *count > 0) {
             reporter.warn(&format!("{}: {text}", count_of(count, "record")));
         }
         for ((topic, target), count) in &self.foreign_originals {
-            reporter.warn(&format!("{}: copying the original from topic '{topic}' to '{target}'", count_of(*count, "record")));
+            reporter.warn(&format!(
+                "{}: copying the original from topic '{topic}' to '{target}'",
+                count_of(*count, "record")
+            ));
         }
     }
 }
 
-/// Registers a record for a compacted target with each partition that may hold the state of its key.
+/// Registers a record for a compacted target with each partition that may hold the state of its
+/// key.
 fn watch_key(
     state: &mut NewerState,
     id: LetterId,
@@ -266,13 +359,20 @@ fn watch_key(
     of_key: Option<PartitionIndex>,
 ) {
     let original = errors.offset.and_then(number).and_then(Offset::new);
-    let mut partitions: BTreeSet<PartitionIndex> = record.partition.into_iter().chain(of_key).collect();
+    let mut partitions: BTreeSet<PartitionIndex> =
+        record.partition.into_iter().chain(of_key).collect();
     if partitions.is_empty() {
         partitions.extend(target.partitions.iter().map(|partition| partition.index));
     }
     for partition in partitions {
         let original = original.filter(|_| record.partition == Some(partition));
-        state.add(id, TopicPartition { topic: target.name.clone(), partition }, original, errors, record);
+        state.add(
+            id,
+            TopicPartition { topic: target.name.clone(), partition },
+            original,
+            errors,
+            record,
+        );
     }
 }
 
@@ -284,29 +384,58 @@ fn ranges(
     ledger: &Ledger,
     reporter: &dyn Reporter,
 ) -> Result<Ranges, ToolError> {
-    let mut tps = endpoint.wait(offsets::list_partitions(endpoint.client, source.name.as_str(), params.partitions.as_ref()))?;
+    let mut tps = endpoint.wait(offsets::list_partitions(
+        endpoint.client,
+        source.name.as_str(),
+        params.partitions.as_ref(),
+    ))?;
     // The topic may have grown since `source` was fetched.
     tps.retain(|tp| source.partition(tp.partition).is_some());
     let written = endpoint.watermarks(&tps)?.require_all()?;
     for (tp, end) in written.end_offsets() {
         if let Some(sent) = ledger.sent[index_of(&tp)].span().filter(|sent| sent.end > end) {
-            let message = format!("{tp} ends at offset {end}, but was redriven up to offset {}: it was truncated or recreated", sent.end);
-            let hint = format!("new records would be skipped; to forget which were sent, run 'klog topic delete {}'", ledger.tp.topic);
+            let message = format!(
+                "{tp} ends at offset {end}, but was redriven up to offset {}: it was truncated or \
+                 recreated",
+                sent.end
+            );
+            let hint = format!(
+                "new records would be skipped; to forget which were sent, run 'klog topic delete \
+                 {}'",
+                ledger.tp.topic
+            );
             return Err(cannot_redrive(message).hint(hint));
         }
     }
     let stable = endpoint.watermarks_at(&tps, Isolation::ReadCommitted)?.require_all()?;
     stable.warn_open_transactions(written.end_offsets(), "read", reporter);
-    let mut ranges = endpoint.wait(time_range::resolve(endpoint.client, params.range, &stable, reporter))?;
+    let mut ranges =
+        endpoint.wait(time_range::resolve(endpoint.client, params.range, &stable, reporter))?;
     if let Some(ends) = &params.ends {
-        ranges.iter_mut().for_each(|(tp, range)| range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default()));
+        ranges.iter_mut().for_each(|(tp, range)| {
+            range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default())
+        });
     }
     Ok(ranges)
 }
 
-fn passes(filter: &mut Predicate<'_>, fetched: &Fetched, record: &ConsumerRecord<'_>, contents: &Contents<'_>) -> Result<bool, ToolError> {
-    let Contents::Original(original) = contents else { return filter(&RecordView::of(fetched, record, &HeaderView::all(record))) };
-    let mut headers: Vec<_> = original.headers().map(|header| HeaderView { name: header.key, value: header.value }).collect();
+fn passes(
+    filter: &mut Predicate<'_>,
+    fetched: &Fetched,
+    record: &ConsumerRecord<'_>,
+    contents: &Contents<'_>,
+) -> Result<bool, ToolError> {
+    let Contents::Original(original) = contents else {
+        return filter(&RecordView::of(fetched, record, &HeaderView::all(record)));
+    };
+    let mut headers: Vec<_> = original
+        .headers()
+        .map(|header| HeaderView { name: header.key, value: header.value })
+        .collect();
     headers.extend(HeaderView::all(record));
-    filter(&RecordView { key: original.key.as_deref(), value: original.value.as_deref(), ..RecordView::of(fetched, record, &headers) })
+    filter(&RecordView {
+        key: original.key.as_deref(),
+        value: original.value.as_deref(),
+        ..RecordView::of(fetched, record, &headers)
+    })
 }

@@ -7,8 +7,13 @@ use std::time::Instant;
 use super::headers::ErrorHeaders;
 use super::ledger::{Ledger, OffsetSet};
 use super::originals::Originals;
-use super::{Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, read_records, recorded_partition, remove_letters};
-use crate::client::{ClientError, ConsumerRecord, DeliveryReport, ErrorCode, NewRecord, Producer, TopicWriter};
+use super::{
+    Redrive, RedriveOutcome, at_record, cannot_redrive, index_of, read_records, recorded_partition,
+    remove_letters,
+};
+use crate::client::{
+    ClientError, ConsumerRecord, DeliveryReport, ErrorCode, NewRecord, Producer, TopicWriter,
+};
 use crate::toolkit::copy::stall::StallMonitor;
 use crate::toolkit::copy::{Burst, COMMIT_INTERVAL, push};
 use crate::toolkit::format::text::count_of;
@@ -40,8 +45,9 @@ struct Run<'a> {
 }
 
 impl Redrive {
-    /// Sends the selected records, and fences any other run for the same topic. After a cancellation, commits the records so far.
-    /// `on_progress` receives the number of records passed to the producer.
+    /// Sends the selected records, and fences any other run for the same topic. After a
+    /// cancellation, commits the records so far. `on_progress` receives the number of records
+    /// passed to the producer.
     pub fn send(
         &self,
         endpoint: Endpoint<'_>,
@@ -56,7 +62,10 @@ impl Redrive {
         // A confirmation prompt may have taken any time.
         for topic in self.targets.iter().map(|target| &target.info).chain([&self.source]) {
             if endpoint.wait(endpoint.client.refresh_topic(&topic.name, false))?.id != topic.id {
-                return Err(cannot_redrive(format!("topic '{}' was deleted and recreated after the preview", topic.name)));
+                return Err(cannot_redrive(format!(
+                    "topic '{}' was deleted and recreated after the preview",
+                    topic.name
+                )));
             }
         }
         let ledger = Ledger::of(&self.source);
@@ -67,7 +76,11 @@ impl Redrive {
                 shared.get_or_init(|| error.duplicate());
             }
         };
-        let producer = endpoint.wait(Producer::transactional(endpoint.client, ledger.tp.topic.as_str(), on_delivery))?;
+        let producer = endpoint.wait(Producer::transactional(
+            endpoint.client,
+            ledger.tp.topic.as_str(),
+            on_delivery,
+        ))?;
         ledger.create(endpoint, &self.source)?;
         let mut writers = Vec::new();
         for target in &self.targets {
@@ -102,8 +115,14 @@ impl Redrive {
             let stopped = format!("stopped after sending {}", count_of(outcome.sent, "record"));
             match error.client_error() {
                 Some(cause) if is_fenced(cause) => {
-                    let message = format!("{stopped}: another redrive of '{}' has started, or the transaction timed out", self.source.name);
-                    ToolError { message, ..error }.hint("once no other run is active, run the command again to send what is left")
+                    let message = format!(
+                        "{stopped}: another redrive of '{}' has started, or the transaction timed \
+                         out",
+                        self.source.name
+                    );
+                    ToolError { message, ..error }.hint(
+                        "once no other run is active, run the command again to send what is left",
+                    )
                 }
                 Some(_) | None => error.context(stopped),
             }
@@ -112,54 +131,82 @@ impl Redrive {
 }
 
 impl Run<'_> {
-    fn send_all(&mut self, on_progress: &mut dyn FnMut(u64), reporter: &dyn Reporter) -> Result<(), ToolError> {
+    fn send_all(
+        &mut self,
+        on_progress: &mut dyn FnMut(u64),
+        reporter: &dyn Reporter,
+    ) -> Result<(), ToolError> {
         let plan = self.plan;
         let endpoint = self.endpoint;
         endpoint.wait(self.producer.begin())?;
-        // Earlier runs are fenced now, but one may have committed since the plan. Only the current leader can acknowledge this empty
-        // record, so its offset is past everything that they wrote. A listed end offset could come from a deposed leader.
-        let start =
-            NewRecord { key: Some(b"-:0:start"), value: Some(b""), partition: Some(self.ledger.tp.partition), ..NewRecord::default() };
+        // Earlier runs are fenced now, but one may have committed since the plan. Only the current
+        // leader can acknowledge this empty record, so its offset is past everything that they
+        // wrote. A listed end offset could come from a deposed leader.
+        let start = NewRecord {
+            key: Some(b"-:0:start"),
+            value: Some(b""),
+            partition: Some(self.ledger.tp.partition),
+            ..NewRecord::default()
+        };
         let (_, stored) = self.stall.wait_for_all(self.ledger_writer.send(&start))??;
         self.ledger.load(endpoint, stored.base_offset, reporter)?;
         if !plan.params.overwrite {
             let mut outdated = plan.newer_state.clone().scan(endpoint, reporter)?;
-            outdated.retain(|letter| plan.params.again || !self.ledger.sent[letter.partition].contains(letter.offset));
+            outdated.retain(|letter| {
+                plan.params.again || !self.ledger.sent[letter.partition].contains(letter.offset)
+            });
             self.outcome.held_back += remove_letters(&mut self.selected, &outdated);
         }
 
         let spans = plan.source.partitions.iter().zip(&self.selected);
-        let ranges: Ranges = spans.filter_map(|(partition, selected)| Some((plan.source.tp(partition), selected.span()?))).collect();
-        read_records(endpoint, ranges, endpoint.client.config().consumer.isolation, reporter, &mut |fetched, record| {
-            let partition = index_of(fetched.tp());
-            if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
-                self.outcome.is_complete = false;
-                return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
-            }
-            if !self.selected[partition].contains(record.offset) {
-                // The filter has left it out, or it is held back.
-            } else if !plan.params.again && self.ledger.sent[partition].contains(record.offset) {
-                self.outcome.already_sent += 1;
-            } else {
-                self.send_record(fetched.tp(), record)?;
-                on_progress(self.outcome.sent + self.uncommitted_records);
-            }
-            self.uncommitted[partition].end = record.offset.next();
-            if self.began.elapsed() >= COMMIT_INTERVAL {
-                self.commit()?;
-                endpoint.wait(self.producer.begin())?;
-            }
-            Ok(())
-        })
+        let ranges: Ranges = spans
+            .filter_map(|(partition, selected)| Some((plan.source.tp(partition), selected.span()?)))
+            .collect();
+        read_records(
+            endpoint,
+            ranges,
+            endpoint.client.config().consumer.isolation,
+            reporter,
+            &mut |fetched, record| {
+                let partition = index_of(fetched.tp());
+                if self.stall.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
+                    self.outcome.is_complete = false;
+                    return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
+                }
+                if !self.selected[partition].contains(record.offset) {
+                    // The filter has left it out, or it is held back.
+                } else if !plan.params.again && self.ledger.sent[partition].contains(record.offset)
+                {
+                    self.outcome.already_sent += 1;
+                } else {
+                    self.send_record(fetched.tp(), record)?;
+                    on_progress(self.outcome.sent + self.uncommitted_records);
+                }
+                self.uncommitted[partition].end = record.offset.next();
+                if self.began.elapsed() >= COMMIT_INTERVAL {
+                    self.commit()?;
+                    endpoint.wait(self.producer.begin())?;
+                }
+                Ok(())
+            },
+        )
         .or_else(|error| if self.outcome.is_complete { Err(error) } else { Ok(()) })?;
         self.commit()
     }
 
-    fn send_record(&mut self, tp: &TopicPartition, record: &ConsumerRecord<'_>) -> Result<(), ToolError> {
+    fn send_record(
+        &mut self,
+        tp: &TopicPartition,
+        record: &ConsumerRecord<'_>,
+    ) -> Result<(), ToolError> {
         let failed = |error| at_record(error, tp, record.offset);
         let errors = ErrorHeaders::parse(record.headers);
-        let index = self.plan.target_index(&errors).ok_or_else(|| failed(cannot_redrive("it has changed since the preview")))?;
-        let partition = recorded_partition(&errors, &self.plan.targets[index].info).map_err(failed)?;
+        let index = self
+            .plan
+            .target_index(&errors)
+            .ok_or_else(|| failed(cannot_redrive("it has changed since the preview")))?;
+        let partition =
+            recorded_partition(&errors, &self.plan.targets[index].info).map_err(failed)?;
         let payload = self.originals.contents(record, &errors)?.payload(record).map_err(failed)?;
         let new = payload.to_record(partition);
         self.writers[index].set_compression(record.batch.compression);
@@ -176,8 +223,19 @@ impl Run<'_> {
             passed.start = passed.end;
             for (key, value) in self.ledger.add(partition, ranges) {
                 let partition = Some(self.ledger.tp.partition);
-                let new = NewRecord { key: Some(key.as_bytes()), value: Some(value.as_bytes()), partition, ..NewRecord::default() };
-                push(&mut self.ledger_writer, (self.producer, &self.stall), &new, &self.ledger.tp, Offset::ZERO)?;
+                let new = NewRecord {
+                    key: Some(key.as_bytes()),
+                    value: Some(value.as_bytes()),
+                    partition,
+                    ..NewRecord::default()
+                };
+                push(
+                    &mut self.ledger_writer,
+                    (self.producer, &self.stall),
+                    &new,
+                    &self.ledger.tp,
+                    Offset::ZERO,
+                )?;
             }
         }
         self.stall.wait_for_all(self.producer.flush())??;
@@ -193,5 +251,6 @@ impl Run<'_> {
 
 /// A partition leader reports a fenced producer with its own error code.
 fn is_fenced(error: &ClientError) -> bool {
-    matches!(error, ClientError::Fenced { .. }) || matches!(error.code(), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced))
+    matches!(error, ClientError::Fenced { .. })
+        || matches!(error.code(), Some(ErrorCode::InvalidProducerEpoch | ErrorCode::ProducerFenced))
 }

@@ -21,11 +21,19 @@ pub struct Target {
 }
 
 impl Target {
-    /// Fetches the metadata and the configs. Never creates the topic. Warns if the broker refuses to describe the configs.
-    pub fn find(endpoint: Endpoint<'_>, name: &TopicName, source: &TopicInfo, reporter: &dyn Reporter) -> Result<Target, ToolError> {
+    /// Fetches the metadata and the configs. Never creates the topic. Warns if the broker refuses
+    /// to describe the configs.
+    pub fn find(
+        endpoint: Endpoint<'_>,
+        name: &TopicName,
+        source: &TopicInfo,
+        reporter: &dyn Reporter,
+    ) -> Result<Target, ToolError> {
         let internal = || cannot_redrive(format!("the target '{name}' is an internal topic"));
         if *name == source.name {
-            return Err(cannot_redrive(format!("the target '{name}' is the dead-letter topic itself")));
+            return Err(cannot_redrive(format!(
+                "the target '{name}' is the dead-letter topic itself"
+            )));
         }
         if is_reserved(name) {
             return Err(internal());
@@ -38,14 +46,21 @@ impl Target {
             Ok(configs) => configs,
             Err(error) if error.is_retriable() => return Err(error.into()),
             Err(error) => {
-                reporter.warn(&format!("cannot check whether '{name}' rejects a record, or is compacted and has newer state: {error}"));
+                reporter.warn(&format!(
+                    "cannot check whether '{name}' rejects a record, or is compacted and has \
+                     newer state: {error}"
+                ));
                 Vec::new()
             }
         };
-        let limit = |config: &'static str| Some((value_in(&configs, config)?.parse::<usize>().ok()?, config));
+        let limit = |config: &'static str| {
+            Some((value_in(&configs, config)?.parse::<usize>().ok()?, config))
+        };
         let compression = match value_in(&configs, "compression.type") {
             Some("uncompressed") => Some(Compression::None),
-            codec_name => Compression::ALL.into_iter().find(|codec| Some(codec.name()) == codec_name),
+            codec_name => {
+                Compression::ALL.into_iter().find(|codec| Some(codec.name()) == codec_name)
+            }
         };
         Ok(Target {
             info,
@@ -55,23 +70,36 @@ impl Target {
         })
     }
 
-    /// Returns why the producer or the broker would reject the record. `compression` is the codec of the dead letter.
-    pub fn rejection(&self, record: &NewRecord<'_>, compression: Compression, producer: &ProducerConfig) -> Option<String> {
+    /// Returns why the producer or the broker would reject the record. `compression` is the codec
+    /// of the dead letter.
+    pub fn rejection(
+        &self,
+        record: &NewRecord<'_>,
+        compression: Compression,
+        producer: &ProducerConfig,
+    ) -> Option<String> {
         let name = &self.info.name;
         if self.is_compacted && record.key.is_none() {
             return Some(format!("it has no key, and the target '{name}' is compacted"));
         }
         let bytes_len = record.buffered_len();
         if bytes_len > producer.request_bytes_max {
-            return Some(format!("it has {bytes_len} bytes, more than {} (-X max.request.size)", producer.request_bytes_max));
+            return Some(format!(
+                "it has {bytes_len} bytes, more than {} (-X max.request.size)",
+                producer.request_bytes_max
+            ));
         }
         let (bytes_max, config) = self.batch_bytes_max?;
-        // Only a record near the limit is worth compressing. The margin covers the batch header and a codec that expands the data.
+        // Only a record near the limit is worth compressing. The margin covers the batch header and
+        // a codec that expands the data.
         if bytes_len.saturating_mul(4) < bytes_max {
             return None;
         }
         let sent_len = record.sent_len(producer, compression);
-        let batch_len = self.compression.map_or(sent_len, |codec| sent_len.max(record.stored_len(codec)));
-        (batch_len > bytes_max).then(|| format!("it needs {batch_len} bytes, but the target '{name}' has {config}={bytes_max}"))
+        let batch_len =
+            self.compression.map_or(sent_len, |codec| sent_len.max(record.stored_len(codec)));
+        (batch_len > bytes_max).then(|| {
+            format!("it needs {batch_len} bytes, but the target '{name}' has {config}={bytes_max}")
+        })
     }
 }

@@ -104,9 +104,11 @@ message! {
     }
 }
 
-/// The `replica_id` of a read for repair, on the inter-broker listener. It is Kafka's id for a debugging consumer.
+/// The `replica_id` of a read for repair, on the inter-broker listener. It is Kafka's id for a
+/// debugging consumer.
 pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
-/// The `last_stable_offset` of a response to such a read, from a broker that has verified the batches.
+/// The `last_stable_offset` of a response to such a read, from a broker that has verified the
+/// batches.
 pub(crate) const VERIFIED_READ: i64 = -2;
 
 impl FetchRequest {
@@ -118,7 +120,12 @@ impl FetchRequest {
             partition_max_bytes: 1 << 20,
             ..RequestPartition::default()
         };
-        let topic = RequestTopic { topic: tp.topic.as_str().into(), topic_id, partitions: vec![partition] };
-        FetchRequest { replica_id: REPAIR_REPLICA_ID, topics: vec![topic], ..FetchRequest::default() }
+        let topic =
+            RequestTopic { topic: tp.topic.as_str().into(), topic_id, partitions: vec![partition] };
+        FetchRequest {
+            replica_id: REPAIR_REPLICA_ID,
+            topics: vec![topic],
+            ..FetchRequest::default()
+        }
     }
 }

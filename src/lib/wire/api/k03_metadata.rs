@@ -55,6 +55,8 @@ message! {
 }
 
 pub(super) fn beyond(request: &MetadataRequest, version: i16) -> Option<&'static str> {
-    let forbids_creation = !request.allow_auto_topic_creation && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
-    (version < 4 && forbids_creation).then_some("requesting topic metadata without auto-creation (requires Kafka 0.11)")
+    let forbids_creation = !request.allow_auto_topic_creation
+        && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
+    (version < 4 && forbids_creation)
+        .then_some("requesting topic metadata without auto-creation (requires Kafka 0.11)")
 }

@@ -41,5 +41,6 @@ message! {
 }
 
 pub(super) fn beyond(request: &JoinGroupRequest, version: i16) -> Option<&'static str> {
-    (version < 5 && request.group_instance_id.is_some()).then_some("static members (group.instance.id)")
+    (version < 5 && request.group_instance_id.is_some())
+        .then_some("static members (group.instance.id)")
 }

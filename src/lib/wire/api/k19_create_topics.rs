@@ -54,11 +54,15 @@ message! {
     }
 }
 
-/// Names the feature that brokers before KIP-464 lack. They require an explicit partition count and replication factor.
-pub const TOPIC_DEFAULTS: &str = "creating topics with the default partition count or replication factor";
+/// Names the feature that brokers before KIP-464 lack. They require an explicit partition count and
+/// replication factor.
+pub const TOPIC_DEFAULTS: &str =
+    "creating topics with the default partition count or replication factor";
 
 pub(super) fn beyond(request: &CreateTopicsRequest, version: i16) -> Option<&'static str> {
-    let uses_defaults =
-        |topic: &RequestTopic| topic.assignments.is_empty() && (topic.num_partitions == -1 || topic.replication_factor == -1);
+    let uses_defaults = |topic: &RequestTopic| {
+        topic.assignments.is_empty()
+            && (topic.num_partitions == -1 || topic.replication_factor == -1)
+    };
     (version < 4 && request.topics.iter().any(uses_defaults)).then_some(TOPIC_DEFAULTS)
 }

@@ -20,7 +20,8 @@ message! {
         verify_only: bool => 4..,
         topics: Vec<RequestTopic> => 4..,
     }
-    /// Part of the AddPartitionsToTxn request. `topic_id` is a klog extension that tells a recreated topic from its predecessor.
+    /// Part of the AddPartitionsToTxn request. `topic_id` is a klog extension that tells a
+    /// recreated topic from its predecessor.
     RequestTopic {
         name: String => 0..,
         partitions: Vec<i32> => 0..,

@@ -17,8 +17,8 @@ message! {
         coordinator_epoch: i32 => 0..,
         transaction_version: i8 => 2..,
     }
-    /// Part of the WriteTxnMarkers request. The tagged fields are klog extensions: the topic id, and the leader epoch that the coordinator
-    /// expects for each entry of `partition_indexes`.
+    /// Part of the WriteTxnMarkers request. The tagged fields are klog extensions: the topic id,
+    /// and the leader epoch that the coordinator expects for each entry of `partition_indexes`.
     RequestTopic {
         name: String => 0..,
         partition_indexes: Vec<i32> => 0..,

@@ -44,5 +44,6 @@ message! {
 }
 
 pub(super) fn beyond(request: &TxnOffsetCommitRequest, version: i16) -> Option<&'static str> {
-    (version < 3 && request.generation_id >= 0).then_some("fencing a group's former members in transactions (KIP-447)")
+    (version < 3 && request.generation_id >= 0)
+        .then_some("fencing a group's former members in transactions (KIP-447)")
 }

@@ -1,4 +1,5 @@
-//! Key 30001, Control: the requests that a broker sends to the controller on its own behalf. Inter-broker only.
+//! Key 30001, Control: the requests that a broker sends to the controller on its own behalf.
+//! Inter-broker only.
 
 use bytes::Bytes;
 
@@ -8,7 +9,8 @@ use crate::wire::codec::message;
 message! {
     /// A request to the controller. Exactly one field is set, which selects the operation.
     ///
-    /// `producer_ids` allocates a block of producer ids, and `who_leads` asks for the current controller.
+    /// `producer_ids` allocates a block of producer ids, and `who_leads` asks for the current
+    /// controller.
     ControlRequest {
         register: Option<Register> => 0..; null 0..,
         heartbeat: Option<Heartbeat> => 0..; null 0..,
@@ -43,8 +45,9 @@ message! {
     ShortLog { topic: Uuid => 0.., index: i32 => 0.. }
     /// A host and a port.
     Address { host: String => 0.., port: u16 => 0.. }
-    /// A broker's heartbeat. `applied` is the last metadata log index that it has applied, and `ready` means that it can lead partitions.
-    /// `leaving` requests a controlled shutdown, and `returning` cancels one.
+    /// A broker's heartbeat. `applied` is the last metadata log index that it has applied, and
+    /// `ready` means that it can lead partitions. `leaving` requests a controlled shutdown, and
+    /// `returning` cancels one.
     Heartbeat {
         broker: i32 => 0..,
         epoch: i64 => 0..,
@@ -53,7 +56,8 @@ message! {
         leaving: bool => 0..,
         returning: bool => 0..; tag 0,
     }
-    /// The ISR changes that a leader proposes. `from` and `epoch` identify the broker and its registration.
+    /// The ISR changes that a leader proposes. `from` and `epoch` identify the broker and its
+    /// registration.
     AlterPartitions { from: i32 => 0.., epoch: i64 => 0.., changes: Vec<PartitionChange> => 0.. }
     /// The proposed ISR of one partition.
     PartitionChange {
@@ -67,10 +71,11 @@ message! {
     IsrMember { broker: i32 => 0.., epoch: i64 => 0.. }
     /// Topics to create automatically because a client has asked for them.
     CreateOnDemand { names: Vec<String> => 0.. }
-    /// A SCRAM credential of the user to create if the cluster has no users. The fields are those of AlterUserScramCredentials.
+    /// A SCRAM credential of the user to create if the cluster has no users. The fields are those
+    /// of AlterUserScramCredentials.
     FirstCredential { user: String => 0.., mechanism: i8 => 0.., iterations: i32 => 0.., salt: Bytes => 0.., salted: Bytes => 0.. }
-    /// The controller's response. `outcome` is one of the constants in this module. For a heartbeat, `session_ms` is the controller's
-    /// session timeout.
+    /// The controller's response. `outcome` is one of the constants in this module. For a
+    /// heartbeat, `session_ms` is the controller's session timeout.
     ControlResponse {
         outcome: i8 => 0..,
         leader: i32 => 0..; default -1,
@@ -91,7 +96,8 @@ message! {
     }
 }
 
-/// The request succeeded. The sender must apply the metadata log up to `index` before it acts on the result.
+/// The request succeeded. The sender must apply the metadata log up to `index` before it acts on
+/// the result.
 pub const DONE: i8 = 0;
 /// The receiver is not the controller. `leader` and `leader_address` name the likely controller.
 pub const NOT_CONTROLLER: i8 = 1;

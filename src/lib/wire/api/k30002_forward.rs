@@ -1,4 +1,5 @@
-//! Key 30002, Forward: wraps a client's request that only the controller can handle. Inter-broker only.
+//! Key 30002, Forward: wraps a client's request that only the controller can handle. Inter-broker
+//! only.
 
 use bytes::Bytes;
 
@@ -9,8 +10,10 @@ message! {
     /// A forwarded request.
     ///
     /// - `frame` is the client's request without its length prefix.
-    /// - `client_host` and `user` identify the client. `trusted` is set if it authenticated with the cluster secret.
-    /// - `request` is an id that stays the same across retries, and `earlier_count` is the number of earlier attempts.
+    /// - `client_host` and `user` identify the client. `trusted` is set if it authenticated with
+    ///   the cluster secret.
+    /// - `request` is an id that stays the same across retries, and `earlier_count` is the number
+    ///   of earlier attempts.
     ForwardRequest {
         frame: Bytes => 0..,
         client_host: String => 0..,
@@ -36,7 +39,8 @@ message! {
 
 /// `frame` contains the response.
 pub const ANSWERED: i8 = 0;
-/// The receiver is not the controller, or lost that role during the request. `leader` is the likely controller.
+/// The receiver is not the controller, or lost that role during the request. `leader` is the likely
+/// controller.
 pub const NOT_CONTROLLER: i8 = 1;
 /// The request cannot be handled, and the client's connection must be closed.
 pub const CLOSE: i8 = 2;

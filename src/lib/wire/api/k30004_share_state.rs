@@ -1,5 +1,6 @@
-//! Key 30004, ShareState: a partition leader loads and stores share-partition state at the group coordinator, and the coordinator
-//! reports that state to a leader. Inter-broker only. klog 0.1.1 ignores the tagged fields, and drops them from the state that it stores.
+//! Key 30004, ShareState: a partition leader loads and stores share-partition state at the group
+//! coordinator, and the coordinator reports that state to a leader. Inter-broker only. klog 0.1.1
+//! ignores the tagged fields, and drops them from the state that it stores.
 
 use crate::types::Uuid;
 use crate::wire::codec::message;
@@ -10,7 +11,8 @@ message! {
         operations: Vec<StateOperation> => 0..,
         reports: Vec<StateReport> => 0..; tag 0,
     }
-    /// Stores `state`. If that is null, loads the state under a new state epoch, which fences all earlier writers.
+    /// Stores `state`. If that is null, loads the state under a new state epoch, which fences all
+    /// earlier writers.
     StateOperation {
         group_id: String => 0..,
         topic_id: Uuid => 0..,
@@ -19,8 +21,9 @@ message! {
         state: Option<PartitionState> => 0..; null 0..,
         supports_dead_letters: bool => 0..; tag 0,
     }
-    /// A stored state, sent to the partition's leader. The leader resumes any dead letters in it, and counts the incomplete offsets that
-    /// precede both `end_offset` and the first record to deliver.
+    /// A stored state, sent to the partition's leader. The leader resumes any dead letters in it,
+    /// and counts the incomplete offsets that precede both `end_offset` and the first record to
+    /// deliver.
     StateReport {
         group_id: String => 0..,
         topic_id: Uuid => 0..,
@@ -28,8 +31,9 @@ message! {
         state: PartitionState => 0..,
         end_offset: i64 => 0..,
     }
-    /// The durable state of a share-partition. `sequence` orders the writes of one state epoch. The coordinator sets `log_epoch`
-    /// to the leader epoch of the last store, which identifies the records that the offsets refer to.
+    /// The durable state of a share-partition. `sequence` orders the writes of one state epoch. The
+    /// coordinator sets `log_epoch` to the leader epoch of the last store, which identifies the
+    /// records that the offsets refer to.
     PartitionState {
         state_epoch: i64 => 0..; default -1,
         sequence: i64 => 0..,
@@ -37,8 +41,9 @@ message! {
         start_offset: i64 => 0..; default -1,
         ranges: Vec<StateRange> => 0..,
     }
-    /// The offsets from the end of the previous range, or from the start offset. A count of -1 means that delivery is complete.
-    /// `dead_letter_cause` is not 0 while the records wait to be written to the dead-letter topic.
+    /// The offsets from the end of the previous range, or from the start offset. A count of -1
+    /// means that delivery is complete. `dead_letter_cause` is not 0 while the records wait to be
+    /// written to the dead-letter topic.
     StateRange {
         end_offset: i64 => 0..,
         delivery_count: i16 => 0..,

@@ -1,11 +1,12 @@
-//! Key 30006, BrokerReport: what a broker tells the controller in addition to its registration. Inter-broker only.
+//! Key 30006, BrokerReport: what a broker tells the controller in addition to its registration.
+//! Inter-broker only.
 
 use crate::types::Uuid;
 use crate::wire::codec::message;
 
 message! {
-    /// The BrokerReport request. `replica_limit` is the number of partition replicas that fit in the broker's memory.
-    /// `is_cordoned` is whether its static config sets `cordoned.log.dirs`.
+    /// The BrokerReport request. `replica_limit` is the number of partition replicas that fit in
+    /// the broker's memory. `is_cordoned` is whether its static config sets `cordoned.log.dirs`.
     BrokerReportRequest {
         replica_limit: i64 => 0..,
         logs: Vec<LogEpoch> => 0..,

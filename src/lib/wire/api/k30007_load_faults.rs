@@ -1,4 +1,5 @@
-//! Key 30007, LoadFaults: makes a node of a local cluster read the files of its request faults. Inter-broker only.
+//! Key 30007, LoadFaults: makes a node of a local cluster read the files of its request faults.
+//! Inter-broker only.
 
 use crate::wire::codec::message;
 

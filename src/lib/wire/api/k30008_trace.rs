@@ -1,13 +1,17 @@
-//! Key 30008, Trace: polls a node of a local cluster for the client requests that it has completed. Inter-broker only.
+//! Key 30008, Trace: polls a node of a local cluster for the client requests that it has completed.
+//! Inter-broker only.
 
 use crate::wire::codec::message;
 
 message! {
-    /// The first request on a connection starts a trace, which ends with the connection. `filter` is a `FaultSpec` as JSON.
+    /// The first request on a connection starts a trace, which ends with the connection. `filter`
+    /// is a `FaultSpec` as JSON.
     TraceRequest { filter: String => 0.., shows_all: bool => 0.., max_wait_ms: i32 => 0.. }
-    /// The requests since the last poll, and the number of those that did not fit in the node's queue.
+    /// The requests since the last poll, and the number of those that did not fit in the node's
+    /// queue.
     TraceResponse { requests: Vec<TracedRequest> => 0.., lost_count: i64 => 0.. }
-    /// One client request. `result` is `OK`, the name of the first error, or `CLOSED` if the connection ended without a response.
+    /// One client request. `result` is `OK`, the name of the first error, or `CLOSED` if the
+    /// connection ended without a response.
     TracedRequest {
         time_ms: i64 => 0..,
         client_id: String => 0..,

@@ -1,4 +1,5 @@
-//! Key 30009, MaintainLogs: compacts a topic's replicas on one node or applies retention to them, for tests. Inter-broker only.
+//! Key 30009, MaintainLogs: compacts a topic's replicas on one node or applies retention to them,
+//! for tests. Inter-broker only.
 
 use crate::wire::codec::message;
 
@@ -8,18 +9,21 @@ pub const DESCRIBE: i8 = 0;
 pub const COMPACT: i8 = 1;
 /// Rolls each replica and applies retention.
 pub const EXPIRE: i8 = 2;
-/// Writes the indexes and producer snapshots of all topics, so that a copy of the data directory needs little recovery.
+/// Writes the indexes and producer snapshots of all topics, so that a copy of the data directory
+/// needs little recovery.
 pub const CHECKPOINT: i8 = 3;
 
 message! {
-    /// The MaintainLogs request. The node first applies the metadata log up to `metadata_index`, so that it has the topic's configs.
+    /// The MaintainLogs request. The node first applies the metadata log up to `metadata_index`, so
+    /// that it has the topic's configs.
     MaintainLogsRequest {
         topic: String => 0..,
         action: i8 => 0..,
         metadata_index: i64 => 0..,
         partitions: Vec<RequestPartition> => 0..,
     }
-    /// A replica. The action waits until its log start offset and its high watermark have reached these offsets.
+    /// A replica. The action waits until its log start offset and its high watermark have reached
+    /// these offsets.
     RequestPartition {
         index: i32 => 0..,
         start_offset: i64 => 0..,

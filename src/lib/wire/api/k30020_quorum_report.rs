@@ -1,4 +1,5 @@
-//! Key 30020, QuorumReport: asks a node for the members and the term history of its metadata log. Inter-broker only.
+//! Key 30020, QuorumReport: asks a node for the members and the term history of its metadata log.
+//! Inter-broker only.
 
 use bytes::Bytes;
 

@@ -26,6 +26,8 @@ message! {
 }
 
 pub(super) fn beyond(request: &ListTransactionsRequest, version: i16) -> Option<&'static str> {
-    let by_time = (version < 1 && request.duration_filter >= 0).then_some("listing transactions by duration");
-    by_time.or((version < 2 && request.transactional_id_pattern.is_some()).then_some("listing transactions by a pattern"))
+    let by_time =
+        (version < 1 && request.duration_filter >= 0).then_some("listing transactions by duration");
+    by_time.or((version < 2 && request.transactional_id_pattern.is_some())
+        .then_some("listing transactions by a pattern"))
 }

@@ -43,6 +43,10 @@ message! {
     }
 }
 
-pub(super) fn beyond(request: &ConsumerGroupHeartbeatRequest, version: i16) -> Option<&'static str> {
-    (version < 1 && request.subscribed_topic_regex.is_some()).then_some("regular expressions in the consumer group protocol")
+pub(super) fn beyond(
+    request: &ConsumerGroupHeartbeatRequest,
+    version: i16,
+) -> Option<&'static str> {
+    (version < 1 && request.subscribed_topic_regex.is_some())
+        .then_some("regular expressions in the consumer group protocol")
 }

@@ -29,7 +29,8 @@ message! {
         partition_index: i32 => 0..,
         acknowledgement_batches: Vec<AcknowledgementBatch> => 0..,
     }
-    /// An offset range with one type for all offsets, or one for each: 0 gap, 1 accept, 2 release, 3 reject, 4 renew.
+    /// An offset range with one type for all offsets, or one for each: 0 gap, 1 accept, 2 release,
+    /// 3 reject, 4 renew.
     AcknowledgementBatch {
         first_offset: i64 => 0..,
         last_offset: i64 => 0..,

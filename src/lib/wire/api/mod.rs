@@ -1,4 +1,5 @@
-//! The requests and responses of all APIs, one file per API key, and the table of keys, names and versions.
+//! The requests and responses of all APIs, one file per API key, and the table of keys, names and
+//! versions.
 //!
 //! Fields have Kafka's names. Kafka's protocol guide documents their meaning.
 #![allow(missing_docs)]
@@ -99,21 +100,23 @@ pub trait Request: Wire + Default + 'static {
 
     /// Returns a feature that the request uses and `version` cannot express.
     ///
-    /// This covers only features whose loss would make the broker do something else and still report success. Hints, such as a leader
-    /// epoch, may be dropped silently.
+    /// This covers only features whose loss would make the broker do something else and still
+    /// report success. Hints, such as a leader epoch, may be dropped silently.
     fn beyond(&self, _version: i16) -> Option<&'static str> {
         None
     }
 }
 
-/// A request of any [`Api`]. Every [`Request`] implements it, so generic code should use this bound.
+/// A request of any [`Api`]. Every [`Request`] implements it, so generic code should use this
+/// bound.
 pub trait ApiRequest: Wire + Default + 'static {
     /// The API that it belongs to.
     const API: Api;
     /// The type of its response.
     type Response: Wire + Default;
 
-    /// Returns a feature that the request uses and `version` cannot express. See [`Request::beyond`].
+    /// Returns a feature that the request uses and `version` cannot express. See
+    /// [`Request::beyond`].
     fn unsupported_feature(&self, _version: i16) -> Option<&'static str> {
         None
     }
@@ -128,11 +131,13 @@ impl<R: Request> ApiRequest for R {
     }
 }
 
-/// Declares all APIs. A row is `KEY Name module Request Response FIRST..=LAST flexible FROM;`, with the versions that Kafka 4.3 decodes. A
-/// trailing `beyond` names the module's implementation of [`Request::beyond`].
+/// Declares all APIs. A row is `KEY Name module Request Response FIRST..=LAST flexible FROM;`, with
+/// the versions that Kafka 4.3 decodes. A trailing `beyond` names the module's implementation of
+/// [`Request::beyond`].
 ///
 /// - `inside` lists klog's inter-broker APIs. Each has a single, flexible version.
-/// - `added` is for new APIs, because [`ApiKey`] is exhaustive and cannot grow. All their versions are flexible.
+/// - `added` is for new APIs, because [`ApiKey`] is exhaustive and cannot grow. All their versions
+///   are flexible.
 macro_rules! apis {
     (
         $($key:literal $name:ident $module:ident $request:ident $response:ident $min:literal..=$max:literal flexible $flexible:tt $($beyond:ident)?;)*

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 
 use super::header::crc_of;
 use super::skim::{Skimmed, skim};
-use super::{BatchHeader, Compression, HEADER_LEN, Record, RecordError, RecordIter, TimestampType, decompress};
+use super::{
+    BatchHeader, Compression, HEADER_LEN, Record, RecordError, RecordIter, TimestampType,
+    decompress,
+};
 
 /// A complete batch in a borrowed buffer.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +17,8 @@ pub struct BatchView<'a> {
 }
 
 impl<'a> BatchView<'a> {
-    /// Returns the batch at the start of `bytes`, ignoring what follows it. Does not verify the checksum.
+    /// Returns the batch at the start of `bytes`, ignoring what follows it. Does not verify the
+    /// checksum.
     pub fn first(bytes: &'a [u8]) -> Result<BatchView<'a>, RecordError> {
         let header = BatchHeader::read(bytes)?;
         let bytes = bytes.get(..header.total_len()).ok_or(RecordError::Truncated)?;
@@ -39,7 +43,11 @@ impl<'a> BatchView<'a> {
     /// Verifies the checksum.
     pub fn check_crc(&self) -> Result<(), RecordError> {
         let computed = crc_of(self.bytes);
-        if computed == self.header.crc { Ok(()) } else { Err(RecordError::BadCrc { stored: self.header.crc, computed }) }
+        if computed == self.header.crc {
+            Ok(())
+        } else {
+            Err(RecordError::BadCrc { stored: self.header.crc, computed })
+        }
     }
 
     /// Decompresses the records, or borrows them if the batch is not compressed.
@@ -49,9 +57,10 @@ impl<'a> BatchView<'a> {
     pub fn unpack(&self, bytes_max: usize) -> Result<DecompressedBatch<'a>, RecordError> {
         let bytes = match self.header.attributes.compression()? {
             Compression::None => Cow::Borrowed(self.payload()),
-            codec @ (Compression::Gzip | Compression::Snappy | Compression::Lz4 | Compression::Zstd) => {
-                Cow::Owned(decompress(codec, self.payload(), bytes_max)?)
-            }
+            codec @ (Compression::Gzip
+            | Compression::Snappy
+            | Compression::Lz4
+            | Compression::Zstd) => Cow::Owned(decompress(codec, self.payload(), bytes_max)?),
         };
         Ok(DecompressedBatch { header: self.header, bytes })
     }
@@ -75,15 +84,17 @@ impl DecompressedBatch<'_> {
         &self.bytes
     }
 
-    /// Iterates over the records. A malformed record, or bytes after the last one, ends the iteration with an error.
+    /// Iterates over the records. A malformed record, or bytes after the last one, ends the
+    /// iteration with an error.
     pub fn records(&self) -> RecordIter<'_> {
         RecordIter::new(&self.bytes, self.header.records_count)
     }
 
     /// Validates and summarizes the records in about a third of the time that iterating takes.
     ///
-    /// `None` is inconclusive, so fall back to [`DecompressedBatch::records`]. It means that a record is malformed, that the offset deltas
-    /// do not count up from 0, or that a length or delta is beyond ±2²⁰.
+    /// `None` is inconclusive, so fall back to [`DecompressedBatch::records`]. It means that a
+    /// record is malformed, that the offset deltas do not count up from 0, or that a length or
+    /// delta is beyond ±2²⁰.
     pub fn skim(&self) -> Option<Skimmed> {
         skim(&self.bytes, self.header.records_count)
     }
@@ -96,13 +107,16 @@ impl DecompressedBatch<'_> {
     /// Returns the timestamp of a record of this batch, or -1 if it has none.
     pub fn timestamp_of(&self, record: &Record<'_>) -> i64 {
         match self.header.attributes.timestamp_type() {
-            TimestampType::CreateTime => self.header.base_timestamp.wrapping_add(record.timestamp_delta),
+            TimestampType::CreateTime => {
+                self.header.base_timestamp.wrapping_add(record.timestamp_delta)
+            }
             TimestampType::LogAppendTime => self.header.max_timestamp,
         }
     }
 }
 
-/// Iterates over the consecutive batches in `blob`. A partial batch at the end, which a fetch response may contain, is not an error.
+/// Iterates over the consecutive batches in `blob`. A partial batch at the end, which a fetch
+/// response may contain, is not an error.
 pub fn split_batches(blob: &[u8]) -> Batches<'_> {
     Batches { rest: blob, failed: false }
 }

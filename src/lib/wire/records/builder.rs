@@ -2,7 +2,9 @@
 
 use super::header::crc_of;
 use super::record::{varint_len, write_varint};
-use super::{Attributes, BatchHeader, BatchMut, Compression, HEADER_LEN, Header, PREFIX_LEN, compress};
+use super::{
+    Attributes, BatchHeader, BatchMut, Compression, HEADER_LEN, Header, PREFIX_LEN, compress,
+};
 
 /// The options of a [`BatchBuilder`].
 #[derive(Clone, Copy, Debug)]
@@ -43,7 +45,8 @@ impl ProducerStamp {
 #[error("the batch is full")]
 pub struct BatchFull;
 
-/// Builds a record batch. Records are encoded in place, so finishing an uncompressed batch needs no copy.
+/// Builds a record batch. Records are encoded in place, so finishing an uncompressed batch needs no
+/// copy.
 #[derive(Debug)]
 pub struct BatchBuilder {
     /// Space for the header, followed by the records.
@@ -84,7 +87,8 @@ impl BatchBuilder {
         }
     }
 
-    /// Sets the producer id, epoch and base sequence. This may be called after the records are appended.
+    /// Sets the producer id, epoch and base sequence. This may be called after the records are
+    /// appended.
     pub fn set_producer(&mut self, producer: ProducerStamp) {
         self.producer = producer;
     }
@@ -94,7 +98,8 @@ impl BatchBuilder {
         self.attributes = attributes.with_compression(self.options.compression);
     }
 
-    /// Sets the time after which compaction may drop the batch's tombstones and markers, in milliseconds since the Unix epoch.
+    /// Sets the time after which compaction may drop the batch's tombstones and markers, in
+    /// milliseconds since the Unix epoch.
     ///
     /// Call this after [`BatchBuilder::set_attributes`], which would clear the flag.
     ///
@@ -129,7 +134,8 @@ impl BatchBuilder {
         self.options.compression != Compression::None && self.uncompressed_len.is_none()
     }
 
-    /// Compresses the records, so that [`Self::finish`] is cheap. No record may be appended afterwards.
+    /// Compresses the records, so that [`Self::finish`] is cheap. No record may be appended
+    /// afterwards.
     pub(crate) fn compress(&mut self) {
         self.compress_with(Vec::new());
     }
@@ -140,9 +146,15 @@ impl BatchBuilder {
         }
         self.uncompressed_len = Some(self.bytes.len());
         compressed.resize(HEADER_LEN, 0);
-        compress(self.options.compression, self.options.level, self.bytes.get(HEADER_LEN..).unwrap_or_default(), &mut compressed);
+        compress(
+            self.options.compression,
+            self.options.level,
+            self.bytes.get(HEADER_LEN..).unwrap_or_default(),
+            &mut compressed,
+        );
         if compressed.len() <= self.bytes.len() {
-            // Keep the original buffer: the producer recycles the returned buffer, and this one's pages are already mapped.
+            // Keep the original buffer: the producer recycles the returned buffer, and this one's
+            // pages are already mapped.
             self.bytes.clone_from(&compressed);
         } else {
             self.bytes = compressed;
@@ -153,7 +165,13 @@ impl BatchBuilder {
     ///
     /// `timestamp` is in milliseconds since the Unix epoch, or -1 for none.
     #[inline]
-    pub fn append(&mut self, timestamp: i64, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header<'_>]) -> Result<i32, BatchFull> {
+    pub fn append(
+        &mut self,
+        timestamp: i64,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[Header<'_>],
+    ) -> Result<i32, BatchFull> {
         let offset_delta = self.last_offset_delta.checked_add(1).ok_or(BatchFull)?;
         self.append_at(offset_delta, timestamp, key, value, headers)?;
         Ok(offset_delta)
@@ -173,7 +191,8 @@ impl BatchBuilder {
         headers: &[Header<'_>],
     ) -> Result<(), BatchFull> {
         assert!(offset_delta > self.last_offset_delta, "records are added in order of offset");
-        // The first record's timestamp is the base. Wrapping arithmetic round-trips any pair of timestamps.
+        // The first record's timestamp is the base. Wrapping arithmetic round-trips any pair of
+        // timestamps.
         let first = self.records_count == 0 && self.delete_horizon.is_none();
         let base_timestamp = if first { timestamp } else { self.base_timestamp };
         let timestamp_delta = timestamp.wrapping_sub(base_timestamp);
@@ -185,7 +204,9 @@ impl BatchBuilder {
             + headers_len(headers);
         let record_len = varint_len(body_len as i64) + body_len;
         let batch_len = self.bytes.len() + record_len;
-        if batch_len > i32::MAX as usize - PREFIX_LEN || (!self.is_empty() && batch_len > self.options.bytes_max) {
+        if batch_len > i32::MAX as usize - PREFIX_LEN
+            || (!self.is_empty() && batch_len > self.options.bytes_max)
+        {
             return Err(BatchFull);
         }
 
@@ -240,7 +261,8 @@ impl BatchBuilder {
         let mut batch = self.bytes;
         let mut header = BatchHeader {
             base_offset: 0,
-            batch_len: i32::try_from(batch.len() - PREFIX_LEN).expect("append keeps batches below 2 GiB, and no codec doubles them"),
+            batch_len: i32::try_from(batch.len() - PREFIX_LEN)
+                .expect("append keeps batches below 2 GiB, and no codec doubles them"),
             leader_epoch: -1,
             crc: 0,
             attributes: self.attributes,
@@ -258,8 +280,9 @@ impl BatchBuilder {
         batch
     }
 
-    /// Like [`Self::finish`], but copies the base offset, leader epoch and last offset delta from `like`. Compaction uses this, so that a
-    /// rewritten batch keeps the offset range of the original.
+    /// Like [`Self::finish`], but copies the base offset, leader epoch and last offset delta from
+    /// `like`. Compaction uses this, so that a rewritten batch keeps the offset range of the
+    /// original.
     pub fn finish_like(self, like: &BatchHeader) -> Vec<u8> {
         let mut batch = self.finish();
         let mut header = BatchMut::new(&mut batch).expect("a finished batch is valid");
@@ -280,6 +303,8 @@ fn nullable_len(bytes: Option<&[u8]>) -> usize {
 }
 
 fn headers_len(headers: &[Header<'_>]) -> usize {
-    let each = |header: &Header<'_>| varint_len(header.key.len() as i64) + header.key.len() + nullable_len(header.value);
+    let each = |header: &Header<'_>| {
+        varint_len(header.key.len() as i64) + header.key.len() + nullable_len(header.value)
+    };
     varint_len(headers.len() as i64) + headers.iter().map(each).sum::<usize>()
 }

@@ -1,7 +1,9 @@
-//! Compresses and decompresses the records of a batch, with a limit on the memory that decompression takes.
+//! Compresses and decompresses the records of a batch, with a limit on the memory that
+//! decompression takes.
 //!
-//! Producers send Snappy either raw or in the framing of the Java library (xerial). klog reads both and writes the latter: the magic `82 53
-//! 4e 41 50 50 59 00`, the version and the lowest compatible version (both i32, 1), then blocks of an i32 length and raw Snappy data.
+//! Producers send Snappy either raw or in the framing of the Java library (xerial). klog reads both
+//! and writes the latter: the magic `82 53 4e 41 50 50 59 00`, the version and the lowest
+//! compatible version (both i32, 1), then blocks of an i32 length and raw Snappy data.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -27,7 +29,13 @@ pub enum Compression {
 
 impl Compression {
     /// All codecs, in the order of their ids.
-    pub const ALL: [Compression; 5] = [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
+    pub const ALL: [Compression; 5] = [
+        Compression::None,
+        Compression::Gzip,
+        Compression::Snappy,
+        Compression::Lz4,
+        Compression::Zstd,
+    ];
 
     /// Returns the codec's id in the batch attributes.
     pub fn codec(self) -> u8 {
@@ -68,19 +76,25 @@ const XERIAL_HEADER_LEN: usize = 16;
 /// Block size of the Java library.
 const XERIAL_BLOCK_LEN: usize = 32 << 10;
 
-/// Compresses `bytes` and appends the result to `out`. `level` is clamped to the codec's range, and `None` selects its default.
+/// Compresses `bytes` and appends the result to `out`. `level` is clamped to the codec's range, and
+/// `None` selects its default.
 pub fn compress(compression: Compression, level: Option<i32>, bytes: &[u8], out: &mut Vec<u8>) {
     match compression {
         Compression::None => out.extend_from_slice(bytes),
         Compression::Gzip => {
-            let level = level.and_then(|level| u32::try_from(level).ok()).map_or(6, |level| level.min(9));
+            let level =
+                level.and_then(|level| u32::try_from(level).ok()).map_or(6, |level| level.min(9));
             let mut encoder = flate2::write::GzEncoder::new(out, flate2::Compression::new(level));
-            encoder.write_all(bytes).and_then(|()| encoder.try_finish()).expect("writing to memory does not fail");
+            encoder
+                .write_all(bytes)
+                .and_then(|()| encoder.try_finish())
+                .expect("writing to memory does not fail");
         }
         Compression::Snappy => compress_snappy(bytes, out),
         Compression::Lz4 => {
             use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
-            let info = FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
+            let info =
+                FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
             let mut encoder = FrameEncoder::with_frame_info(info, out);
             encoder.write_all(bytes).expect("writing to memory does not fail");
             encoder.finish().expect("writing to memory does not fail");
@@ -98,33 +112,57 @@ fn compress_snappy(bytes: &[u8], out: &mut Vec<u8>) {
         let start = out.len() + 4;
         out.resize(start + snap::raw::max_compress_len(block.len()), 0);
         let output = out.get_mut(start..).unwrap_or_default();
-        let written = encoder.compress(block, output).expect("the buffer is as large as snappy can need");
+        let written =
+            encoder.compress(block, output).expect("the buffer is as large as snappy can need");
         out.truncate(start + written);
         let length = u32::try_from(written).expect("a block is small").to_be_bytes();
         out.get_mut(start - 4..start).unwrap_or_default().copy_from_slice(&length);
     }
 }
 
-/// Decompresses `bytes`. The output is limited to `bytes_max`, and to [`limits::UNCOMPRESSED_BYTES_MAX`].
+/// Decompresses `bytes`. The output is limited to `bytes_max`, and to
+/// [`limits::UNCOMPRESSED_BYTES_MAX`].
 ///
-/// A size that a header declares is trusted only up to a small multiple of the input. Further memory is allocated as output is produced.
+/// A size that a header declares is trusted only up to a small multiple of the input. Further
+/// memory is allocated as output is produced.
 ///
-/// If memory runs out, the error is [`RecordError::TooLarge`] with a `bytes_max` below the requested one.
-pub fn decompress(compression: Compression, bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, RecordError> {
+/// If memory runs out, the error is [`RecordError::TooLarge`] with a `bytes_max` below the
+/// requested one.
+pub fn decompress(
+    compression: Compression,
+    bytes: &[u8],
+    bytes_max: usize,
+) -> Result<Vec<u8>, RecordError> {
     let bytes_max = bytes_max.min(limits::UNCOMPRESSED_BYTES_MAX);
     let malformed = RecordError::BadCompression { codec: compression };
     match compression {
         Compression::None if bytes.len() > bytes_max => Err(RecordError::TooLarge { bytes_max }),
         Compression::None => Ok(bytes.to_vec()),
-        Compression::Gzip => read_all(flate2::bufread::MultiGzDecoder::new(bytes), bytes.len(), bytes_max, malformed),
+        Compression::Gzip => {
+            read_all(flate2::bufread::MultiGzDecoder::new(bytes), bytes.len(), bytes_max, malformed)
+        }
         Compression::Snappy => decompress_snappy(bytes, bytes_max, malformed),
-        Compression::Lz4 => lz4::decompress_usual(bytes, bytes_max)
-            .map_or_else(|| read_all(lz4_flex::frame::FrameDecoder::new(bytes), bytes.len(), bytes_max, malformed), Ok),
+        Compression::Lz4 => lz4::decompress_usual(bytes, bytes_max).map_or_else(
+            || {
+                read_all(
+                    lz4_flex::frame::FrameDecoder::new(bytes),
+                    bytes.len(),
+                    bytes_max,
+                    malformed,
+                )
+            },
+            Ok,
+        ),
         Compression::Zstd => zstandard::decompress(bytes, bytes_max),
     }
 }
 
-fn read_all(reader: impl Read, compressed_len: usize, bytes_max: usize, malformed: RecordError) -> Result<Vec<u8>, RecordError> {
+fn read_all(
+    reader: impl Read,
+    compressed_len: usize,
+    bytes_max: usize,
+    malformed: RecordError,
+) -> Result<Vec<u8>, RecordError> {
     // Reserve space for a typical compression ratio.
     let mut out = Vec::new();
     // If this estimate does not fit, the actual size still may.
@@ -143,7 +181,11 @@ fn read_all(reader: impl Read, compressed_len: usize, bytes_max: usize, malforme
     Ok(out)
 }
 
-fn decompress_snappy(bytes: &[u8], bytes_max: usize, malformed: RecordError) -> Result<Vec<u8>, RecordError> {
+fn decompress_snappy(
+    bytes: &[u8],
+    bytes_max: usize,
+    malformed: RecordError,
+) -> Result<Vec<u8>, RecordError> {
     let mut out = Vec::new();
     if !bytes.starts_with(&XERIAL_MAGIC) {
         decompress_snappy_block(bytes, &mut out, bytes_max, malformed)?;
@@ -151,7 +193,8 @@ fn decompress_snappy(bytes: &[u8], bytes_max: usize, malformed: RecordError) -> 
     }
     let mut rest = bytes.get(XERIAL_HEADER_LEN..).ok_or(malformed)?;
     while !rest.is_empty() {
-        // Streams may be concatenated. The magic cannot be mistaken for a block length, which never starts with 0x82.
+        // Streams may be concatenated. The magic cannot be mistaken for a block length, which never
+        // starts with 0x82.
         if rest.starts_with(&XERIAL_MAGIC) {
             rest = rest.get(XERIAL_HEADER_LEN..).ok_or(malformed)?;
             continue;
@@ -168,7 +211,12 @@ fn decompress_snappy(bytes: &[u8], bytes_max: usize, malformed: RecordError) -> 
 /// Snappy's highest compression ratio: a copy of 64 bytes is encoded in three.
 const SNAPPY_RATIO_MAX: usize = 22;
 
-fn decompress_snappy_block(block: &[u8], out: &mut Vec<u8>, bytes_max: usize, malformed: RecordError) -> Result<(), RecordError> {
+fn decompress_snappy_block(
+    block: &[u8],
+    out: &mut Vec<u8>,
+    bytes_max: usize,
+    malformed: RecordError,
+) -> Result<(), RecordError> {
     let length = snap::raw::decompress_len(block).map_err(|_| malformed)?;
     if length > block.len().saturating_mul(SNAPPY_RATIO_MAX) {
         return Err(malformed);

@@ -47,12 +47,19 @@ impl ControlType {
 }
 
 /// Builds a batch that contains one transaction marker.
-pub fn control_batch(control: ControlType, coordinator_epoch: i32, producer: ProducerStamp, timestamp: i64) -> Vec<u8> {
+pub fn control_batch(
+    control: ControlType,
+    coordinator_epoch: i32,
+    producer: ProducerStamp,
+    timestamp: i64,
+) -> Vec<u8> {
     let mut value = [0; 6];
     value[2..].copy_from_slice(&coordinator_epoch.to_be_bytes());
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.set_attributes(Attributes::default().transactional().control());
     builder.set_producer(ProducerStamp { base_sequence: -1, ..producer });
-    builder.append(timestamp, Some(&control.key()), Some(&value), &[]).expect("an empty batch has room for one record");
+    builder
+        .append(timestamp, Some(&control.key()), Some(&value), &[])
+        .expect("an empty batch has room for one record");
     builder.finish()
 }

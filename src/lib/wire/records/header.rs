@@ -58,7 +58,11 @@ impl Attributes {
 
     /// Returns the timestamp type.
     pub fn timestamp_type(self) -> TimestampType {
-        if self.0 & Self::LOG_APPEND_TIME == 0 { TimestampType::CreateTime } else { TimestampType::LogAppendTime }
+        if self.0 & Self::LOG_APPEND_TIME == 0 {
+            TimestampType::CreateTime
+        } else {
+            TimestampType::LogAppendTime
+        }
     }
 
     /// Whether the batch belongs to a transaction.
@@ -71,7 +75,8 @@ impl Attributes {
         self.0 & Self::CONTROL != 0
     }
 
-    /// Whether the base timestamp is the time after which compaction may drop the batch's tombstones.
+    /// Whether the base timestamp is the time after which compaction may drop the batch's
+    /// tombstones.
     pub fn has_delete_horizon(self) -> bool {
         self.0 & Self::DELETE_HORIZON != 0
     }
@@ -123,7 +128,8 @@ pub struct BatchHeader {
     pub crc: u32,
     /// The codec, timestamp type and flags.
     pub attributes: Attributes,
-    /// The offset of the last record relative to the base offset, even if compaction has removed it.
+    /// The offset of the last record relative to the base offset, even if compaction has removed
+    /// it.
     pub last_offset_delta: i32,
     /// The timestamp that the records' deltas are relative to.
     pub base_timestamp: i64,
@@ -140,7 +146,8 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
-    /// Parses the header at the start of `bytes`, which need not contain the whole batch. Validates only the magic and the length.
+    /// Parses the header at the start of `bytes`, which need not contain the whole batch. Validates
+    /// only the magic and the length.
     pub fn read(bytes: &[u8]) -> Result<BatchHeader, RecordError> {
         let batch_len = i32::from_be_bytes(field(bytes, LENGTH_AT)?);
         let [magic] = field(bytes, MAGIC_AT)?;
@@ -173,8 +180,8 @@ impl BatchHeader {
         PREFIX_LEN + usize::try_from(self.batch_len).unwrap_or(0)
     }
 
-    /// Returns the offset of the last record, even if compaction has removed it. An invalid header can make this wrap, so callers must
-    /// validate it.
+    /// Returns the offset of the last record, even if compaction has removed it. An invalid header
+    /// can make this wrap, so callers must validate it.
     pub fn last_offset(&self) -> i64 {
         self.base_offset.wrapping_add(i64::from(self.last_offset_delta))
     }
@@ -184,7 +191,8 @@ impl BatchHeader {
         if self.base_sequence < 0 {
             return -1;
         }
-        let last = (i64::from(self.base_sequence) + i64::from(self.last_offset_delta)).rem_euclid(1 << 31);
+        let last =
+            (i64::from(self.base_sequence) + i64::from(self.last_offset_delta)).rem_euclid(1 << 31);
         i32::try_from(last).unwrap_or(-1)
     }
 
@@ -216,7 +224,8 @@ pub(super) fn crc_of(batch: &[u8]) -> u32 {
     crc32c(batch.get(ATTRIBUTES_AT..).unwrap_or(&[]))
 }
 
-/// Finds the end of a batch whose length field may be corrupt, by hashing bytes until the checksum matches.
+/// Finds the end of a batch whose length field may be corrupt, by hashing bytes until the checksum
+/// matches.
 pub struct BatchEndFinder {
     /// The length field: the declared number of bytes after the first [`PREFIX_LEN`].
     pub said_len: u32,
@@ -225,7 +234,8 @@ pub struct BatchEndFinder {
 }
 
 impl BatchEndFinder {
-    /// Starts with the first [`HEADER_LEN`] bytes, without validating them. Returns `None` if there are fewer.
+    /// Starts with the first [`HEADER_LEN`] bytes, without validating them. Returns `None` if there
+    /// are fewer.
     pub fn new(bytes: &[u8]) -> Option<BatchEndFinder> {
         let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
         digest.update(bytes.get(ATTRIBUTES_AT..HEADER_LEN)?);
@@ -246,7 +256,8 @@ impl BatchEndFinder {
 
 /// A complete batch whose header can be modified in place.
 ///
-/// The checksum does not cover the base offset or the leader epoch. After any other change, call [`BatchMut::recompute_crc`].
+/// The checksum does not cover the base offset or the leader epoch. After any other change, call
+/// [`BatchMut::recompute_crc`].
 #[derive(Debug)]
 pub struct BatchMut<'a> {
     bytes: &'a mut [u8],
@@ -263,7 +274,8 @@ impl<'a> BatchMut<'a> {
     }
 
     fn set<const N: usize>(&mut self, at: usize, field: [u8; N]) {
-        let target = self.bytes.get_mut(at..at + N).expect("a batch is never shorter than its header");
+        let target =
+            self.bytes.get_mut(at..at + N).expect("a batch is never shorter than its header");
         target.copy_from_slice(&field);
     }
 
@@ -292,7 +304,8 @@ impl<'a> BatchMut<'a> {
         self.set(MAX_TIMESTAMP_AT, max_timestamp.to_be_bytes());
     }
 
-    /// Sets the producer id, epoch and base sequence, so that a batch can be retried under a new producer id without being rebuilt.
+    /// Sets the producer id, epoch and base sequence, so that a batch can be retried under a new
+    /// producer id without being rebuilt.
     pub fn set_producer(&mut self, producer: super::ProducerStamp) {
         self.set(PRODUCER_ID_AT, producer.id.to_be_bytes());
         self.set(PRODUCER_EPOCH_AT, producer.epoch.to_be_bytes());

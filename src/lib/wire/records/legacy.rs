@@ -1,4 +1,5 @@
-//! Recognizes messages in the formats before Kafka 0.11 (magic 0 and 1), so that they are not mistaken for corruption.
+//! Recognizes messages in the formats before Kafka 0.11 (magic 0 and 1), so that they are not
+//! mistaken for corruption.
 
 use std::io;
 
@@ -13,18 +14,25 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// How many consecutive corrupt messages may precede a valid one.
 const DAMAGED_MAX: usize = 8;
 
-/// Returns whether an old-format message with a valid checksum starts at `position` in a file, or follows a few corrupt ones there.
+/// Returns whether an old-format message with a valid checksum starts at `position` in a file, or
+/// follows a few corrupt ones there.
 ///
-/// `read_at` fills a buffer from a position and returns the number of bytes read, which is short only at the end of the file. Only its
-/// errors are returned.
-pub fn is_old_message(mut position: u64, read_at: impl Fn(u64, &mut [u8]) -> io::Result<usize>) -> io::Result<bool> {
+/// `read_at` fills a buffer from a position and returns the number of bytes read, which is short
+/// only at the end of the file. Only its errors are returned.
+pub fn is_old_message(
+    mut position: u64,
+    read_at: impl Fn(u64, &mut [u8]) -> io::Result<usize>,
+) -> io::Result<bool> {
     for _ in 0..=DAMAGED_MAX {
         let mut head = [0; HEAD_LEN];
         read_at(position, &mut head)?;
         let [.., l0, l1, l2, l3, c0, c1, c2, c3, 0 | 1] = head else { break };
         let length = u32::from_be_bytes([l0, l1, l2, l3]) as usize;
         let crc = u32::from_be_bytes([c0, c1, c2, c3]);
-        let Some(mut left) = length.checked_sub(size_of_val(&crc)).filter(|len| (1..=limits::UNCOMPRESSED_BYTES_MAX).contains(len)) else {
+        let Some(mut left) = length
+            .checked_sub(size_of_val(&crc))
+            .filter(|len| (1..=limits::UNCOMPRESSED_BYTES_MAX).contains(len))
+        else {
             break;
         };
         position += HEAD_LEN as u64 - 1;

@@ -1,6 +1,8 @@
-//! Record batches (message format v2): parsing, building, checksums and compression. The format is the same on the wire and on disk.
+//! Record batches (message format v2): parsing, building, checksums and compression. The format is
+//! the same on the wire and on disk.
 //!
-//! A batch is a 61-byte header followed by the records, compressed with the codec in its attributes. All numbers are big-endian.
+//! A batch is a 61-byte header followed by the records, compressed with the codec in its
+//! attributes. All numbers are big-endian.
 //!
 //! | Position | Bytes | Field | Notes |
 //! |---:|---:|---|---|
@@ -36,7 +38,10 @@ pub use batch::{BatchView, Batches, DecompressedBatch, split_batches};
 pub use builder::{BatchBuilder, BatchFull, BatchOptions, ProducerStamp};
 pub use compression::{Compression, compress, decompress};
 pub use control::{ControlType, control_batch};
-pub use header::{Attributes, BatchEndFinder, BatchHeader, BatchMut, HEADER_LEN, MAGIC_AT, PREFIX_LEN, TimestampType};
+pub use header::{
+    Attributes, BatchEndFinder, BatchHeader, BatchMut, HEADER_LEN, MAGIC_AT, PREFIX_LEN,
+    TimestampType,
+};
 pub use legacy::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter, ends_amid_field};
 pub use skim::Skimmed;
@@ -49,7 +54,8 @@ pub use self::{BatchEndFinder as Suspect, DecompressedBatch as Unpacked};
 /// An error from parsing a batch or a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// The input ends inside the batch. That is normal at the end of a fetch response, and [`split_batches`] ignores it.
+    /// The input ends inside the batch. That is normal at the end of a fetch response, and
+    /// [`split_batches`] ignores it.
     #[error("the batch is truncated")]
     Truncated,
     /// The length field is too small for a batch.
@@ -90,7 +96,8 @@ pub enum RecordError {
         /// The codec in the attributes.
         codec: Compression,
     },
-    /// The decompressed records exceed the caller's limit, or the available memory. The batch may be valid.
+    /// The decompressed records exceed the caller's limit, or the available memory. The batch may
+    /// be valid.
     #[error("the records decompress to more than {bytes_max} bytes")]
     TooLarge {
         /// The limit.

@@ -32,7 +32,8 @@ pub struct Record<'a> {
 /// One header of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// The key, which need not be unique. Kafka defines it as a string, but it is not validated as UTF-8.
+    /// The key, which need not be unique. Kafka defines it as a string, but it is not validated as
+    /// UTF-8.
     pub key: &'a [u8],
     /// The value; `None` is null.
     pub value: Option<&'a [u8]>,
@@ -102,7 +103,11 @@ impl<'a> Iterator for RecordIter<'a> {
         if self.index >= self.records_count {
             self.ended = true;
             let is_complete = self.cursor.bytes.is_empty() && self.records_count >= 0;
-            return if is_complete { None } else { Some(Err(RecordError::BadCount { records_count: self.records_count })) };
+            return if is_complete {
+                None
+            } else {
+                Some(Err(RecordError::BadCount { records_count: self.records_count }))
+            };
         }
         let index = self.index;
         self.index += 1;
@@ -112,7 +117,8 @@ impl<'a> Iterator for RecordIter<'a> {
     }
 }
 
-/// Returns whether `bytes`, a prefix of a batch's uncompressed records, ends inside a key, value or header.
+/// Returns whether `bytes`, a prefix of a batch's uncompressed records, ends inside a key, value or
+/// header.
 pub fn ends_amid_field(bytes: &[u8], records_count: i32) -> bool {
     let mut cursor = Cursor { bytes };
     for _ in 0..records_count {
@@ -126,8 +132,8 @@ pub fn ends_amid_field(bytes: &[u8], records_count: i32) -> bool {
 
 /// The unread part of a buffer. Its methods return `None` if the input is malformed.
 ///
-/// The methods on the path of a record are always inlined. A call would force the cursor into memory, and each field would then wait for
-/// the previous field's store.
+/// The methods on the path of a record are always inlined. A call would force the cursor into
+/// memory, and each field would then wait for the previous field's store.
 #[derive(Clone, Debug)]
 struct Cursor<'a> {
     bytes: &'a [u8],
@@ -152,10 +158,17 @@ impl<'a> Cursor<'a> {
             body.header()?;
         }
         // Kafka rejects a record that is longer than its fields (`DefaultRecord.readFrom`).
-        body.bytes.is_empty().then_some(Record { timestamp_delta, offset_delta, key, value, headers })
+        body.bytes.is_empty().then_some(Record {
+            timestamp_delta,
+            offset_delta,
+            key,
+            value,
+            headers,
+        })
     }
 
-    /// For an incomplete record, returns whether a field extends past the end of the input but stays within the record's length.
+    /// For an incomplete record, returns whether a field extends past the end of the input but
+    /// stays within the record's length.
     fn ends_amid_field(mut self) -> Option<bool> {
         let length = usize::try_from(self.varint()?).ok()?;
         let missing_len = length.checked_sub(self.bytes.len())?;
@@ -215,7 +228,9 @@ impl<'a> Cursor<'a> {
     fn raw(&mut self, len_max: u32) -> Option<u64> {
         let (value, rest) = match self.bytes {
             [low @ ..0x80, rest @ ..] => (u64::from(*low), rest),
-            [low, high @ ..0x80, rest @ ..] => (u64::from(low & 0x7f) | u64::from(*high) << 7, rest),
+            [low, high @ ..0x80, rest @ ..] => {
+                (u64::from(low & 0x7f) | u64::from(*high) << 7, rest)
+            }
             bytes => raw_long(bytes, len_max)?,
         };
         self.bytes = rest;

@@ -1,9 +1,11 @@
 //! A fast validation pass for typical producer batches.
 //!
-//! A leader validates every record, which for small records costs more than copying them. This pass creates no slices and does not check
-//! each field against the record's length. It checks only that the last field ends where the record does.
+//! A leader validates every record, which for small records costs more than copying them. This pass
+//! creates no slices and does not check each field against the record's length. It checks only that
+//! the last field ends where the record does.
 //!
-//! It never rejects a batch. For anything unusual it returns `None`, and [`RecordIter`](super::RecordIter) decides.
+//! It never rejects a batch. For anything unusual it returns `None`, and
+//! [`RecordIter`](super::RecordIter) decides.
 
 /// A summary of records that are all valid and have the offset deltas 0, 1, 2, …
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +26,8 @@ pub(super) fn skim(bytes: &[u8], records_count: i32) -> Option<Skimmed> {
     let records_count = usize::try_from(records_count).ok().filter(|count| *count > 0)?;
     let mut timestamp_delta_min = i64::MAX;
     let mut timestamp_delta_max = i64::MIN;
-    // `counts` is the OR of all numbers that must not be negative, and `keys` of all key lengths. Their sign bits are tested at the end.
+    // `counts` is the OR of all numbers that must not be negative, and `keys` of all key lengths.
+    // Their sign bits are tested at the end.
     let mut counts = 0;
     let mut keys = 0;
     let mut end = 0;
@@ -53,7 +56,11 @@ pub(super) fn skim(bytes: &[u8], records_count: i32) -> Option<Skimmed> {
         }
     }
     let is_valid = counts & NEGATIVE == 0 && end == bytes.len();
-    is_valid.then_some(Skimmed { timestamp_delta_min, timestamp_delta_max, has_null_key: keys & NEGATIVE != 0 })
+    is_valid.then_some(Skimmed {
+        timestamp_delta_min,
+        timestamp_delta_max,
+        has_null_key: keys & NEGATIVE != 0,
+    })
 }
 
 /// A read position. It may be past the end of `bytes`, and the next read then fails.
@@ -102,19 +109,28 @@ mod tests {
     use super::super::{BatchBuilder, BatchOptions, HEADER_LEN, Header, Record, RecordIter};
     use super::*;
 
-    /// Encodes one record per timestamp and value length. All but the last have a key, and every second one has headers.
+    /// Encodes one record per timestamp and value length. All but the last have a key, and every
+    /// second one has headers.
     fn records(specs: &[(i64, usize)]) -> Vec<u8> {
         let mut builder = BatchBuilder::new(BatchOptions::default());
         let headers = [Header { key: b"", value: None }, Header { key: b"h", value: Some(b"v") }];
         for (index, (time, value_len)) in specs.iter().enumerate() {
             let key = (index + 1 < specs.len()).then_some(&b"k"[..]);
-            builder.append((1 << 40) + time, key, Some(&vec![0; *value_len]), &headers[..index % 2 * 2]).expect("room");
+            builder
+                .append(
+                    (1 << 40) + time,
+                    key,
+                    Some(&vec![0; *value_len]),
+                    &headers[..index % 2 * 2],
+                )
+                .expect("room");
         }
         builder.finish().split_off(HEADER_LEN)
     }
 
     fn read(bytes: &[u8], records_count: i32) -> Option<Skimmed> {
-        let records: Vec<Record<'_>> = RecordIter::new(bytes, records_count).collect::<Result<_, _>>().ok()?;
+        let records: Vec<Record<'_>> =
+            RecordIter::new(bytes, records_count).collect::<Result<_, _>>().ok()?;
         let deltas = records.iter().map(|record| record.timestamp_delta);
         records.iter().map(|record| record.offset_delta).eq(0..records_count).then_some(Skimmed {
             timestamp_delta_min: deltas.clone().min()?,
@@ -125,7 +141,8 @@ mod tests {
 
     #[test]
     fn typical_records_take_the_fast_path() {
-        let lengths = [(0, 0), (63, 63), (64, 64), (-8192, 8191), (8192, 8192), (-1_000_000, 1_000_000)];
+        let lengths =
+            [(0, 0), (63, 63), (64, 64), (-8192, 8191), (8192, 8192), (-1_000_000, 1_000_000)];
         for specs in [&lengths[..], &vec![(0, 1); 9000]] {
             let bytes = records(specs);
             let count = i32::try_from(specs.len()).expect("few");
@@ -137,7 +154,10 @@ mod tests {
     fn never_disagrees_with_the_record_iterator() {
         let check = |bytes: &[u8]| {
             for count in -1..=5 {
-                assert!(skim(bytes, count).is_none_or(|skimmed| Some(skimmed) == read(bytes, count)), "{count} in {bytes:?}");
+                assert!(
+                    skim(bytes, count).is_none_or(|skimmed| Some(skimmed) == read(bytes, count)),
+                    "{count} in {bytes:?}"
+                );
             }
         };
         check(&records(&[(0, 1), (1 << 20, 1)]));

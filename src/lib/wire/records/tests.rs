@@ -11,8 +11,11 @@ fn build(compression: Compression, records: &[Owned]) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchOptions { compression, ..BatchOptions::default() });
     builder.set_producer(ProducerStamp { id: 7, epoch: 1, base_sequence: 5 });
     for (index, (timestamp, key, value, headers)) in records.iter().enumerate() {
-        let headers: Vec<Header<'_>> = headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
-        let delta = builder.append(*timestamp, key.as_deref(), value.as_deref(), &headers).expect("there is room");
+        let headers: Vec<Header<'_>> =
+            headers.iter().map(|(key, value)| Header { key, value: value.as_deref() }).collect();
+        let delta = builder
+            .append(*timestamp, key.as_deref(), value.as_deref(), &headers)
+            .expect("there is room");
         assert_eq!(delta as usize, index);
     }
     let uncompressed_len = builder.bytes_len();
@@ -28,8 +31,16 @@ fn read(batch: &[u8]) -> Vec<Owned> {
     view.check_crc().expect("its checksum");
     let decompressed = view.unpack(1 << 24).expect("its records");
     let owned = |record: Record<'_>| {
-        let headers = record.headers.map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec))).collect();
-        (decompressed.timestamp_of(&record), record.key.map(<[u8]>::to_vec), record.value.map(<[u8]>::to_vec), headers)
+        let headers = record
+            .headers
+            .map(|header| (header.key.to_vec(), header.value.map(<[u8]>::to_vec)))
+            .collect();
+        (
+            decompressed.timestamp_of(&record),
+            record.key.map(<[u8]>::to_vec),
+            record.value.map(<[u8]>::to_vec),
+            headers,
+        )
     };
     decompressed.records().map(|record| owned(record.expect("a record"))).collect()
 }
@@ -75,9 +86,13 @@ proptest! {
     }
 }
 
-/// Applies `change` to a batch of two records, and checks the record count or error from reading it.
+/// Applies `change` to a batch of two records, and checks the record count or error from reading
+/// it.
 fn check(change: impl FnOnce(&mut Vec<u8>), expected: Result<usize, RecordError>) {
-    let mut batch = build(Compression::None, &[(10, Some(b"key".to_vec()), None, vec![]), (11, None, Some(vec![1, 2]), vec![])]);
+    let mut batch = build(
+        Compression::None,
+        &[(10, Some(b"key".to_vec()), None, vec![]), (11, None, Some(vec![1, 2]), vec![])],
+    );
     change(&mut batch);
     let read = || {
         let view = BatchView::first(&batch)?;
@@ -100,8 +115,14 @@ fn malformed_batches_give_specific_errors() {
     check(|b| b.truncate(60), Err(RecordError::Truncated));
     check(|b| b.truncate(16), Err(RecordError::Truncated));
     check(|b| b.clear(), Err(RecordError::Truncated));
-    check(|b| b[8..12].copy_from_slice(&(-1i32).to_be_bytes()), Err(RecordError::BadLength { batch_len: -1 }));
-    check(|b| b[8..12].copy_from_slice(&48i32.to_be_bytes()), Err(RecordError::BadLength { batch_len: 48 }));
+    check(
+        |b| b[8..12].copy_from_slice(&(-1i32).to_be_bytes()),
+        Err(RecordError::BadLength { batch_len: -1 }),
+    );
+    check(
+        |b| b[8..12].copy_from_slice(&48i32.to_be_bytes()),
+        Err(RecordError::BadLength { batch_len: 48 }),
+    );
     check(|b| b[8..12].copy_from_slice(&i32::MAX.to_be_bytes()), Err(RecordError::Truncated));
     check(|b| b[16] = 0, Err(RecordError::OldMagic { magic: 0 }));
     check(|b| b[16] = 1, Err(RecordError::OldMagic { magic: 1 }));
@@ -110,7 +131,10 @@ fn malformed_batches_give_specific_errors() {
     check(|b| b[22] = 5, Err(RecordError::UnknownCodec { codec: 5 }));
     check(|b| b[22] = 4, Err(RecordError::BadCompression { codec: Compression::Zstd }));
     check(|b| b[60] = 1, Err(RecordError::BadCount { records_count: 1 }));
-    check(|b| b[57..61].copy_from_slice(&(-2i32).to_be_bytes()), Err(RecordError::BadCount { records_count: -2 }));
+    check(
+        |b| b[57..61].copy_from_slice(&(-2i32).to_be_bytes()),
+        Err(RecordError::BadCount { records_count: -2 }),
+    );
     check(|b| b[60] = 3, Err(RecordError::BadRecord { index: 2 }));
     check(|b| b[61] -= 2, Err(RecordError::BadRecord { index: 0 }));
     check(|b| b[61] += 2, Err(RecordError::BadRecord { index: 0 }));
@@ -129,18 +153,30 @@ fn checksum_excludes_base_offset_and_leader_epoch() {
     header.set_leader_epoch(3);
     let view = BatchView::first(&batch).expect("a batch");
     view.check_crc().expect("offset and epoch lie outside");
-    assert_eq!((view.header().base_offset, view.header().leader_epoch, view.header().last_offset()), (77, 3, 77));
+    assert_eq!(
+        (view.header().base_offset, view.header().leader_epoch, view.header().last_offset()),
+        (77, 3, 77)
+    );
 
     let attributes = view.header().attributes.with_timestamp_type(TimestampType::LogAppendTime);
     let mut header = BatchMut::new(&mut batch).expect("a batch");
     header.set_attributes(attributes);
     header.set_max_timestamp(99);
-    assert!(matches!(BatchView::first(&batch).expect("a batch").check_crc(), Err(RecordError::BadCrc { .. })));
+    assert!(matches!(
+        BatchView::first(&batch).expect("a batch").check_crc(),
+        Err(RecordError::BadCrc { .. })
+    ));
     BatchMut::new(&mut batch).expect("a batch").recompute_crc();
     let view = BatchView::first(&batch).expect("a batch");
     view.check_crc().expect("a new checksum");
     let decompressed = view.unpack(1000).expect("lz4");
-    assert_eq!(decompressed.records().map(|record| decompressed.timestamp_of(&record.expect("a record"))).collect::<Vec<_>>(), [99]);
+    assert_eq!(
+        decompressed
+            .records()
+            .map(|record| decompressed.timestamp_of(&record.expect("a record")))
+            .collect::<Vec<_>>(),
+        [99]
+    );
 }
 
 #[test]
@@ -153,7 +189,8 @@ fn split_ignores_partial_tail_but_reports_corruption() {
         assert_eq!(batches.rest().len(), tail_len);
     }
     blob[one.len() + 16] = 9;
-    let seen: Vec<_> = split_batches(&blob).map(|batch| batch.map(|batch| batch.bytes().len())).collect();
+    let seen: Vec<_> =
+        split_batches(&blob).map(|batch| batch.map(|batch| batch.bytes().len())).collect();
     assert_eq!(seen, [Ok(one.len()), Err(RecordError::UnknownMagic { magic: 9 })]);
 }
 
@@ -162,9 +199,17 @@ fn decompression_stops_at_the_limit() {
     for compression in Compression::ALL {
         let mut compressed = Vec::new();
         compress(compression, None, &vec![7; 1 << 20], &mut compressed);
-        assert_eq!(decompress(compression, &compressed, 1 << 20).map(|bytes| bytes.len()), Ok(1 << 20), "{compression}");
+        assert_eq!(
+            decompress(compression, &compressed, 1 << 20).map(|bytes| bytes.len()),
+            Ok(1 << 20),
+            "{compression}"
+        );
         let less = (1 << 20) - 1;
-        assert_eq!(decompress(compression, &compressed, less), Err(RecordError::TooLarge { bytes_max: less }), "{compression}");
+        assert_eq!(
+            decompress(compression, &compressed, less),
+            Err(RecordError::TooLarge { bytes_max: less }),
+            "{compression}"
+        );
         if compression != Compression::None {
             compressed.truncate(compressed.len() / 2);
             assert_eq!(
@@ -182,7 +227,11 @@ fn compression_levels_are_clamped() {
         for level in [i32::MIN, -1, 0, 1, 9, 22, i32::MAX] {
             let mut compressed = Vec::new();
             compress(compression, Some(level), b"to be or not to be", &mut compressed);
-            assert_eq!(decompress(compression, &compressed, 100).as_deref(), Ok(&b"to be or not to be"[..]), "{compression} {level}");
+            assert_eq!(
+                decompress(compression, &compressed, 100).as_deref(),
+                Ok(&b"to be or not to be"[..]),
+                "{compression} {level}"
+            );
         }
     }
 }
@@ -195,7 +244,10 @@ fn snappy_accepts_raw_framed_and_concatenated_input() {
     compress(Compression::Snappy, None, b"abcabcabc", &mut framed);
     assert_eq!(framed[..16], [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1]);
     let joined = [&framed[..], &framed[..]].concat();
-    assert_eq!(decompress(Compression::Snappy, &joined, 18).as_deref(), Ok(&b"abcabcabcabcabcabc"[..]));
+    assert_eq!(
+        decompress(Compression::Snappy, &joined, 18).as_deref(),
+        Ok(&b"abcabcabcabcabcabc"[..])
+    );
     // A five-byte block that declares a gigabyte.
     assert_eq!(
         decompress(Compression::Snappy, &[0x80, 0x80, 0x80, 0x80, 0x04], usize::MAX),
@@ -221,7 +273,12 @@ fn size_limit_applies_to_all_but_the_first_record() {
 
 #[test]
 fn markers_read_as_kafka_writes_them() {
-    let batch = control_batch(ControlType::Commit, 4, ProducerStamp { id: 9, epoch: 2, base_sequence: 3 }, 1000);
+    let batch = control_batch(
+        ControlType::Commit,
+        4,
+        ProducerStamp { id: 9, epoch: 2, base_sequence: 3 },
+        1000,
+    );
     let view = BatchView::first(&batch).expect("a batch");
     let header = view.header();
     assert!(header.attributes.is_control());
@@ -235,7 +292,10 @@ fn markers_read_as_kafka_writes_them() {
 
 #[test]
 fn finish_like_preserves_the_offset_range() {
-    let mut batch = build(Compression::None, &[(1, None, None, vec![]), (2, None, None, vec![]), (3, None, None, vec![])]);
+    let mut batch = build(
+        Compression::None,
+        &[(1, None, None, vec![]), (2, None, None, vec![]), (3, None, None, vec![])],
+    );
     BatchMut::new(&mut batch).expect("a batch").set_base_offset(40);
     let like = *BatchView::first(&batch).expect("a batch").header();
     let mut builder = BatchBuilder::new(BatchOptions::default());
@@ -243,8 +303,14 @@ fn finish_like_preserves_the_offset_range() {
     let kept = builder.finish_like(&like);
     let view = BatchView::first(&kept).expect("a batch");
     view.check_crc().expect("a checksum");
-    assert_eq!((view.header().base_offset, view.header().last_offset(), view.header().records_count), (40, 42, 1));
+    assert_eq!(
+        (view.header().base_offset, view.header().last_offset(), view.header().records_count),
+        (40, 42, 1)
+    );
     let decompressed = view.unpack(0).expect("not packed");
-    let offsets: Vec<i64> = decompressed.records().map(|record| decompressed.offset_of(&record.expect("a record"))).collect();
+    let offsets: Vec<i64> = decompressed
+        .records()
+        .map(|record| decompressed.offset_of(&record.expect("a record")))
+        .collect();
     assert_eq!(offsets, [41]);
 }

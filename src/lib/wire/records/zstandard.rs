@@ -38,15 +38,19 @@ pub(super) fn compress(level: Option<i32>, bytes: &[u8], out: &mut Vec<u8>) {
 pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, RecordError> {
     let out_of_memory = |out: &[u8]| RecordError::TooLarge { bytes_max: out.len() };
     let mut context = DECODER.take().or_else(DCtx::try_create).ok_or(out_of_memory(&[]))?;
-    // If the declared size fits in the output, zstd decodes directly into it instead of copying from its window.
+    // If the declared size fits in the output, zstd decodes directly into it instead of copying
+    // from its window.
     let expected_len = match zstd_safe::get_frame_content_size(bytes) {
-        Ok(Some(len)) => usize::try_from(len).unwrap_or(usize::MAX).min(bytes.len().saturating_mul(TRUSTED_RATIO_MAX)),
+        Ok(Some(len)) => usize::try_from(len)
+            .unwrap_or(usize::MAX)
+            .min(bytes.len().saturating_mul(TRUSTED_RATIO_MAX)),
         Ok(None) | Err(_) => bytes.len().saturating_mul(TYPICAL_RATIO),
     };
     let mut out = Vec::new();
     // If this estimate does not fit, the actual size still may.
     let _ = out.try_reserve_exact(expected_len.min(bytes_max));
-    // Without a declared size, only this call avoids the copy. It ignores the window, so the result counts only if it fits in there.
+    // Without a declared size, only this call avoids the copy. It ignores the window, so the result
+    // counts only if it fits in there.
     if let Some(window_len) = window_of_single_frame(bytes) {
         if context.decompress(&mut out, bytes).is_ok_and(|len| len <= window_len.min(bytes_max)) {
             DECODER.set(Some(context));
@@ -60,16 +64,20 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
         let read = input.pos();
         let written = out.len();
         if written == out.capacity() {
-            out.try_reserve_exact(written.min(bytes_max - written) + 1).map_err(|_| out_of_memory(&out))?;
+            out.try_reserve_exact(written.min(bytes_max - written) + 1)
+                .map_err(|_| out_of_memory(&out))?;
         }
-        let result = context.decompress_stream(&mut OutBuffer::around_pos(&mut out, written), &mut input);
+        let result =
+            context.decompress_stream(&mut OutBuffer::around_pos(&mut out, written), &mut input);
         match result {
             _ if out.len() > bytes_max => return Err(RecordError::TooLarge { bytes_max }),
             Ok(0) if input.pos() == bytes.len() => break,
             // No progress means that the frame is truncated.
             Ok(_) if (input.pos(), out.len()) == (read, written) => return Err(MALFORMED),
             Ok(_) => {}
-            Err(code) if zstd_safe::get_error_name(code).contains("not enough memory") => return Err(out_of_memory(&out)),
+            Err(code) if zstd_safe::get_error_name(code).contains("not enough memory") => {
+                return Err(out_of_memory(&out));
+            }
             Err(_) => return Err(MALFORMED),
         }
     }
@@ -78,11 +86,13 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
     Ok(out)
 }
 
-/// Returns a lower bound of the window size, if `bytes` is one frame that declares an acceptable window but no size (RFC 8878, 3.1.1.1).
+/// Returns a lower bound of the window size, if `bytes` is one frame that declares an acceptable
+/// window but no size (RFC 8878, 3.1.1.1).
 fn window_of_single_frame(bytes: &[u8]) -> Option<usize> {
     let [0x28, 0xb5, 0x2f, 0xfd, 0..0x20, window, ..] = bytes else { return None };
     let window_log = 10 + (window >> 3);
-    (window_log < WINDOW_LOG_MAX && zstd_safe::find_frame_compressed_size(bytes) == Ok(bytes.len())).then(|| 1 << window_log)
+    (window_log < WINDOW_LOG_MAX && zstd_safe::find_frame_compressed_size(bytes) == Ok(bytes.len()))
+        .then(|| 1 << window_log)
 }
 
 #[cfg(test)]
@@ -99,7 +109,14 @@ mod tests {
         for (level, len) in [(3, 200_000), (1, 5000), (9, 5000), (3, 0), (3, 5000)] {
             let mut out = b"head".to_vec();
             compress(Some(level), &text(len), &mut out);
-            assert!(out == [b"head".to_vec(), zstd::bulk::compress(&text(len), level).expect("compresses")].concat(), "{level}, {len}");
+            assert!(
+                out == [
+                    b"head".to_vec(),
+                    zstd::bulk::compress(&text(len), level).expect("compresses")
+                ]
+                .concat(),
+                "{level}, {len}"
+            );
         }
     }
 
@@ -126,12 +143,18 @@ mod tests {
         for content in [text(140_000), vec![7; 150_000], repeated] {
             let mut frame = zstd::encode_all(&content[..], 3).expect("compresses");
             assert!(window_of_single_frame(&frame).is_some());
-            assert_eq!(decompress(&frame, content.len() - 1), Err(RecordError::TooLarge { bytes_max: content.len() - 1 }));
+            assert_eq!(
+                decompress(&frame, content.len() - 1),
+                Err(RecordError::TooLarge { bytes_max: content.len() - 1 })
+            );
             for window_log in [10, 17, 21, 28, 31] {
                 frame[5] = (window_log - 10) << 3;
                 // A reused decoder may have a larger window than the frame declares.
                 DECODER.take();
-                assert!(decompress(&frame, content.len()).ok() == zstd::decode_all(&frame[..]).ok(), "2^{window_log}");
+                assert!(
+                    decompress(&frame, content.len()).ok() == zstd::decode_all(&frame[..]).ok(),
+                    "2^{window_log}"
+                );
             }
         }
     }
@@ -141,7 +164,8 @@ mod tests {
         let zeros = vec![0; 4 << 20];
         for (level, is_kept) in [(3, true), (9, false)] {
             compress(Some(level), &zeros, &mut Vec::new());
-            decompress(&zstd::encode_all(&zeros[..], level).expect("compresses"), zeros.len()).expect("is valid");
+            decompress(&zstd::encode_all(&zeros[..], level).expect("compresses"), zeros.len())
+                .expect("is valid");
             assert_eq!((ENCODER.take().is_some(), DECODER.take().is_some()), (is_kept, is_kept));
         }
     }

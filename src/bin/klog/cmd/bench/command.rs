@@ -82,12 +82,16 @@ pub struct LatencyArgs {
 pub fn command() -> Subcommand {
     Subcommand::group("bench", "Benchmark throughput, latency and failover")
         .details(
-            "Values are random letters, so they compress poorly. Percentiles come from an HdrHistogram of all records. With --rate, the \
-             latency of a delayed record is measured from its scheduled send time.",
+            "Values are random letters, so they compress poorly. Percentiles come from an \
+             HdrHistogram of all records. With --rate, the latency of a delayed record is \
+             measured from its scheduled send time.",
         )
         .examples(&[
             ("klog bench produce --size 1000 -z lz4", "Produce one million records of 1000 bytes"),
-            ("klog cluster run -n 1 -- klog bench latency", "Measure latency against a temporary broker"),
+            (
+                "klog cluster run -n 1 -- klog bench latency",
+                "Measure latency against a temporary broker",
+            ),
             ("klog bench failover", "Measure how long writes stall when a leader crashes"),
         ])
         .acls(&[(Resource::Topic, "read write")])
@@ -97,8 +101,14 @@ pub fn command() -> Subcommand {
 
 fn produce_command() -> Subcommand {
     Subcommand::new("produce", "Measure producer throughput and acknowledgement latency", produce)
-        .details("With --acks 0, a record counts as soon as it is sent, whether or not the broker stores it.")
-        .examples(&[("klog bench produce --size 1000 -z lz4 --acks 1", "Produce one million records of 1000 bytes")])
+        .details(
+            "With --acks 0, a record counts as soon as it is sent, whether or not the broker \
+             stores it.",
+        )
+        .examples(&[(
+            "klog bench produce --size 1000 -z lz4 --acks 1",
+            "Produce one million records of 1000 bytes",
+        )])
 }
 
 fn consume_command() -> Subcommand {
@@ -110,13 +120,19 @@ fn consume_command() -> Subcommand {
 fn latency_command() -> Subcommand {
     Subcommand::new("latency", "Measure end-to-end latency from producer to consumer", latency)
         .details("Values are at least 16 bytes long. Records from other producers are ignored.")
-        .examples(&[("klog bench latency --rate 5000 -c 50000", "Run for ten seconds at 5000 records per second")])
+        .examples(&[(
+            "klog bench latency --rate 5000 -c 50000",
+            "Run for ten seconds at 5000 records per second",
+        )])
 }
 
 /// Parses `--size`.
 pub fn value_size(text: &str) -> Result<usize, InvalidValue> {
     match args::integer(text)? {
         size @ ..=limits::FRAME_BYTES_MAX => Ok(size),
-        _ => Err(InvalidValue::new(format!("the maximum request size is {} bytes", limits::FRAME_BYTES_MAX))),
+        _ => Err(InvalidValue::new(format!(
+            "the maximum request size is {} bytes",
+            limits::FRAME_BYTES_MAX
+        ))),
     }
 }

@@ -1,4 +1,5 @@
-//! `klog bench failover`: kills partition leaders in a local cluster while a producer writes continuously.
+//! `klog bench failover`: kills partition leaders in a local cluster while a producer writes
+//! continuously.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -24,8 +25,12 @@ use crate::session::{self, Session};
 
 const REPLICAS: usize = 3;
 /// Retention and compaction are off, because records that they delete would count as lost.
-const TOPIC_CONFIGS: [(&str, &str); 4] =
-    [("min.insync.replicas", "2"), ("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
+const TOPIC_CONFIGS: [(&str, &str); 4] = [
+    ("min.insync.replicas", "2"),
+    ("cleanup.policy", "delete"),
+    ("retention.ms", "-1"),
+    ("retention.bytes", "-1"),
+];
 /// The timeout of each wait for the cluster, such as for an election.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -81,15 +86,23 @@ struct FailoverArgs {
 }
 
 pub fn command() -> Subcommand {
-    Subcommand::new("failover", "Measure how long writes stall when a partition leader is killed", run)
-        .details(
-            "Produces continuously with acks=all to a partition with three replicas. Each round kills the leader (SIGKILL), reports the \
-             longest gap between acknowledgements, restarts the node, and waits until all replicas are in the ISR. The gap includes the \
-             normal interval between records (1/rate). Finally, the command verifies that every acknowledged record is in the log \
-             exactly once and in order.",
-        )
-        .examples(&[("klog bench failover --rounds 10", "Run ten failovers on a temporary three-node cluster")])
-        .complete("name", Names::Clusters)
+    Subcommand::new(
+        "failover",
+        "Measure how long writes stall when a partition leader is killed",
+        run,
+    )
+    .details(
+        "Produces continuously with acks=all to a partition with three replicas. Each round kills \
+         the leader (SIGKILL), reports the longest gap between acknowledgements, restarts the \
+         node, and waits until all replicas are in the ISR. The gap includes the normal interval \
+         between records (1/rate). Finally, the command verifies that every acknowledged record \
+         is in the log exactly once and in order.",
+    )
+    .examples(&[(
+        "klog bench failover --rounds 10",
+        "Run ten failovers on a temporary three-node cluster",
+    )])
+    .complete("name", Names::Clusters)
 }
 
 fn run(args: FailoverArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -97,11 +110,16 @@ fn run(args: FailoverArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(Failure::usage("--rounds and --rate must be at least 1").into());
     }
     let connection = &ctx.connection;
-    let flag = connection.explicit_brokers().map(|(_, flag)| flag).or(connection.file.as_ref().map(|_| "-F"));
+    let flag = connection
+        .explicit_brokers()
+        .map(|(_, flag)| flag)
+        .or(connection.file.as_ref().map(|_| "-F"));
     if let Some(flag) = flag.or(connection.profile.as_ref().map(|_| "--profile")) {
-        return Err(Failure::usage(format!("cannot use {flag}: only nodes of a local cluster can be killed"))
-            .hint("select a local cluster with --name NAME")
-            .into());
+        return Err(Failure::usage(format!(
+            "cannot use {flag}: only nodes of a local cluster can be killed"
+        ))
+        .hint("select a local cluster with --name NAME")
+        .into());
     }
     let mut bench = FailoverBench::open(args.name.as_deref(), ctx)?;
     let result = bench.measure(args.rounds, args.rate, args.size.max(NUMBER_BYTES), ctx.out);
@@ -127,12 +145,23 @@ impl FailoverBench {
         }
         let state = Cluster::peek(&home)?;
         if state.living().len() < REPLICAS {
-            let message = format!("cluster '{}' has {} running nodes, but {REPLICAS} are needed", state.name, state.living().len());
+            let message = format!(
+                "cluster '{}' has {} running nodes, but {REPLICAS} are needed",
+                state.name,
+                state.living().len()
+            );
             return Err(Failure::failed("too_few_nodes", message)
-                .hint("start a stopped node with 'klog cluster start NODE', or add one with 'klog cluster add'")
+                .hint(
+                    "start a stopped node with 'klog cluster start NODE', or add one with 'klog \
+                     cluster add'",
+                )
                 .into());
         }
-        let session = Session::open_parallel(session::config_for_brokers(ctx, &state.brokers(), "the cluster")?)?;
+        let session = Session::open_parallel(session::config_for_brokers(
+            ctx,
+            &state.brokers(),
+            "the cluster",
+        )?)?;
         let shutdown = Shutdown::install(out)?;
         let topic = NewTopic {
             name: format!("klog-failover-{}", std::process::id()),
@@ -141,7 +170,13 @@ impl FailoverBench {
             configs: TOPIC_CONFIGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             ..NewTopic::default()
         };
-        Ok(FailoverBench { home, topic: create_topic(&session, topic)?, session, shutdown, temporary })
+        Ok(FailoverBench {
+            home,
+            topic: create_topic(&session, topic)?,
+            session,
+            shutdown,
+            temporary,
+        })
     }
 
     fn measure(&mut self, rounds: u32, rate: u32, size: usize, out: Output) -> anyhow::Result<()> {
@@ -165,8 +200,8 @@ impl FailoverBench {
         let writer = self.session.block_on(producer.topic(&self.topic))?;
         let (stop_sender, stop_receiver) = mpsc::channel();
         let results = std::thread::scope(|scope| {
-            let producer_thread =
-                std::thread::Builder::new().spawn_scoped(scope, move || produce_numbers(writer, rate, size, &stop_receiver));
+            let producer_thread = std::thread::Builder::new()
+                .spawn_scoped(scope, move || produce_numbers(writer, rate, size, &stop_receiver));
             let producer_thread = producer_thread.context("cannot start the producer thread")?;
             let mut results = Vec::new();
             let mut run_rounds = || -> anyhow::Result<()> {
@@ -174,7 +209,8 @@ impl FailoverBench {
                     let round = self.round(&acks)?;
                     if !out.json {
                         out.line(format!(
-                            "round {number}: leader {} killed, writes stalled for {} ms; all replicas in sync {} ms after its restart",
+                            "round {number}: leader {} killed, writes stalled for {} ms; all \
+                             replicas in sync {} ms after its restart",
                             round.leader,
                             round.stall.as_millis(),
                             round.in_sync_after.as_millis()
@@ -186,7 +222,9 @@ impl FailoverBench {
             };
             let outcome = run_rounds();
             drop(stop_sender);
-            let pushed = producer_thread.join().unwrap_or_else(|_| Err(Failure::failed("failed", "the producer thread panicked").into()));
+            let pushed = producer_thread.join().unwrap_or_else(|_| {
+                Err(Failure::failed("failed", "the producer thread panicked").into())
+            });
             outcome.and(pushed).map(|()| results)
         });
         self.session.block_on(producer.close())?;
@@ -204,23 +242,36 @@ impl FailoverBench {
         self.wait_for_steady_writes(acks)?;
         let before = lock(acks).times.len();
         let leader = self.partition().and_then(|partition| partition.leader);
-        let leader = leader.ok_or_else(|| Failure::failed("no_leader", "the partition has no leader"))?;
+        let leader =
+            leader.ok_or_else(|| Failure::failed("no_leader", "the partition has no leader"))?;
         self.with_cluster(async |cluster| cluster.kill(leader))?;
         // Restart the node even if the failover times out.
         let failover = self
-            .wait_for_partition("a new leader", |partition| partition.leader.is_some_and(|now| now != leader))
+            .wait_for_partition("a new leader", |partition| {
+                partition.leader.is_some_and(|now| now != leader)
+            })
             .and_then(|()| self.wait_for_steady_writes(acks));
         let started = Instant::now();
         let program = current_exe()?;
         self.with_cluster(async |cluster| cluster.start(&[leader], &program).await.map(drop))?;
         failover?;
-        let times: Vec<Instant> = lock(acks).times.iter().skip(before.saturating_sub(1)).copied().collect();
-        let stall = times.windows(2).filter_map(|pair| Some(pair.get(1)?.duration_since(*pair.first()?))).max().unwrap_or_default();
-        self.wait_for_partition("all replicas to be in sync", |partition| partition.in_sync.len() >= REPLICAS)?;
+        let times: Vec<Instant> =
+            lock(acks).times.iter().skip(before.saturating_sub(1)).copied().collect();
+        let stall = times
+            .windows(2)
+            .filter_map(|pair| Some(pair.get(1)?.duration_since(*pair.first()?)))
+            .max()
+            .unwrap_or_default();
+        self.wait_for_partition("all replicas to be in sync", |partition| {
+            partition.in_sync.len() >= REPLICAS
+        })?;
         Ok(Round { leader, stall, in_sync_after: started.elapsed() })
     }
 
-    fn with_cluster(&self, action: impl AsyncFnOnce(&mut Cluster) -> Result<(), ClusterError>) -> anyhow::Result<()> {
+    fn with_cluster(
+        &self,
+        action: impl AsyncFnOnce(&mut Cluster) -> Result<(), ClusterError>,
+    ) -> anyhow::Result<()> {
         self.session.block_on(async {
             let mut cluster = Cluster::open(&self.home).await?;
             Ok(action(&mut cluster).await?)
@@ -229,11 +280,22 @@ impl FailoverBench {
 
     /// Fetches the partition's current metadata. Returns `None` if the request fails.
     fn partition(&self) -> Option<PartitionInfo> {
-        self.session.block_on(self.session.client.refresh_topic(&self.topic, false)).ok()?.partitions.into_iter().next()
+        self.session
+            .block_on(self.session.client.refresh_topic(&self.topic, false))
+            .ok()?
+            .partitions
+            .into_iter()
+            .next()
     }
 
-    fn wait_for_partition(&mut self, what: &str, condition: impl Fn(&PartitionInfo) -> bool) -> anyhow::Result<()> {
-        self.wait_for(what, |bench| Ok(bench.partition().is_some_and(|partition| condition(&partition))))
+    fn wait_for_partition(
+        &mut self,
+        what: &str,
+        condition: impl Fn(&PartitionInfo) -> bool,
+    ) -> anyhow::Result<()> {
+        self.wait_for(what, |bench| {
+            Ok(bench.partition().is_some_and(|partition| condition(&partition)))
+        })
     }
 
     /// Waits until writes have been acknowledged for [`STEADY_TIME`].
@@ -242,20 +304,32 @@ impl FailoverBench {
         self.wait_for("acknowledged writes", |_| {
             let acks = lock(acks);
             match (acks.times.last(), &acks.reason) {
-                (None, Some(reason)) => Err(Failure::failed("failed", format!("no record was acknowledged: {reason}")).into()),
+                (None, Some(reason)) => {
+                    Err(Failure::failed("failed", format!("no record was acknowledged: {reason}"))
+                        .into())
+                }
                 (last, _) => Ok(last.is_some_and(|last| last.duration_since(since) >= STEADY_TIME)),
             }
         })
     }
 
-    fn wait_for(&mut self, what: &str, mut condition: impl FnMut(&FailoverBench) -> anyhow::Result<bool>) -> anyhow::Result<()> {
+    fn wait_for(
+        &mut self,
+        what: &str,
+        mut condition: impl FnMut(&FailoverBench) -> anyhow::Result<bool>,
+    ) -> anyhow::Result<()> {
         let started = Instant::now();
         while !condition(self)? {
             if started.elapsed() >= WAIT_TIMEOUT {
-                let message = format!("timed out after {} s waiting for {what}", WAIT_TIMEOUT.as_secs());
+                let message =
+                    format!("timed out after {} s waiting for {what}", WAIT_TIMEOUT.as_secs());
                 return Err(Failure::failed("timeout", message).into());
             }
-            self.session.block_on(self.shutdown.clone().run_until_requested(async { tokio::time::sleep(POLL_INTERVAL).await }));
+            self.session.block_on(
+                self.shutdown
+                    .clone()
+                    .run_until_requested(async { tokio::time::sleep(POLL_INTERVAL).await }),
+            );
             if self.shutdown.is_requested() {
                 return Err(Failure::interrupted(super::INTERRUPTED).into());
             }
@@ -274,11 +348,19 @@ impl FailoverBench {
         let started = Instant::now();
         while !ends.are_reached(&consumer) {
             if started.elapsed() >= WAIT_TIMEOUT {
-                return Err(Failure::failed("timeout", "timed out reading back the produced records").into());
+                return Err(Failure::failed(
+                    "timeout",
+                    "timed out reading back the produced records",
+                )
+                .into());
             }
             if let Some(event) = self.session.block_on(consumer.poll(POLL_INTERVAL))? {
                 for_each_value(event, |value| {
-                    stored.push(value.first_chunk::<NUMBER_BYTES>().map_or(u64::MAX, |number| u64::from_be_bytes(*number)));
+                    stored.push(
+                        value
+                            .first_chunk::<NUMBER_BYTES>()
+                            .map_or(u64::MAX, |number| u64::from_be_bytes(*number)),
+                    );
                     ControlFlow::Continue(())
                 })?;
             }
@@ -288,7 +370,12 @@ impl FailoverBench {
 }
 
 /// Produces numbered records until the sender of `stop_receiver` is dropped.
-fn produce_numbers(mut writer: TopicWriter, rate: u32, size: usize, stop_receiver: &mpsc::Receiver<()>) -> anyhow::Result<()> {
+fn produce_numbers(
+    mut writer: TopicWriter,
+    rate: u32,
+    size: usize,
+    stop_receiver: &mpsc::Receiver<()>,
+) -> anyhow::Result<()> {
     let started = Instant::now();
     let mut value = vec![b'.'; size];
     for number in 0.. {
@@ -306,12 +393,20 @@ fn produce_numbers(mut writer: TopicWriter, rate: u32, size: usize, stop_receive
     Ok(())
 }
 
-fn print_results(rounds: &[Round], acks: &Acknowledgements, stored: &[u64], out: Output) -> anyhow::Result<()> {
+fn print_results(
+    rounds: &[Round],
+    acks: &Acknowledgements,
+    stored: &[u64],
+    out: Output,
+) -> anyhow::Result<()> {
     let distinct: BTreeSet<u64> = stored.iter().copied().collect();
     let lost = acks.acknowledged.difference(&distinct).count();
     let duplicated = stored.len() - distinct.len();
     let in_order = stored.is_sorted();
-    let mut stalls: Vec<u64> = rounds.iter().map(|round| u64::try_from(round.stall.as_millis()).unwrap_or(u64::MAX)).collect();
+    let mut stalls: Vec<u64> = rounds
+        .iter()
+        .map(|round| u64::try_from(round.stall.as_millis()).unwrap_or(u64::MAX))
+        .collect();
     stalls.sort_unstable();
     let stall_at = |at: usize| stalls.get(at).copied().unwrap_or(0);
     let last = stalls.len().saturating_sub(1);
@@ -330,8 +425,8 @@ fn print_results(rounds: &[Round], acks: &Acknowledgements, stored: &[u64], out:
     } else {
         let order = if in_order { "in order" } else { "NOT in order" };
         out.line(format!(
-            "writes stalled for {median} ms (median), {longest} ms (max); {} acknowledged, {} failed, {lost} \
-             lost, {duplicated} duplicated, {order}",
+            "writes stalled for {median} ms (median), {longest} ms (max); {} acknowledged, {} \
+             failed, {lost} lost, {duplicated} duplicated, {order}",
             acks.acknowledged.len(),
             acks.failed
         ))?;
@@ -349,7 +444,11 @@ mod tests {
     use super::*;
 
     fn passes(acknowledged: &[u64], stored: &[u64], failed: u64) -> bool {
-        let acks = Acknowledgements { acknowledged: acknowledged.iter().copied().collect(), failed, ..Acknowledgements::default() };
+        let acks = Acknowledgements {
+            acknowledged: acknowledged.iter().copied().collect(),
+            failed,
+            ..Acknowledgements::default()
+        };
         print_results(&[], &acks, stored, Output::default()).is_ok()
     }
 

@@ -9,7 +9,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use hdrhistogram::Histogram;
-use klog::client::{ClientError, Consumer, DeliveryReport, Event, NewRecord, NewTopic, Position, Producer, PushError, TopicWriter};
+use klog::client::{
+    ClientError, Consumer, DeliveryReport, Event, NewRecord, NewTopic, Position, Producer,
+    PushError, TopicWriter,
+};
 use klog::toolkit::offsets::NO_LEADER_TIMEOUT;
 use klog::types::{TopicName, TopicPartition};
 use serde_json::{Value, json};
@@ -31,12 +34,15 @@ const LATENCY_MAX_US: u64 = 86_400_000_000;
 const TIMER_SLACK: Duration = Duration::from_millis(2);
 /// `bench latency` polls the consumer after sending this many bytes, or one record.
 const BURST_BYTES: usize = 64 << 10;
-/// How long to wait for records in flight after a signal. Under a quota, flushing a full buffer takes minutes.
+/// How long to wait for records in flight after a signal. Under a quota, flushing a full buffer
+/// takes minutes.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
-const PERCENTILES: [(&str, f64); 4] = [("p50", 50.0), ("p95", 95.0), ("p99", 99.0), ("p99.9", 99.9)];
+const PERCENTILES: [(&str, f64); 4] =
+    [("p50", 50.0), ("p95", 95.0), ("p99", 99.0), ("p99.9", 99.9)];
 /// A value of `bench latency` starts with the run's id and the send time.
 const STAMP_BYTES: usize = 16;
-/// Values repeat after this many bytes. That exceeds a batch, because repetition within a batch would compress to almost nothing.
+/// Values repeat after this many bytes. That exceeds a batch, because repetition within a batch
+/// would compress to almost nothing.
 const PAYLOAD_BYTES: usize = 2 << 20;
 const INTERRUPTED: &str = "interrupted before the end of the benchmark";
 
@@ -81,7 +87,9 @@ impl Workload {
 /// With `-t`, rejects the flags that only describe the temporary topic or its contents.
 fn reject_with_topic(topic: &TopicArgs, flags: [(&str, bool); 2]) -> Result<(), Failure> {
     match flags.iter().find(|(_, is_given)| *is_given && topic.topic.is_some()) {
-        Some((flag, _)) => Err(Failure::usage(format!("cannot use --{flag} with -t: it applies only to the temporary benchmark topic"))),
+        Some((flag, _)) => Err(Failure::usage(format!(
+            "cannot use --{flag} with -t: it applies only to the temporary benchmark topic"
+        ))),
         None => Ok(()),
     }
 }
@@ -97,19 +105,34 @@ fn create_topic(session: &Session, topic: NewTopic) -> anyhow::Result<TopicName>
 
 /// Deletes the benchmark's topic, and only warns if that fails.
 fn delete_topic(session: &Session, topic: &TopicName) {
-    let results = session.block_on(session.client.admin().delete_topics(std::slice::from_ref(topic)));
-    if let Err(error) = results.and_then(|results| results.into_iter().try_for_each(|(_, result)| result)) {
+    let results =
+        session.block_on(session.client.admin().delete_topics(std::slice::from_ref(topic)));
+    if let Err(error) =
+        results.and_then(|results| results.into_iter().try_for_each(|(_, result)| result))
+    {
         session.out.warn(format!("cannot delete the benchmark topic '{topic}': {error}"));
     }
 }
 
 impl Bench {
-    /// Connects, and creates a temporary topic unless `-t` names one. `flags` are the client properties that flags may set.
-    fn open(ctx: &Context, args: TopicArgs, flags: &[(&str, Option<String>)], defaults: &[(&str, &str)]) -> anyhow::Result<Bench> {
-        reject_with_topic(&args, [("partitions", args.partitions.is_some()), ("replicas", args.replicas.is_some())])?;
-        let named = args.topic.as_deref().map(TopicName::new).transpose().map_err(ClientError::from)?;
-        let required: Vec<_> = flags.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))).collect();
-        let mut config = session::config_with(ctx, CommandProperties { defaults, required: &required })?;
+    /// Connects, and creates a temporary topic unless `-t` names one. `flags` are the client
+    /// properties that flags may set.
+    fn open(
+        ctx: &Context,
+        args: TopicArgs,
+        flags: &[(&str, Option<String>)],
+        defaults: &[(&str, &str)],
+    ) -> anyhow::Result<Bench> {
+        reject_with_topic(
+            &args,
+            [("partitions", args.partitions.is_some()), ("replicas", args.replicas.is_some())],
+        )?;
+        let named =
+            args.topic.as_deref().map(TopicName::new).transpose().map_err(ClientError::from)?;
+        let required: Vec<_> =
+            flags.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))).collect();
+        let mut config =
+            session::config_with(ctx, CommandProperties { defaults, required: &required })?;
         // Flags override `-X`.
         required.iter().try_for_each(|(key, value)| config.client.set(key, value))?;
         let session = Session::open_parallel(config)?;
@@ -122,25 +145,43 @@ impl Bench {
             name: format!("klog-bench-{}", std::process::id()),
             partitions: args.partitions.or(Some(1)),
             replicas: args.replicas,
-            // The records have no keys, so the topic must not inherit compaction from the broker's defaults.
+            // The records have no keys, so the topic must not inherit compaction from the broker's
+            // defaults.
             configs: [("cleanup.policy".to_owned(), "delete".to_owned())].into(),
             ..NewTopic::default()
         };
         Ok(Bench { topic: create_topic(&session, topic)?, session, is_temporary: true, shutdown })
     }
 
-    /// Starts a producer that counts its delivery results. The tag of each record must be its [`send_time`] relative to `epoch`.
-    fn start_producer(&self, epoch: Instant) -> anyhow::Result<(Producer, TopicWriter, Arc<Mutex<DeliveryStats>>)> {
-        let stats = Arc::new(Mutex::new(DeliveryStats { latencies: histogram()?, stored: 0, failed: 0, reason: None }));
+    /// Starts a producer that counts its delivery results. The tag of each record must be its
+    /// [`send_time`] relative to `epoch`.
+    fn start_producer(
+        &self,
+        epoch: Instant,
+    ) -> anyhow::Result<(Producer, TopicWriter, Arc<Mutex<DeliveryStats>>)> {
+        let stats = Arc::new(Mutex::new(DeliveryStats {
+            latencies: histogram()?,
+            stored: 0,
+            failed: 0,
+            reason: None,
+        }));
         let shared = Arc::clone(&stats);
-        let producer =
-            self.session.enter(|| Producer::new(&self.session.client, move |deliveries| lock(&shared).record(deliveries, epoch)));
+        let producer = self.session.enter(|| {
+            Producer::new(&self.session.client, move |deliveries| {
+                lock(&shared).record(deliveries, epoch)
+            })
+        });
         let writer = self.session.block_on(producer.topic(&self.topic))?;
         Ok((producer, writer, stats))
     }
 
     /// Runs `measure`, deletes the temporary topic even if it fails, and prints the result.
-    fn measure(mut self, out: Output, verb: &str, measure: impl FnOnce(&mut Bench) -> anyhow::Result<Measurement>) -> anyhow::Result<()> {
+    fn measure(
+        mut self,
+        out: Output,
+        verb: &str,
+        measure: impl FnOnce(&mut Bench) -> anyhow::Result<Measurement>,
+    ) -> anyhow::Result<()> {
         let result = measure(&mut self);
         let is_interrupted = self.shutdown.is_requested();
         if self.is_temporary {
@@ -191,21 +232,34 @@ impl Bench {
     }
 
     /// Sends a record. It is dropped if a signal arrives while the producer's buffer is full.
-    fn push(&mut self, (producer, writer): (&Producer, &mut TopicWriter), value: &[u8], tag: u64) -> Result<(), PushError> {
+    fn push(
+        &mut self,
+        (producer, writer): (&Producer, &mut TopicWriter),
+        value: &[u8],
+        tag: u64,
+    ) -> Result<(), PushError> {
         loop {
             match writer.push(&NewRecord { value: Some(value), ..NewRecord::default() }, tag) {
                 Err(PushError::Full { .. }) if self.shutdown.is_requested() => return Ok(()),
                 Err(PushError::Full { bytes_len }) => {
-                    _ = self.session.block_on(self.shutdown.clone().run_until_requested(producer.wait_for_capacity(bytes_len)))
+                    _ = self.session.block_on(
+                        self.shutdown
+                            .clone()
+                            .run_until_requested(producer.wait_for_capacity(bytes_len)),
+                    )
                 }
                 pushed => return pushed.map(drop),
             }
         }
     }
 
-    /// Flushes and closes the producer, and returns the final counts. Records that are still pending [`SHUTDOWN_TIMEOUT`] after a signal
-    /// count as neither stored nor failed.
-    fn close(&mut self, producer: Producer, stats: &Mutex<DeliveryStats>) -> Result<DeliveryStats, ClientError> {
+    /// Flushes and closes the producer, and returns the final counts. Records that are still
+    /// pending [`SHUTDOWN_TIMEOUT`] after a signal count as neither stored nor failed.
+    fn close(
+        &mut self,
+        producer: Producer,
+        stats: &Mutex<DeliveryStats>,
+    ) -> Result<DeliveryStats, ClientError> {
         let shutdown = &mut self.shutdown;
         let timeout = async {
             shutdown.wait().await;
@@ -217,8 +271,9 @@ impl Bench {
                 () = timeout => Ok(()),
             }
         })?;
-        // Race: dropping the producer wakes its sender task, which fails every pending record with `ClientError::Closed` on another
-        // thread. Counts taken after the drop could include those failures, which would hide the interruption.
+        // Race: dropping the producer wakes its sender task, which fails every pending record with
+        // `ClientError::Closed` on another thread. Counts taken after the drop could include those
+        // failures, which would hide the interruption.
         let counts = lock(stats).clone();
         drop(producer);
         Ok(counts)
@@ -228,11 +283,16 @@ impl Bench {
     fn pace(&mut self, due: Instant, on_wait: impl Fn()) {
         if Instant::now() < due {
             on_wait();
-            self.session.block_on(self.shutdown.clone().run_until_requested(async { tokio::time::sleep_until(due.into()).await }));
+            self.session.block_on(
+                self.shutdown
+                    .clone()
+                    .run_until_requested(async { tokio::time::sleep_until(due.into()).await }),
+            );
         }
     }
 
-    /// Returns how long to wait before a record counts as lost. That allows for abandoning a stalled leader and finding the next one.
+    /// Returns how long to wait before a record counts as lost. That allows for abandoning a
+    /// stalled leader and finding the next one.
     fn receive_timeout(&self) -> Duration {
         self.session.client.config().request_timeout + NO_LEADER_TIMEOUT
     }
@@ -250,8 +310,10 @@ impl Bench {
         let tps = self.partitions()?;
         let positions: Vec<_> = tps.iter().map(|tp| (tp.clone(), Position::Latest)).collect();
         self.session.block_on(consumer.assign(&positions))?;
-        // The consumer would miss records that are produced before it has resolved its start offsets.
-        while tps.iter().any(|tp| consumer.position(tp).is_none()) && !self.shutdown.is_requested() {
+        // The consumer would miss records that are produced before it has resolved its start
+        // offsets.
+        while tps.iter().any(|tp| consumer.position(tp).is_none()) && !self.shutdown.is_requested()
+        {
             if let Some(event) = self.session.block_on(consumer.poll(Duration::from_millis(5)))? {
                 for_each_value(event, |_| ControlFlow::Continue(()))?;
             }
@@ -265,23 +327,33 @@ impl Bench {
         let run_id = fastrand::u64(..).to_be_bytes();
         let pace_start = Instant::now();
         while received + lock(&stats).failed < workload.count && !self.shutdown.is_requested() {
-            let next = |pushed| workload.due(pace_start, pushed).filter(|_| pushed < workload.count);
+            let next =
+                |pushed| workload.due(pace_start, pushed).filter(|_| pushed < workload.count);
             let before = pushed;
-            for due in (before..).map_while(next).take_while(|due| *due <= Instant::now()).take(BURST_BYTES.div_ceil(workload.size)) {
+            for due in (before..)
+                .map_while(next)
+                .take_while(|due| *due <= Instant::now())
+                .take(BURST_BYTES.div_ceil(workload.size))
+            {
                 let mut value = value_at(&payload, workload.size, pushed).to_vec();
                 let send_time = send_time(started, Some(due));
-                value[..STAMP_BYTES].copy_from_slice([run_id, send_time.to_be_bytes()].as_flattened());
+                value[..STAMP_BYTES]
+                    .copy_from_slice([run_id, send_time.to_be_bytes()].as_flattened());
                 self.push((&producer, &mut writer), &value, send_time)?;
                 pushed += 1;
             }
             if pushed > before {
                 writer.send_now();
             }
-            let wait = next(pushed).map_or(Duration::from_millis(200), |due| due.saturating_duration_since(Instant::now()));
+            let wait = next(pushed).map_or(Duration::from_millis(200), |due| {
+                due.saturating_duration_since(Instant::now())
+            });
             if let Some(event) = self.session.block_on(consumer.poll(wait))? {
                 for_each_value(event, |value| {
                     if let Some(sent) = value.strip_prefix(&run_id).and_then(<[u8]>::first_chunk) {
-                        latencies.saturating_record(micros(started).saturating_sub(u64::from_be_bytes(*sent)));
+                        latencies.saturating_record(
+                            micros(started).saturating_sub(u64::from_be_bytes(*sent)),
+                        );
                         (received, last_record) = (received + 1, Instant::now());
                     }
                     ControlFlow::Continue(())
@@ -294,10 +366,19 @@ impl Bench {
         }
         let stats = self.close(producer, &stats)?;
         progress.clear();
-        let lost = if self.shutdown.is_requested() { 0 } else { workload.count - received.min(workload.count) };
-        let reason = stats
-            .reason
-            .or_else(|| (lost > 0).then(|| format!("{lost} records were not received within {} s", self.receive_timeout().as_secs())));
+        let lost = if self.shutdown.is_requested() {
+            0
+        } else {
+            workload.count - received.min(workload.count)
+        };
+        let reason = stats.reason.or_else(|| {
+            (lost > 0).then(|| {
+                format!(
+                    "{lost} records were not received within {} s",
+                    self.receive_timeout().as_secs()
+                )
+            })
+        });
         let seconds = pace_start.elapsed().as_secs_f64();
         Ok(Measurement {
             records: received,
@@ -312,70 +393,126 @@ impl Bench {
 
 fn produce(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let workload = Workload::new(args.count, args.size, args.rate)?;
-    let bench = Bench::open(ctx, args.topic, &[("acks", args.acks), ("compression.type", args.compression)], &[])?;
+    let bench = Bench::open(
+        ctx,
+        args.topic,
+        &[("acks", args.acks), ("compression.type", args.compression)],
+        &[],
+    )?;
     bench.measure(ctx.out, "produced", |bench| bench.produce_records(&workload, ctx.out))
 }
 
 fn consume(args: ConsumeArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    reject_with_topic(&args.topic, [("size", args.size.is_some()), ("compression", args.compression.is_some())])?;
+    reject_with_topic(
+        &args.topic,
+        [("size", args.size.is_some()), ("compression", args.compression.is_some())],
+    )?;
     let workload = Workload::new(args.count, args.size.unwrap_or(DEFAULT_VALUE_BYTES), None)?;
-    Bench::open(ctx, args.topic, &[("compression.type", args.compression)], &[])?.measure(out, "consumed", |bench| {
-        if bench.is_temporary {
-            let filled = bench.produce_records(&workload, out)?;
-            if filled.failed > 0 {
-                return Ok(filled);
+    Bench::open(ctx, args.topic, &[("compression.type", args.compression)], &[])?.measure(
+        out,
+        "consumed",
+        |bench| {
+            if bench.is_temporary {
+                let filled = bench.produce_records(&workload, out)?;
+                if filled.failed > 0 {
+                    return Ok(filled);
+                }
             }
-        }
-        let tps = bench.partitions()?;
-        let ends = bench.session.watermarks_at(&tps, bench.session.client.config().consumer.isolation)?.require_all()?;
-        let total: i64 = tps.iter().filter_map(|tp| ends.of(tp)).map(|(start, end)| (end - start).get()).sum();
-        let mut consumer = bench.session.enter(|| Consumer::new(&bench.session.client));
-        let started = Instant::now();
-        let positions: Vec<_> = tps.into_iter().map(|tp| (tp, Position::Earliest)).collect();
-        bench.session.block_on(consumer.assign(&positions))?;
-        let mut progress = out.progress("consumed", Some(workload.count.min(u64::try_from(total)?)), Unit::Records);
-        let mut records = 0;
-        let mut bytes = 0;
-        let mut last_record = Instant::now();
-        while records < workload.count && !ends.are_reached(&consumer) && !bench.shutdown.is_requested() {
-            if let Some(event) = bench.session.block_on(consumer.poll(Duration::from_millis(200)))? {
-                last_record = Instant::now();
-                for_each_value(event, |value| {
-                    records += 1;
-                    bytes += value.len() as u64;
-                    if records < workload.count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-                })?;
-                progress.set(records);
-            } else if last_record.elapsed() >= bench.receive_timeout() {
-                let message = format!("received {}, then nothing for {} s", count_of(records, "record"), bench.receive_timeout().as_secs());
-                return Err(Failure::failed("timeout", message).into());
+            let tps = bench.partitions()?;
+            let ends = bench
+                .session
+                .watermarks_at(&tps, bench.session.client.config().consumer.isolation)?
+                .require_all()?;
+            let total: i64 = tps
+                .iter()
+                .filter_map(|tp| ends.of(tp))
+                .map(|(start, end)| (end - start).get())
+                .sum();
+            let mut consumer = bench.session.enter(|| Consumer::new(&bench.session.client));
+            let started = Instant::now();
+            let positions: Vec<_> = tps.into_iter().map(|tp| (tp, Position::Earliest)).collect();
+            bench.session.block_on(consumer.assign(&positions))?;
+            let mut progress = out.progress(
+                "consumed",
+                Some(workload.count.min(u64::try_from(total)?)),
+                Unit::Records,
+            );
+            let mut records = 0;
+            let mut bytes = 0;
+            let mut last_record = Instant::now();
+            while records < workload.count
+                && !ends.are_reached(&consumer)
+                && !bench.shutdown.is_requested()
+            {
+                if let Some(event) =
+                    bench.session.block_on(consumer.poll(Duration::from_millis(200)))?
+                {
+                    last_record = Instant::now();
+                    for_each_value(event, |value| {
+                        records += 1;
+                        bytes += value.len() as u64;
+                        if records < workload.count {
+                            ControlFlow::Continue(())
+                        } else {
+                            ControlFlow::Break(())
+                        }
+                    })?;
+                    progress.set(records);
+                } else if last_record.elapsed() >= bench.receive_timeout() {
+                    let message = format!(
+                        "received {}, then nothing for {} s",
+                        count_of(records, "record"),
+                        bench.receive_timeout().as_secs()
+                    );
+                    return Err(Failure::failed("timeout", message).into());
+                }
             }
-        }
-        progress.clear();
-        if records == 0 && !bench.shutdown.is_requested() {
-            return Err(Failure::failed("empty_topic", format!("topic '{}' has no records", bench.topic)).into());
-        }
-        Ok(Measurement { records, failed: 0, reason: None, bytes, seconds: started.elapsed().as_secs_f64(), latencies: None })
-    })
+            progress.clear();
+            if records == 0 && !bench.shutdown.is_requested() {
+                return Err(Failure::failed(
+                    "empty_topic",
+                    format!("topic '{}' has no records", bench.topic),
+                )
+                .into());
+            }
+            Ok(Measurement {
+                records,
+                failed: 0,
+                reason: None,
+                bytes,
+                seconds: started.elapsed().as_secs_f64(),
+                latencies: None,
+            })
+        },
+    )
 }
 
 fn latency(args: LatencyArgs, ctx: &Context) -> anyhow::Result<()> {
     let workload = Workload::new(args.count, args.size.max(STAMP_BYTES), Some(args.rate))?;
     // With read_committed, another producer's open transaction would delay the records.
-    let bench = Bench::open(ctx, args.topic, &[("acks", args.acks)], &[("isolation.level", "read_uncommitted")])?;
+    let bench = Bench::open(
+        ctx,
+        args.topic,
+        &[("acks", args.acks)],
+        &[("isolation.level", "read_uncommitted")],
+    )?;
     bench.measure(ctx.out, "delivered", |bench| bench.measure_latency(&workload, ctx.out))
 }
 
-/// Calls `f` with each value until it breaks. Fails if the event reports an error or a recreated topic.
+/// Calls `f` with each value until it breaks. Fails if the event reports an error or a recreated
+/// topic.
 fn for_each_value(event: Event, mut f: impl FnMut(&[u8]) -> ControlFlow<()>) -> anyhow::Result<()> {
     match event {
         Event::Records(fetched) => {
-            let _: ControlFlow<()> = fetched.for_each(|record| f(record.value.unwrap_or_default()))?;
+            let _: ControlFlow<()> =
+                fetched.for_each(|record| f(record.value.unwrap_or_default()))?;
             Ok(())
         }
         Event::Failed { error, .. } => Err(error.into()),
-        Event::Remade(tps) => tps.into_iter().try_for_each(|tp| Err(ClientError::Remade { tp }.into())),
+        Event::Remade(tps) => {
+            tps.into_iter().try_for_each(|tp| Err(ClientError::Remade { tp }.into()))
+        }
         // These occur only in a group.
         Event::Assigned(_) | Event::Revoked(_) | Event::Lost(_) => Ok(()),
     }
@@ -386,12 +523,15 @@ impl DeliveryStats {
         match deliveries.outcome() {
             Ok(_) => {
                 let now = micros(started);
-                deliveries.tags().for_each(|sent| self.latencies.saturating_record(now.saturating_sub(sent)));
+                deliveries
+                    .tags()
+                    .for_each(|sent| self.latencies.saturating_record(now.saturating_sub(sent)));
                 self.stored += deliveries.records_count();
             }
             Err(error) => {
                 self.failed += deliveries.records_count();
-                self.reason.get_or_insert_with(|| error::from_client(error, error.to_string()).message);
+                self.reason
+                    .get_or_insert_with(|| error::from_client(error, error.to_string()).message);
             }
         }
     }
@@ -415,20 +555,28 @@ impl Measurement {
         let mut latencies = Vec::new();
         if let Some(histogram) = self.latencies.as_ref().filter(|histogram| !histogram.is_empty()) {
             latencies.push(("mean", histogram.mean() / 1000.0));
-            latencies.extend(PERCENTILES.map(|(name, at)| (name, milliseconds(histogram.value_at_percentile(at)))));
+            latencies.extend(
+                PERCENTILES
+                    .map(|(name, at)| (name, milliseconds(histogram.value_at_percentile(at)))),
+            );
             latencies.push(("max", milliseconds(histogram.max())));
         }
         if out.json {
-            let fields: serde_json::Map<String, Value> = latencies.iter().map(|(name, ms)| ((*name).to_owned(), json!(ms))).collect();
+            let fields: serde_json::Map<String, Value> =
+                latencies.iter().map(|(name, ms)| ((*name).to_owned(), json!(ms))).collect();
             out.print_json(&json!({
                 "records": self.records, "failed": self.failed, "reason": self.reason, "bytes": self.bytes, "seconds": self.seconds,
                 "records_per_second": rate, "megabytes_per_second": megabytes, "latency_ms": fields,
             }))?;
         } else {
             let records = count_of(self.records, "record");
-            out.line(format!("{records} {verb} in {:.2} s: {rate:.0} records/s, {megabytes:.1} MB/s", self.seconds))?;
+            out.line(format!(
+                "{records} {verb} in {:.2} s: {rate:.0} records/s, {megabytes:.1} MB/s",
+                self.seconds
+            ))?;
             if !latencies.is_empty() {
-                let fields: Vec<String> = latencies.iter().map(|(name, ms)| format!("{name} {ms:.2}")).collect();
+                let fields: Vec<String> =
+                    latencies.iter().map(|(name, ms)| format!("{name} {ms:.2}")).collect();
                 out.line(format!("latency in ms: {}", fields.join(", ")))?;
             }
         }
@@ -436,7 +584,11 @@ impl Measurement {
             (0, None) => return Ok(()),
             _ if out.json => (),
             (0, Some(reason)) => out.warn(reason),
-            (failed, reason) => out.warn(format!("{} failed: {}", count_of(failed, "record"), reason.unwrap_or("unknown error"))),
+            (failed, reason) => out.warn(format!(
+                "{} failed: {}",
+                count_of(failed, "record"),
+                reason.unwrap_or("unknown error")
+            )),
         }
         Err(SilentExit(FAILED).into())
     }
@@ -448,8 +600,8 @@ fn histogram() -> anyhow::Result<Histogram<u64>> {
 
 /// Returns the time that a record's latency is measured from, in microseconds since `started`.
 ///
-/// That is the current time, or `due` if the record is late. Otherwise a broker that blocks the sender would hide the delay that it causes
-/// (coordinated omission).
+/// That is the current time, or `due` if the record is late. Otherwise a broker that blocks the
+/// sender would hide the delay that it causes (coordinated omission).
 fn send_time(started: Instant, due: Option<Instant>) -> u64 {
     let late = due.map_or(0, |due| micros(due + TIMER_SLACK));
     micros(started).saturating_sub(late)

@@ -21,9 +21,11 @@ struct AddArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("add", "Add a node to a running cluster", run)
         .details(
-            "The node joins the controller quorum as an observer, or as a voter if a voter was removed earlier. When a cluster reaches \
-             three nodes, all three become voters, so the metadata survives the loss of any one. The internal topics grow to their \
-             configured replication factor. Other partitions are not reassigned; use 'klog topic replicas' for that.",
+            "The node joins the controller quorum as an observer, or as a voter if a voter was \
+             removed earlier. When a cluster reaches three nodes, all three become voters, so the \
+             metadata survives the loss of any one. The internal topics grow to their configured \
+             replication factor. Other partitions are not reassigned; use 'klog topic replicas' \
+             for that.",
         )
         .examples(&[("klog cluster add", "Add a node on a free port")])
         .scope(Scope::LocalCluster)
@@ -39,16 +41,28 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let added = runtime()?.block_on(async {
         let mut ends = signals::listen()?;
-        let mut cluster = interruptible_by(&mut ends, out, "waiting for another command", Cluster::open(&home)).await?;
+        let mut cluster =
+            interruptible_by(&mut ends, out, "waiting for another command", Cluster::open(&home))
+                .await?;
         let id = cluster.next_id()?;
-        let voters_count = |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
+        let voters_count =
+            |cluster: &Cluster| cluster.state().nodes.iter().filter(|node| node.voter).count();
         let voters_before = voters_count(&cluster);
-        if let Err(error) = interruptible_by(&mut ends, out, "starting the node", cluster.add(id, port, &program)).await {
-            if interruptible_by(&mut ends, out, "unregistering the node", cluster.forget(id)).await.is_err() {
-                out.warn(format!("node {id} may still be registered; run 'klog cluster add' to start it again"));
+        if let Err(error) =
+            interruptible_by(&mut ends, out, "starting the node", cluster.add(id, port, &program))
+                .await
+        {
+            if interruptible_by(&mut ends, out, "unregistering the node", cluster.forget(id))
+                .await
+                .is_err()
+            {
+                out.warn(format!(
+                    "node {id} may still be registered; run 'klog cluster add' to start it again"
+                ));
             } else if (voters_before, voters_count(&cluster)) == (1, 2) {
                 out.warn(
-                    "both nodes are now voters, so the cluster cannot survive the loss of either; add a third with 'klog cluster add'",
+                    "both nodes are now voters, so the cluster cannot survive the loss of either; \
+                     add a third with 'klog cluster add'",
                 );
             }
             return Err(error);
@@ -60,11 +74,19 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
             false => out.line(format!("{id}\t{address}"))?,
         }
         let under_replicated = async { Ok(cluster.state().narrow_topics().await) };
-        for topic in interruptible_by(&mut ends, out, "checking internal topics", under_replicated).await? {
-            out.warn(format!("{topic} has too few replicas to survive a node failure; run 'klog topic replicas {topic} -r 3'"));
+        for topic in
+            interruptible_by(&mut ends, out, "checking internal topics", under_replicated).await?
+        {
+            out.warn(format!(
+                "{topic} has too few replicas to survive a node failure; run 'klog topic replicas \
+                 {topic} -r 3'"
+            ));
             // The topic was created with a min.insync.replicas that suited fewer nodes.
             if topic.as_str() == TRANSACTIONS_TOPIC {
-                out.warn(format!("then run 'klog topic config set {topic} min.insync.replicas=2' to store each commit on two nodes"));
+                out.warn(format!(
+                    "then run 'klog topic config set {topic} min.insync.replicas=2' to store each \
+                     commit on two nodes"
+                ));
             }
         }
         Ok(())

@@ -38,10 +38,14 @@ struct CorruptArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("corrupt", "Corrupt a record batch on one node's disk", run)
         .details(
-            "Changes one byte in the node's replica. The node detects the damage, leaves the ISR, repairs the segment from another \
-             replica and rejoins; see 'klog cluster logs'. If no other replica has the batch, its records are lost.",
+            "Changes one byte in the node's replica. The node detects the damage, leaves the ISR, \
+             repairs the segment from another replica and rejoins; see 'klog cluster logs'. If no \
+             other replica has the batch, its records are lost.",
         )
-        .examples(&[("klog cluster corrupt 1 orders", "Test that orders survives a bad disk on node 1")])
+        .examples(&[(
+            "klog cluster corrupt 1 orders",
+            "Test that orders survives a bad disk on node 1",
+        )])
         .scope(Scope::LocalCluster)
         .complete("topic", Names::None)
 }
@@ -57,19 +61,29 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
     let data = &state.node(id)?.data;
     let partitions = inspect::partitions(data).with_context(|| data.display().to_string())?;
     let is_selected = |candidate: &&inspect::Partition| {
-        candidate.topic == topic && !candidate.segments.is_empty() && index.is_none_or(|index| index == candidate.number.unsigned_abs())
+        candidate.topic == topic
+            && !candidate.segments.is_empty()
+            && index.is_none_or(|index| index == candidate.number.unsigned_abs())
     };
     for partition in partitions.iter().filter(is_selected) {
         let name = &partition.name;
         if !state.nodes.iter().any(|node| node.id() != id && node.data.join(name).exists()) {
-            out.confirm(&format!("Destroy a batch in the only replica of {name} in cluster '{}'?", state.name), args.yes)?;
+            out.confirm(
+                &format!(
+                    "Destroy a batch in the only replica of {name} in cluster '{}'?",
+                    state.name
+                ),
+                args.yes,
+            )?;
         }
-        let corrupted =
-            inspect::corrupt(partition, i64::try_from(from).unwrap_or(i64::MAX)).with_context(|| partition.folder.display().to_string())?;
+        let corrupted = inspect::corrupt(partition, i64::try_from(from).unwrap_or(i64::MAX))
+            .with_context(|| partition.folder.display().to_string())?;
         let Some(inspect::Corrupted { file, position, offset, .. }) = corrupted else { continue };
         if let Some((tp, at)) = TopicPartition::parse(name).zip(Offset::new(offset)) {
             // A node that does not respond finds the damage at its next start or scrub.
-            runtime()?.block_on(async { Some(Cluster::open(&home).await.ok()?.request_verification(id, &tp, at).await) });
+            runtime()?.block_on(async {
+                Some(Cluster::open(&home).await.ok()?.request_verification(id, &tp, at).await)
+            });
         }
         if out.json {
             let node = id.get();
@@ -78,10 +92,16 @@ fn run(args: CorruptArgs, ctx: &Context) -> anyhow::Result<()> {
                 &json!({ "node": node, "topic": topic, "partition": partition, "offset": offset, "file": file, "position": position }),
             )?;
         } else {
-            out.info(format!("corrupted the batch with offset {offset} of {name} on node {id}: byte {position} of {}", file.display()));
+            out.info(format!(
+                "corrupted the batch with offset {offset} of {name} on node {id}: byte {position} \
+                 of {}",
+                file.display()
+            ));
         }
         return Ok(());
     }
     let message = format!("node {id} has no matching records of topic '{}'", visible(topic));
-    Err(Failure::failed("no_records", message).hint("see its replicas and offsets with 'klog topic describe'").into())
+    Err(Failure::failed("no_records", message)
+        .hint("see its replicas and offsets with 'klog topic describe'")
+        .into())
 }

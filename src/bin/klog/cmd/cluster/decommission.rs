@@ -1,4 +1,5 @@
-//! `klog cluster decommission`: moves the replicas off a node, then removes it from a local cluster.
+//! `klog cluster decommission`: moves the replicas off a node, then removes it from a local
+//! cluster.
 
 use klog::cluster::{Cluster, DrainProgress, Home, PlannedReassignment};
 use klog::types::BrokerId;
@@ -30,11 +31,15 @@ struct DecommissionArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("decommission", "Reassign a node's partitions, then remove it permanently", run)
         .details(
-            "Deletes the node's data at the end. Fails if the remaining nodes are too few for a partition's replication factor, or could \
-             not elect a controller. If the command stops early, its unfinished reassignments are cancelled; reassignments started by \
+            "Deletes the node's data at the end. Fails if the remaining nodes are too few for a \
+             partition's replication factor, or could not elect a controller. If the command \
+             stops early, its unfinished reassignments are cancelled; reassignments started by \
              others continue.",
         )
-        .examples(&[("klog cluster decommission 3 --dry-run", "Show the reassignment plan for removing node 3")])
+        .examples(&[(
+            "klog cluster decommission 3 --dry-run",
+            "Show the reassignment plan for removing node 3",
+        )])
         .scope(Scope::LocalCluster)
 }
 
@@ -45,8 +50,10 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
     let runtime = runtime()?;
     // Do not take the lock yet, so that other commands need not wait for the prompt.
     let state = Cluster::peek(&home)?;
-    // There is nothing to roll back yet, so signals keep their default action here and at the prompt.
-    let mut moves = runtime.block_on(out.with_spinner("planning reassignments", state.moves_off(id)))?;
+    // There is nothing to roll back yet, so signals keep their default action here and at the
+    // prompt.
+    let mut moves =
+        runtime.block_on(out.with_spinner("planning reassignments", state.moves_off(id)))?;
     if dry_run || !yes {
         show_moves(&moves, out)?;
     }
@@ -60,7 +67,8 @@ fn run(args: DecommissionArgs, ctx: &Context) -> anyhow::Result<()> {
         );
         out.confirm(&question, yes)?;
         moves = runtime.block_on(remove_node(&home, id, out))?;
-        // With -y, print the plan only afterwards, so that a blocked stdout cannot prevent the work.
+        // With -y, print the plan only afterwards, so that a blocked stdout cannot prevent the
+        // work.
         if yes {
             show_moves(&moves, out)?;
         }
@@ -81,26 +89,51 @@ fn show_moves(moves: &[PlannedReassignment], out: Output) -> anyhow::Result<()> 
     if out.json {
         return Ok(());
     }
-    let row = |(tp, to): &PlannedReassignment| vec![tp.topic.to_string(), tp.partition.to_string(), list_of(to)];
+    let row = |(tp, to): &PlannedReassignment| {
+        vec![tp.topic.to_string(), tp.partition.to_string(), list_of(to)]
+    };
     out.table(&["topic", "partition", "replicas"], &moves.iter().map(row).collect::<Vec<_>>())?;
     Ok(())
 }
 
 /// Plans the reassignments again, because the cluster may have changed during the prompt.
-async fn remove_node(home: &Home, id: BrokerId, out: Output) -> anyhow::Result<Vec<PlannedReassignment>> {
+async fn remove_node(
+    home: &Home,
+    id: BrokerId,
+    out: Output,
+) -> anyhow::Result<Vec<PlannedReassignment>> {
     let mut ends = signals::listen()?;
-    let mut cluster = interruptible_by(&mut ends, out, "waiting for another command", Cluster::open(home)).await?;
+    let mut cluster =
+        interruptible_by(&mut ends, out, "waiting for another command", Cluster::open(home))
+            .await?;
     let mut progress = DrainProgress::default();
     let removal = async {
         cluster.drain(id, &mut progress).await?;
         cluster.decommission(id, &mut progress).await
     };
-    if let Err(error) = interruptible_by(&mut ends, out, "reassigning partitions and removing the node", removal).await {
-        if interruptible_by(&mut ends, out, "cancelling reassignments", cluster.call_off(id, &progress)).await.is_err() {
-            out.warn(format!("reassignments from node {id} may still be in progress; list them with 'klog topic replicas'"));
+    if let Err(error) =
+        interruptible_by(&mut ends, out, "reassigning partitions and removing the node", removal)
+            .await
+    {
+        if interruptible_by(
+            &mut ends,
+            out,
+            "cancelling reassignments",
+            cluster.call_off(id, &progress),
+        )
+        .await
+        .is_err()
+        {
+            out.warn(format!(
+                "reassignments from node {id} may still be in progress; list them with 'klog \
+                 topic replicas'"
+            ));
         }
         if progress.is_leaving && cluster.state().node(id).is_ok() {
-            let options = format!("run 'klog cluster decommission {id}' to finish, or 'klog cluster restart {id}' to rejoin");
+            let options = format!(
+                "run 'klog cluster decommission {id}' to finish, or 'klog cluster restart {id}' \
+                 to rejoin"
+            );
             out.warn(format!("node {id} may already be unregistered; {options}"));
         }
         return Err(error);

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klog::cluster::{DEFAULT_NAME, Description, Environment, Home, NODES_MAX, OptionChange, PortChoice, named_by_environment};
+use klog::cluster::{
+    DEFAULT_NAME, Description, Environment, Home, NODES_MAX, OptionChange, PortChoice,
+    named_by_environment,
+};
 use klog::config;
 
 use super::compose::{self, Project, Summary};
@@ -30,7 +33,8 @@ pub struct DefinitionArgs {
     sasl: Option<String>,
     /// Add a listener that containers reach at HOST
     ///
-    /// An IPv4 address such as 172.17.0.1 is the only address bound. A name such as host.docker.internal binds all interfaces.
+    /// An IPv4 address such as 172.17.0.1 is the only address bound. A name such as
+    /// host.docker.internal binds all interfaces.
     #[arg(long, value_name = "HOST")]
     expose: Option<String>,
     /// Also run services: registry, console
@@ -58,13 +62,16 @@ impl DefinitionArgs {
         !self.file.is_empty()
     }
 
-    /// Like [`Self::load_with_ports`], with free ports instead of those that a Compose file publishes.
+    /// Like [`Self::load_with_ports`], with free ports instead of those that a Compose file
+    /// publishes.
     pub fn load(&self, out: Output) -> Result<(Description, Environment), Failure> {
-        self.load_with_ports(Some(PortChoice::Auto), &|_| None, out).map(|(description, environment, _)| (description, environment))
+        self.load_with_ports(Some(PortChoice::Auto), &|_| None, out)
+            .map(|(description, environment, _)| (description, environment))
     }
 
-    /// Reads the files of `-f`, applies the option flags on top of them, and resolves the secrets in them. `port` replaces the ports of a
-    /// Compose file. For `saved_expose`, see [`compose::Flags`].
+    /// Reads the files of `-f`, applies the option flags on top of them, and resolves the secrets
+    /// in them. `port` replaces the ports of a Compose file. For `saved_expose`, see
+    /// [`compose::Flags`].
     pub fn load_with_ports(
         &self,
         port: Option<PortChoice>,
@@ -75,32 +82,54 @@ impl DefinitionArgs {
         if self.registry_authorize {
             changes.push(OptionChange::RegistryAuthorize(true));
         }
-        let mut add = |flag: &str, values: Vec<&str>, parse: fn(&str) -> Result<OptionChange, String>| {
-            let parsed: Result<Vec<_>, _> = values.into_iter().map(parse).collect();
-            parsed.map(|parsed| changes.extend(parsed)).map_err(|reason| Failure::usage(format!("--{flag}: {reason}")))
-        };
+        let mut add =
+            |flag: &str, values: Vec<&str>, parse: fn(&str) -> Result<OptionChange, String>| {
+                let parsed: Result<Vec<_>, _> = values.into_iter().map(parse).collect();
+                parsed
+                    .map(|parsed| changes.extend(parsed))
+                    .map_err(|reason| Failure::usage(format!("--{flag}: {reason}")))
+            };
         add("sasl", Vec::from_iter(self.sasl.as_deref()), OptionChange::sasl)?;
         add("expose", Vec::from_iter(self.expose.as_deref()), OptionChange::expose)?;
         add("with", self.with.iter().flat_map(|list| items(list)).collect(), OptionChange::with)?;
-        add("without", self.without.iter().flat_map(|list| items(list)).collect(), OptionChange::without)?;
+        add(
+            "without",
+            self.without.iter().flat_map(|list| items(list)).collect(),
+            OptionChange::without,
+        )?;
         if let Some((first, overrides)) = compose_files(&self.file)? {
-            let (mut description, mut environment, summary) =
-                compose::load(first, overrides, &compose::Flags { port, changes: &changes, saved_expose }, out)?;
+            let (mut description, mut environment, summary) = compose::load(
+                first,
+                overrides,
+                &compose::Flags { port, changes: &changes, saved_expose },
+                out,
+            )?;
             let by_flag = self.broker_configs(BTreeMap::new())?;
-            description.nodes.iter_mut().flatten().for_each(|node| node.settings.retain(|key, _| !by_flag.contains_key(key)));
+            description
+                .nodes
+                .iter_mut()
+                .flatten()
+                .for_each(|node| node.settings.retain(|key, _| !by_flag.contains_key(key)));
             environment.changes.extend(changes);
             return Ok((description, environment, Some(summary)));
         }
-        let (description, mut environment) = self.file.first().map(|file| Environment::read(file)).transpose()?.unwrap_or_default();
-        environment.changes.extend(self.has_file().then_some(OptionChange::Compose(None)).into_iter().chain(changes));
+        let (description, mut environment) =
+            self.file.first().map(|file| Environment::read(file)).transpose()?.unwrap_or_default();
+        environment.changes.extend(
+            self.has_file().then_some(OptionChange::Compose(None)).into_iter().chain(changes),
+        );
         super::secrets::resolve(&mut environment, out)?;
         Ok((description, environment, None))
     }
 
     /// Applies `--set` on top of the broker configs from the file.
-    pub fn broker_configs(&self, mut configs: BTreeMap<String, String>) -> Result<BTreeMap<String, String>, Failure> {
+    pub fn broker_configs(
+        &self,
+        mut configs: BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>, Failure> {
         for assignment in &self.set {
-            config::set(&mut configs, assignment).map_err(|error| Failure::usage(error.to_string()))?;
+            config::set(&mut configs, assignment)
+                .map_err(|error| Failure::usage(error.to_string()))?;
         }
         Ok(configs)
     }
@@ -120,7 +149,11 @@ impl DefinedClusterArgs {
     pub fn home(&self, ctx: &Context) -> Result<Home, Failure> {
         let Some(file) = self.file.first() else { return self.named.home(ctx) };
         let Some((first, overrides)) = compose_files(&self.file)? else {
-            let name = Environment::read(file)?.0.name.or_else(named_by_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned());
+            let name = Environment::read(file)?
+                .0
+                .name
+                .or_else(named_by_environment)
+                .unwrap_or_else(|| DEFAULT_NAME.to_owned());
             return select_home(Some(self.named.name()?.unwrap_or(&name)), ctx.out);
         };
         let project = Project::read(first, overrides)?;
@@ -141,7 +174,11 @@ fn compose_files(files: &[PathBuf]) -> Result<Option<(&PathBuf, &[PathBuf])>, Fa
 
 pub fn parse_node_count(text: &str) -> Result<usize, Failure> {
     let count = text.parse().ok().filter(|count| (1..=NODES_MAX).contains(count));
-    count.ok_or_else(|| Failure::usage(format!("invalid value {text:?} for -n: expected a number of nodes from 1 to {NODES_MAX}")))
+    count.ok_or_else(|| {
+        Failure::usage(format!(
+            "invalid value {text:?} for -n: expected a number of nodes from 1 to {NODES_MAX}"
+        ))
+    })
 }
 
 /// Warns about broker configs that the launcher overrides or cannot pass to the nodes.
@@ -158,16 +195,27 @@ pub fn warn_ignored_configs(plan: &klog::cluster::Plan, out: Output) {
             out.warn(format!("{key} is ignored in a local cluster: {instead}"));
         }
     }
-    for key in all().flat_map(BTreeMap::keys).filter(|key| config::start_key(key).is_some_and(config::Key::is_sensitive)) {
-        out.warn(format!("{key} is ignored in a local cluster: it would be visible to all users on the node's command line"));
+    for key in all()
+        .flat_map(BTreeMap::keys)
+        .filter(|key| config::start_key(key).is_some_and(config::Key::is_sensitive))
+    {
+        out.warn(format!(
+            "{key} is ignored in a local cluster: it would be visible to all users on the node's \
+             command line"
+        ));
     }
     if all().any(|settings| settings.contains_key("listeners")) {
-        out.warn("the first address in listeners is ignored in a local cluster: set the ports with 'klog cluster up --port'");
+        out.warn(
+            "the first address in listeners is ignored in a local cluster: set the ports with \
+             'klog cluster up --port'",
+        );
     }
-    let nodes_count = || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
+    let nodes_count =
+        || plan.nodes.as_ref().map(Vec::len).or_else(|| Some(plan.home.read().ok()??.nodes.len()));
     if plan.settings.contains_key("advertised.listeners") && nodes_count() != Some(1) {
         out.warn(
-            "advertised.listeners is the same for all nodes, so clients can reach at most one; set it per node with 'klog cluster up -f'",
+            "advertised.listeners is the same for all nodes, so clients can reach at most one; \
+             set it per node with 'klog cluster up -f'",
         );
     }
 }

@@ -34,7 +34,10 @@ fn run(args: DefinedClusterArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     match ids.is_empty() {
         true => out.info(format!("cluster '{name}' is not running")),
-        false => out.info(format!("cluster '{name}': {} stopped; data is kept until you run 'klog cluster rm'", format_nodes(ids))),
+        false => out.info(format!(
+            "cluster '{name}': {} stopped; data is kept until you run 'klog cluster rm'",
+            format_nodes(ids)
+        )),
     }
     Ok(())
 }

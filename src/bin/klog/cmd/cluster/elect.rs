@@ -20,7 +20,8 @@ struct ElectArgs {
     topic: Vec<TopicSelection>,
     /// Allow a leader from outside the ISR (can lose data)
     ///
-    /// Applies if no in-sync replica is alive. A klog cluster elects the live replica with the most complete log. Acknowledged records may be lost.
+    /// Applies if no in-sync replica is alive. A klog cluster elects the live replica with the most
+    /// complete log. Acknowledged records may be lost.
     #[arg(long)]
     unclean: bool,
     /// Do not ask for confirmation
@@ -33,8 +34,14 @@ struct ElectArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("elect", "Run a preferred or unclean leader election", run)
-        .details("Moves leadership back to the preferred replicas. Applies to all partitions if no topic is given.")
-        .examples(&[("klog cluster elect orders:0,1", "Elect the preferred leaders of partitions 0 and 1")])
+        .details(
+            "Moves leadership back to the preferred replicas. Applies to all partitions if no \
+             topic is given.",
+        )
+        .examples(&[(
+            "klog cluster elect orders:0,1",
+            "Elect the preferred leaders of partitions 0 and 1",
+        )])
         .acls(&[(Resource::Topic, "describe"), (Resource::Cluster, "alter")])
         .scope(Scope::Brokers)
         .complete("topic", Names::Topics)
@@ -54,18 +61,26 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
         return report.finish();
     }
     if unclean {
-        let what = selected.as_ref().map_or_else(|| "all partitions without a leader".to_owned(), list_of);
-        let question = format!("Run an unclean leader election for {what}? Acknowledged records may be lost.");
+        let what =
+            selected.as_ref().map_or_else(|| "all partitions without a leader".to_owned(), list_of);
+        let question =
+            format!("Run an unclean leader election for {what}? Acknowledged records may be lost.");
         session.confirm(&question, args.yes)?;
     }
     if selected.as_ref().is_some_and(Vec::is_empty) {
         return report.finish();
     }
-    let elected = session.block_on(session.client.admin().elect_leaders(selected.as_deref(), unclean))?;
-    if unclean && elected.iter().any(|(tp, outcome)| outcome.is_ok() && tp.topic.as_str() == TRANSACTIONS_TOPIC) {
+    let elected =
+        session.block_on(session.client.admin().elect_leaders(selected.as_deref(), unclean))?;
+    if unclean
+        && elected
+            .iter()
+            .any(|(tp, outcome)| outcome.is_ok() && tp.topic.as_str() == TRANSACTIONS_TOPIC)
+    {
         out.warn(
-            "a transaction that its coordinator lost would be committed with the next one of the same transactional id; \
-             check with 'klog txn hanging --longer-than 0s' before producers reconnect",
+            "a transaction that its coordinator lost would be committed with the next one of the \
+             same transactional id; check with 'klog txn hanging --longer-than 0s' before \
+             producers reconnect",
         );
     }
     for (tp, outcome) in elected {
@@ -78,31 +93,62 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
                 continue;
             }
         };
-        report.add(vec![tp.topic.to_string(), tp.partition.to_string(), result.to_owned()], object(result));
+        report.add(
+            vec![tp.topic.to_string(), tp.partition.to_string(), result.to_owned()],
+            object(result),
+        );
     }
     report.finish()
 }
 
 /// Predicts the result for each partition that needs an election.
-fn predict(session: &Session, selected: Option<&[TopicPartition]>, unclean: bool, report: &mut Report) -> anyhow::Result<()> {
+fn predict(
+    session: &Session,
+    selected: Option<&[TopicPartition]>,
+    unclean: bool,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let cluster = session.block_on(session.client.metadata(Topics::All))?;
     for topic in cluster.topics.values() {
         for partition in &topic.partitions {
             let tp = topic.tp(partition);
-            let is_needed = if unclean { partition.leader.is_none() } else { partition.leader != partition.replicas.first().copied() };
+            let is_needed = if unclean {
+                partition.leader.is_none()
+            } else {
+                partition.leader != partition.replicas.first().copied()
+            };
             if !is_needed || selected.is_some_and(|selected| !selected.contains(&tp)) {
                 continue;
             }
             // Only the controller knows which out-of-sync replica an unclean election would choose.
-            let is_eligible = |id: &&BrokerId| unclean || (partition.replicas.first() == Some(id) && partition.in_sync.contains(id));
-            let candidates: Vec<_> = partition.replicas.iter().filter(|id| !partition.offline.contains(id)).filter(is_eligible).collect();
+            let is_eligible = |id: &&BrokerId| {
+                unclean
+                    || (partition.replicas.first() == Some(id) && partition.in_sync.contains(id))
+            };
+            let candidates: Vec<_> = partition
+                .replicas
+                .iter()
+                .filter(|id| !partition.offline.contains(id))
+                .filter(is_eligible)
+                .collect();
             let object = |result: &str| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "result": result });
             if candidates.is_empty() {
-                let code = if unclean { ErrorCode::EligibleLeadersNotAvailable } else { ErrorCode::PreferredLeaderNotAvailable };
+                let code = if unclean {
+                    ErrorCode::EligibleLeadersNotAvailable
+                } else {
+                    ErrorCode::PreferredLeaderNotAvailable
+                };
                 report.fail(object("would fail"), ClientError::broker(tp.to_string(), code, None));
             } else {
-                let result = format!("{}{} would lead", if candidates.len() > 1 { "one of " } else { "" }, list_of(candidates));
-                report.add(vec![tp.topic.to_string(), tp.partition.to_string(), result.clone()], object(&result));
+                let result = format!(
+                    "{}{} would lead",
+                    if candidates.len() > 1 { "one of " } else { "" },
+                    list_of(candidates)
+                );
+                report.add(
+                    vec![tp.topic.to_string(), tp.partition.to_string(), result.clone()],
+                    object(&result),
+                );
             }
         }
     }
@@ -110,7 +156,11 @@ fn predict(session: &Session, selected: Option<&[TopicPartition]>, unclean: bool
 }
 
 /// Resolves the partitions on the command line. Returns `None` to select all.
-fn select_partitions(topics: &[TopicSelection], session: &Session, report: &mut Report) -> Option<Vec<TopicPartition>> {
+fn select_partitions(
+    topics: &[TopicSelection],
+    session: &Session,
+    report: &mut Report,
+) -> Option<Vec<TopicPartition>> {
     if topics.is_empty() {
         return None;
     }

@@ -37,7 +37,9 @@ pub struct FilterArgs {
 }
 
 impl From<FilterArgs> for FaultSpec {
-    fn from(FilterArgs { api, topic, partition, group, txn_id, client_id, node }: FilterArgs) -> FaultSpec {
+    fn from(
+        FilterArgs { api, topic, partition, group, txn_id, client_id, node }: FilterArgs,
+    ) -> FaultSpec {
         FaultSpec { api, topic, partition, group, txn_id, client_id, node, ..FaultSpec::default() }
     }
 }
@@ -87,37 +89,85 @@ struct RemoveArgs {
 pub fn command() -> Subcommand {
     let add = Subcommand::new("add", "Inject a fault into matching client requests", add)
         .details(
-            "A fault needs exactly one of --error, --delay, --throttle, --disconnect and --drop-response. It is active on every running \
-             node when this command returns. Replication and the launcher's own requests never match.",
+            "A fault needs exactly one of --error, --delay, --throttle, --disconnect and \
+             --drop-response. It is active on every running node when this command returns. \
+             Replication and the launcher's own requests never match.",
         )
         .examples(&[
-            ("klog cluster fault add --api Produce -t orders --error NOT_ENOUGH_REPLICAS --times 3", "Fail three writes"),
-            ("klog cluster fault add --api Produce -t orders --drop-response --times 1", "Store a batch without acknowledging it"),
-            ("klog cluster fault add --api Fetch --client-id billing --delay 2s --every 10", "Slow down one consumer"),
+            (
+                "klog cluster fault add --api Produce -t orders --error NOT_ENOUGH_REPLICAS \
+                 --times 3",
+                "Fail three writes",
+            ),
+            (
+                "klog cluster fault add --api Produce -t orders --drop-response --times 1",
+                "Store a batch without acknowledging it",
+            ),
+            (
+                "klog cluster fault add --api Fetch --client-id billing --delay 2s --every 10",
+                "Slow down one consumer",
+            ),
         ]);
     let list = Subcommand::new("list", "List the request faults and their hit counts", list)
         .examples(&[("klog cluster fault list", "Check how often each fault has been hit")]);
-    let remove = Subcommand::new("remove", "Remove request faults", |args: RemoveArgs, ctx| remove(&args.id, &args.cluster, ctx))
-        .examples(&[("klog cluster fault remove 2", "Remove fault 2")]);
-    let clear = Subcommand::new("clear", "Remove all request faults", |args: ClusterArgs, ctx| self::remove(&[], &args, ctx))
-        .examples(&[("klog cluster fault clear", "Remove the request faults and keep the network faults")]);
+    let remove = Subcommand::new("remove", "Remove request faults", |args: RemoveArgs, ctx| {
+        remove(&args.id, &args.cluster, ctx)
+    })
+    .examples(&[("klog cluster fault remove 2", "Remove fault 2")]);
+    let clear = Subcommand::new("clear", "Remove all request faults", |args: ClusterArgs, ctx| {
+        self::remove(&[], &args, ctx)
+    })
+    .examples(&[(
+        "klog cluster fault clear",
+        "Remove the request faults and keep the network faults",
+    )]);
     Subcommand::group("fault", "Inject errors, delays and disconnects into client requests")
-        .details("Request faults survive restarts of nodes. 'klog cluster heal' and 'klog cluster down' also remove them.")
-        .examples(&[("klog cluster fault add --api OffsetCommit --error REBALANCE_IN_PROGRESS --times 1", "Fail the next commit")])
+        .details(
+            "Request faults survive restarts of nodes. 'klog cluster heal' and 'klog cluster \
+             down' also remove them.",
+        )
+        .examples(&[(
+            "klog cluster fault add --api OffsetCommit --error REBALANCE_IN_PROGRESS --times 1",
+            "Fail the next commit",
+        )])
         .scope(Scope::LocalCluster)
         .subcommands([add, list, remove, clear])
 }
 
 fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
-    let AddArgs { filter, error, delay, throttle, disconnect, drop_response, times, every, cluster } = args;
-    let spec = FaultSpec { error, delay, throttle, disconnect, drop_response, times, every, ..filter.into() };
+    let AddArgs {
+        filter,
+        error,
+        delay,
+        throttle,
+        disconnect,
+        drop_response,
+        times,
+        every,
+        cluster,
+    } = args;
+    let spec = FaultSpec {
+        error,
+        delay,
+        throttle,
+        disconnect,
+        drop_response,
+        times,
+        every,
+        ..filter.into()
+    };
     spec.parse().map_err(Failure::usage)?;
     let home = cluster.home(ctx)?;
     let fault = runtime()?.block_on(add_request_fault(&home, &spec))?.to_json();
     if ctx.out.json {
         ctx.out.print_json(&fault)?;
     }
-    ctx.out.info(format!("added fault {}: {} for {}", fault["id"], text(&fault["effect"]), text(&fault["match"])));
+    ctx.out.info(format!(
+        "added fault {}: {} for {}",
+        fault["id"],
+        text(&fault["effect"]),
+        text(&fault["match"])
+    ));
     Ok(())
 }
 
@@ -125,7 +175,10 @@ fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(ctx.out, "faults", &["id", "match", "action", "hits", "times"]);
     for fault in request_faults(&args.home(ctx)?)? {
         let fault = fault.to_json();
-        report.add(["id", "match", "effect", "hits", "times"].map(|key| text(&fault[key])).to_vec(), fault);
+        report.add(
+            ["id", "match", "effect", "hits", "times"].map(|key| text(&fault[key])).to_vec(),
+            fault,
+        );
     }
     report.finish()
 }

@@ -60,8 +60,14 @@ struct HealArgs {
 
 pub fn isolate_command() -> Subcommand {
     Subcommand::new("isolate", "Isolate nodes from the rest of the cluster", isolate)
-        .details("Blocks traffic silently in both directions; connections are not refused. Undo it with 'klog cluster heal'.")
-        .examples(&[("klog cluster isolate 1", "Test whether the cluster works while node 1 is unreachable")])
+        .details(
+            "Blocks traffic silently in both directions; connections are not refused. Undo it \
+             with 'klog cluster heal'.",
+        )
+        .examples(&[(
+            "klog cluster isolate 1",
+            "Test whether the cluster works while node 1 is unreachable",
+        )])
         .scope(Scope::LocalCluster)
 }
 
@@ -74,8 +80,9 @@ pub fn partition_command() -> Subcommand {
 pub fn delay_command() -> Subcommand {
     Subcommand::new("delay", "Delay the messages that a node sends to other nodes", delay)
         .details(
-            "A delay of 0 removes the fault. If the delay is at least half of broker.session.timeout.ms (1000 in a local cluster), the \
-             node repeatedly considers itself isolated.",
+            "A delay of 0 removes the fault. If the delay is at least half of \
+             broker.session.timeout.ms (1000 in a local cluster), the node repeatedly considers \
+             itself isolated.",
         )
         .examples(&[("klog cluster delay 2 50", "Add 50 ms of latency to node 2")])
         .scope(Scope::LocalCluster)
@@ -84,8 +91,9 @@ pub fn delay_command() -> Subcommand {
 pub fn heal_command() -> Subcommand {
     Subcommand::new("heal", "Remove network faults and request faults", heal)
         .details(
-            "With node IDs, undoes isolate, partition and delay for those nodes. Without, heals all nodes and removes all request faults. \
-             'klog cluster up' also removes the network faults if no node is running; 'start' and 'restart' keep them.",
+            "With node IDs, undoes isolate, partition and delay for those nodes. Without, heals \
+             all nodes and removes all request faults. 'klog cluster up' also removes the network \
+             faults if no node is running; 'start' and 'restart' keep them.",
         )
         .examples(&[("klog cluster heal", "Remove all faults")])
         .scope(Scope::LocalCluster)
@@ -95,7 +103,9 @@ fn isolate(args: IsolateArgs, ctx: &Context) -> anyhow::Result<()> {
     let ids = unique_ids(args.node);
     let clients = args.clients;
     change(&args.cluster, ctx, async |cluster| {
-        let others = |id: BrokerId, all: Vec<BrokerId>| all.into_iter().filter(move |other| *other != id).collect::<Vec<_>>();
+        let others = |id: BrokerId, all: Vec<BrokerId>| {
+            all.into_iter().filter(move |other| *other != id).collect::<Vec<_>>()
+        };
         for id in &ids {
             let others = others(*id, cluster.state().ids());
             cluster.cut(&[*id], &others)?;
@@ -126,7 +136,11 @@ fn delay(args: DelayArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn parse_delay(text: &str) -> Result<u32, Failure> {
     let ms = text.parse().ok().filter(|ms| *ms <= DELAY_MS_MAX);
-    ms.ok_or_else(|| Failure::usage(format!("invalid delay: expected a number of milliseconds up to {DELAY_MS_MAX}")))
+    ms.ok_or_else(|| {
+        Failure::usage(format!(
+            "invalid delay: expected a number of milliseconds up to {DELAY_MS_MAX}"
+        ))
+    })
 }
 
 /// Clears network faults, even while another command waits for replicas.
@@ -137,7 +151,11 @@ fn heal(args: HealArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 /// Updates the faults, sends them to the nodes and prints all active faults.
-fn change(args: &ClusterArgs, ctx: &Context, change: impl AsyncFnOnce(&mut Cluster) -> Result<(), ClusterError>) -> anyhow::Result<()> {
+fn change(
+    args: &ClusterArgs,
+    ctx: &Context,
+    change: impl AsyncFnOnce(&mut Cluster) -> Result<(), ClusterError>,
+) -> anyhow::Result<()> {
     let out = ctx.out;
     let home = args.home(ctx)?;
     runtime()?.block_on(async {
@@ -153,10 +171,18 @@ fn show(state: &ClusterState, out: Output) -> anyhow::Result<()> {
         out.print_json(&json!({ "name": state.name, "cuts": state.cuts, "hidden": state.hidden, "delays_ms": state.delays }))?;
         return Ok(());
     }
-    let cuts = state.cuts.iter().map(|(one, other)| format!("nodes {one} and {other} cannot reach each other"));
+    let cuts = state
+        .cuts
+        .iter()
+        .map(|(one, other)| format!("nodes {one} and {other} cannot reach each other"));
     let hidden = state.hidden.iter().map(|id| format!("clients cannot reach node {id}"));
-    let delays = state.delays.iter().map(|(id, ms)| format!("traffic from node {id} is delayed by {ms} ms"));
+    let delays =
+        state.delays.iter().map(|(id, ms)| format!("traffic from node {id} is delayed by {ms} ms"));
     let all: Vec<String> = cuts.chain(hidden).chain(delays).collect();
-    out.info(if all.is_empty() { "no network faults are active".to_owned() } else { list_of(all).replace(',', "; ") });
+    out.info(if all.is_empty() {
+        "no network faults are active".to_owned()
+    } else {
+        list_of(all).replace(',', "; ")
+    });
     Ok(())
 }

@@ -20,7 +20,10 @@ struct InfoArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("info", "Show any cluster's brokers, controller, features and APIs", run)
-        .examples(&[("klog cluster info -b kafka.example:9092", "Inspect a remote Apache Kafka cluster")])
+        .examples(&[(
+            "klog cluster info -b kafka.example:9092",
+            "Inspect a remote Apache Kafka cluster",
+        )])
         .acls(&[(Resource::Cluster, "describe")])
         .scope(Scope::Brokers)
 }
@@ -36,11 +39,19 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
     for broker in &cluster.brokers {
         let is_controller = cluster.controller == Some(broker.id);
         report.add(
-            vec![broker.id.to_string(), broker.address.clone(), or_dash(broker.rack.as_ref()), yes_or_dash(is_controller)],
+            vec![
+                broker.id.to_string(),
+                broker.address.clone(),
+                or_dash(broker.rack.as_ref()),
+                yes_or_dash(is_controller),
+            ],
             Value::Null,
         );
         // An unresponsive broker does not prevent the rest of the output.
-        let (ranges, features) = (session.block_on(admin.supported_apis(broker.id)), session.block_on(admin.features(broker.id)));
+        let (ranges, features) = (
+            session.block_on(admin.supported_apis(broker.id)),
+            session.block_on(admin.features(broker.id)),
+        );
         let failed = ranges.as_ref().err().map(ToString::to_string);
         let ranges = ranges.unwrap_or_default();
         let features = features.unwrap_or_default();
@@ -55,12 +66,18 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
         brokers.push(object);
         apis.push((broker.id, ranges, features, failed));
     }
-    // Send this request last. While a broker looks for a controller, later requests on the connection wait behind it.
+    // Send this request last. While a broker looks for a controller, later requests on the
+    // connection wait behind it.
     let quorum = fetch_quorum(&session);
     let has_no_controller = matches!(quorum, Ok(None));
     let quorum = quorum.ok().flatten();
-    let result =
-        || if has_no_controller || apis.iter().any(|(.., failed)| failed.is_some()) { Err(SilentExit(FAILED).into()) } else { Ok(()) };
+    let result = || {
+        if has_no_controller || apis.iter().any(|(.., failed)| failed.is_some()) {
+            Err(SilentExit(FAILED).into())
+        } else {
+            Ok(())
+        }
+    };
     if out.json {
         let quorum = quorum.as_ref().map_or(Value::Null, quorum_json);
         out.print_json(&json!({
@@ -74,7 +91,9 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
         out.line("")?;
         print_quorum(quorum, out)?;
     }
-    let features = apis.iter().flat_map(|(id, _, features, _)| features.iter().map(move |feature| feature_row(id.get(), feature)));
+    let features = apis.iter().flat_map(|(id, _, features, _)| {
+        features.iter().map(move |feature| feature_row(id.get(), feature))
+    });
     let features: Vec<Vec<String>> = features.collect();
     if !features.is_empty() {
         out.line("")?;
@@ -83,7 +102,9 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
     if args.apis {
         out.line("")?;
         let rows = apis.iter().flat_map(|(id, ranges, ..)| {
-            ranges.iter().map(move |(api, (min, max))| vec![id.to_string(), api.name().to_owned(), min.to_string(), max.to_string()])
+            ranges.iter().map(move |(api, (min, max))| {
+                vec![id.to_string(), api.name().to_owned(), min.to_string(), max.to_string()]
+            })
         });
         out.table(&["broker", "api", "from", "to"], &rows.collect::<Vec<_>>())?;
     }

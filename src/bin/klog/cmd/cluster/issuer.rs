@@ -24,10 +24,14 @@ struct IssuerArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("issuer", "Serve OAuth tokens for a local cluster", run)
         .details(
-            "'klog cluster up --sasl OAUTHBEARER' starts this service for you. It prints its URL and issues JWTs that are valid for one \
-             hour. The client ID and secret are the name and password of a user of the cluster.",
+            "'klog cluster up --sasl OAUTHBEARER' starts this service for you. It prints its URL \
+             and issues JWTs that are valid for one hour. The client ID and secret are the name \
+             and password of a user of the cluster.",
         )
-        .examples(&[("klog cluster issuer --listen 127.0.0.1:8090", "Serve tokens on an additional port")])
+        .examples(&[(
+            "klog cluster issuer --listen 127.0.0.1:8090",
+            "Serve tokens on an additional port",
+        )])
         .scope(Scope::LocalCluster)
 }
 
@@ -36,7 +40,8 @@ fn run(args: IssuerArgs, ctx: &Context) -> anyhow::Result<()> {
     let address = args.listen.as_str();
     let issuer = TokenIssuer::new(&args.cluster.home(ctx)?)?;
     runtime()?.block_on(async {
-        let listener = bind_listener(address).with_context(|| format!("cannot listen on {address}"))?;
+        let listener =
+            bind_listener(address).with_context(|| format!("cannot listen on {address}"))?;
         let listener = listen::with_ipv6_loopback(listener, out)?;
         let url = format!("http://{}/token", listener.address());
         if out.json { out.print_json(&json!({ "url": url })) } else { out.line(url) }?;

@@ -52,8 +52,8 @@ struct LogsArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("logs", "Print the log output of nodes", run)
         .details(
-            "If no node is given, --follow includes nodes that are added later. For a cluster started by 'klog cluster run', it exits \
-             when that cluster is removed.",
+            "If no node is given, --follow includes nodes that are added later. For a cluster \
+             started by 'klog cluster run', it exits when that cluster is removed.",
         )
         .examples(&[("klog cluster logs 2 -f", "Follow the log of node 2")])
         .scope(Scope::LocalCluster)
@@ -66,7 +66,11 @@ fn run(args: LogsArgs, ctx: &Context) -> anyhow::Result<()> {
     let state = Cluster::peek(&home)?;
     let (ids, services) = services::split(&args.node, &home)?;
     let show_all = ids.is_empty() && services.is_empty();
-    let services = home.services().into_iter().filter(|status| show_all || services.contains(&status.service)).collect();
+    let services = home
+        .services()
+        .into_iter()
+        .filter(|status| show_all || services.contains(&status.service))
+        .collect();
     let mut logs = Vec::new();
     let named: Result<Vec<&NodeState>, _> = ids.iter().map(|id| state.node(*id)).collect();
     add(&mut logs, if show_all { state.nodes.iter().collect() } else { named? }, services, out);
@@ -84,18 +88,36 @@ fn run(args: LogsArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Adds the logs that are not in the list yet.
 fn add(logs: &mut Vec<LogFile>, nodes: Vec<&NodeState>, services: Vec<ServiceStatus>, out: Output) {
-    let nodes = nodes.into_iter().map(|node| (node.id().to_string(), json!({ "node": node.id().get() }), node.log.clone()));
-    let services = services.into_iter().map(|status| (status.service.to_string(), json!({ "service": status.service }), status.log));
+    let nodes = nodes
+        .into_iter()
+        .map(|node| (node.id().to_string(), json!({ "node": node.id().get() }), node.log.clone()));
+    let services = services.into_iter().map(|status| {
+        (status.service.to_string(), json!({ "service": status.service }), status.log)
+    });
     for (name, fields, path) in nodes.chain(services) {
         if logs.iter().all(|log| log.name != name) {
-            logs.push(LogFile { name, fields, has_prefix: false, json: out.json, path, input: None, partial: Vec::new() });
+            logs.push(LogFile {
+                name,
+                fields,
+                has_prefix: false,
+                json: out.json,
+                path,
+                input: None,
+                partial: Vec::new(),
+            });
         }
     }
     let several = logs.len() > 1;
     logs.iter_mut().for_each(|log| log.has_prefix = several);
 }
 
-async fn follow(home: &Home, state: &ClusterState, show_all: bool, mut logs: Vec<LogFile>, out: Output) -> anyhow::Result<()> {
+async fn follow(
+    home: &Home,
+    state: &ClusterState,
+    show_all: bool,
+    mut logs: Vec<LogFile>,
+    out: Output,
+) -> anyhow::Result<()> {
     let mut shutdown = Shutdown::install(out)?;
     loop {
         // Check this before reading, so that the last lines of a removed cluster are not lost.
@@ -129,7 +151,8 @@ impl LogFile {
     /// Returns whether the path now refers to another file, as after `rm` and `up`.
     fn is_replaced(&self) -> bool {
         let read = self.input.as_ref().and_then(|input| input.get_ref().metadata().ok());
-        read.zip(self.path.metadata().ok()).is_some_and(|(read, current)| read.ino() != current.ino())
+        read.zip(self.path.metadata().ok())
+            .is_some_and(|(read, current)| read.ino() != current.ino())
     }
 
     /// Reads the complete lines that were added since the last call. A missing file has none.
@@ -144,7 +167,9 @@ impl LogFile {
         };
         let mut lines = Vec::new();
         loop {
-            let read = input.read_until(b'\n', &mut self.partial).with_context(|| self.path.display().to_string())?;
+            let read = input
+                .read_until(b'\n', &mut self.partial)
+                .with_context(|| self.path.display().to_string())?;
             if read == 0 || !self.partial.ends_with(b"\n") {
                 return Ok(lines);
             }

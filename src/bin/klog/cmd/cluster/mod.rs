@@ -34,7 +34,8 @@ use std::pin::{Pin, pin};
 use anyhow::Context as _;
 use klog::client::with_port;
 use klog::cluster::{
-    ClusterError, ClusterState, Home, NodeState, PortChoice, ShutdownSignals, named_by_environment, names, temporary_clusters,
+    ClusterError, ClusterState, Home, NodeState, PortChoice, ShutdownSignals, named_by_environment,
+    names, temporary_clusters,
 };
 use klog::types::BrokerId;
 use tokio::runtime::{Builder, Runtime};
@@ -142,7 +143,9 @@ impl CommandRuntime {
     /// Runs `future` to completion.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         let mut output = None;
-        self.0.block_on::<Pin<&mut dyn Future<Output = ()>>>(pin!(async { output = Some(future.await) }));
+        self.0.block_on::<Pin<&mut dyn Future<Output = ()>>>(pin!(async {
+            output = Some(future.await)
+        }));
         output.expect("the future has completed")
     }
 }
@@ -152,17 +155,23 @@ pub fn current_exe() -> anyhow::Result<PathBuf> {
     std::env::current_exe().context("cannot find the path of the running executable")
 }
 
-/// Selects a local cluster. Without `name`, fails if a global option or `KLOG_BROKERS` points to another cluster.
+/// Selects a local cluster. Without `name`, fails if a global option or `KLOG_BROKERS` points to
+/// another cluster.
 fn resolve_home(name: Option<&str>, ctx: &Context) -> Result<Home, Failure> {
     let selected = select_home(name, ctx.out);
     let in_file = client_file::brokers(ctx);
-    let explicit = ctx.connection.explicit_brokers().or(in_file.as_deref().map(|brokers| (brokers, "-F")));
+    let explicit =
+        ctx.connection.explicit_brokers().or(in_file.as_deref().map(|brokers| (brokers, "-F")));
     let by_profile = ctx.connection.profile.as_ref().map(|_| "--profile");
-    let are_selected = |brokers: &str| selected.as_ref().is_ok_and(|home| are_nodes_of(home, brokers));
+    let are_selected =
+        |brokers: &str| selected.as_ref().is_ok_and(|home| are_nodes_of(home, brokers));
     // In all other subcommands these flags select the cluster, even if KLOG_CLUSTER is set.
-    let other = explicit.map_or(by_profile, |(brokers, flag)| (!are_selected(brokers)).then_some(flag));
+    let other =
+        explicit.map_or(by_profile, |(brokers, flag)| (!are_selected(brokers)).then_some(flag));
     if let Some(flag) = other.filter(|_| name.is_none()) {
-        let failure = Failure::usage(format!("this subcommand manages a local cluster, which {flag} cannot select"));
+        let failure = Failure::usage(format!(
+            "this subcommand manages a local cluster, which {flag} cannot select"
+        ));
         return Err(failure.hint("select a cluster with --name; see 'klog cluster list'"));
     }
     let home = selected?;
@@ -170,39 +179,66 @@ fn resolve_home(name: Option<&str>, ctx: &Context) -> Result<Home, Failure> {
     Ok(home)
 }
 
-/// Fails if the `selected` cluster is only the default, and `KLOG_BROKERS` points to a temporary cluster or to another local cluster for
-/// which `is_relevant` is true. Remote brokers do not matter to these subcommands.
+/// Fails if the `selected` cluster is only the default, and `KLOG_BROKERS` points to a temporary
+/// cluster or to another local cluster for which `is_relevant` is true. Remote brokers do not
+/// matter to these subcommands.
 fn check_exported_brokers(
     name: Option<&str>,
     ctx: &Context,
     selected: &Home,
     is_relevant: impl Fn(&ClusterState) -> bool,
 ) -> Result<(), Failure> {
-    let is_explicit = name.is_some() || ctx.connection.explicit_brokers().is_some() || client_file::brokers(ctx).is_some();
+    let is_explicit = name.is_some()
+        || ctx.connection.explicit_brokers().is_some()
+        || client_file::brokers(ctx).is_some();
     let is_named = is_explicit || named_by_environment().is_some();
-    let Some(brokers) = std::env::var("KLOG_BROKERS").ok().filter(|_| !is_named) else { return Ok(()) };
+    let Some(brokers) = std::env::var("KLOG_BROKERS").ok().filter(|_| !is_named) else {
+        return Ok(());
+    };
     let is_other = |other: &Home| {
         other.name() != selected.name()
             && are_nodes_of(other, &brokers)
             && other.read().ok().flatten().is_some_and(|state| is_relevant(&state))
     };
-    let (other, hint) = if let Some(other) = names().into_iter().flatten().filter_map(|name| Home::named(&name).ok()).find(is_other) {
-        (format!("cluster '{}'", other.name()), "select a cluster with --name; see 'klog cluster list'".to_owned())
-    } else if let Some(other) = temporary_clusters().into_iter().find(|other| are_nodes_of(other, &brokers)) {
-        ("a temporary cluster".to_owned(), format!("select one with --name {} or --name {}", other.folder().display(), selected.name()))
+    let (other, hint) = if let Some(other) =
+        names().into_iter().flatten().filter_map(|name| Home::named(&name).ok()).find(is_other)
+    {
+        (
+            format!("cluster '{}'", other.name()),
+            "select a cluster with --name; see 'klog cluster list'".to_owned(),
+        )
+    } else if let Some(other) =
+        temporary_clusters().into_iter().find(|other| are_nodes_of(other, &brokers))
+    {
+        (
+            "a temporary cluster".to_owned(),
+            format!(
+                "select one with --name {} or --name {}",
+                other.folder().display(),
+                selected.name()
+            ),
+        )
     } else {
         return Ok(());
     };
-    Err(Failure::usage(format!("KLOG_BROKERS points to {other}, but this subcommand would act on '{}'", selected.name())).hint(hint))
+    Err(Failure::usage(format!(
+        "KLOG_BROKERS points to {other}, but this subcommand would act on '{}'",
+        selected.name()
+    ))
+    .hint(hint))
 }
 
 /// Returns whether all of `brokers` are nodes of the cluster.
 fn are_nodes_of(home: &Home, brokers: &str) -> bool {
-    let is_node = |state: &ClusterState, broker| state.nodes.iter().any(|node| is_address_of(node, broker));
-    home.read().ok().flatten().is_some_and(|state| items(brokers).next().is_some() && items(brokers).all(|broker| is_node(&state, broker)))
+    let is_node =
+        |state: &ClusterState, broker| state.nodes.iter().any(|node| is_address_of(node, broker));
+    home.read().ok().flatten().is_some_and(|state| {
+        items(brokers).next().is_some() && items(brokers).all(|broker| is_node(&state, broker))
+    })
 }
 
-/// Returns whether `broker` is the node's address and no other process listens there. Clusters can reuse each other's ports.
+/// Returns whether `broker` is the node's address and no other process listens there. Clusters can
+/// reuse each other's ports.
 fn is_address_of(node: &NodeState, broker: &str) -> bool {
     with_port(broker).replace("localhost:", "127.0.0.1:") == node.address()
         && (node.alive().is_some() || TcpStream::connect(node.address()).is_err())
@@ -216,11 +252,14 @@ pub fn select_home(name: Option<&str>, out: Output) -> Result<Home, Failure> {
 }
 
 /// Returns the cluster name from the positional argument or from `--name`.
-fn merge_names<'a>(positional: Option<&'a str>, flag: Option<&'a str>) -> Result<Option<&'a str>, Failure> {
+fn merge_names<'a>(
+    positional: Option<&'a str>,
+    flag: Option<&'a str>,
+) -> Result<Option<&'a str>, Failure> {
     match (positional, flag) {
-        (Some(one), Some(other)) if one != other => {
-            Err(Failure::usage(format!("conflicting cluster names '{one}' and '{other}': specify only one")))
-        }
+        (Some(one), Some(other)) if one != other => Err(Failure::usage(format!(
+            "conflicting cluster names '{one}' and '{other}': specify only one"
+        ))),
         _ => Ok(positional.or(flag)),
     }
 }
@@ -244,12 +283,17 @@ fn parse_node_id(text: &str) -> Result<BrokerId, Failure> {
 }
 
 /// Awaits `work` with a spinner. A signal drops it, which rolls it back.
-pub async fn interruptible<T>(out: Output, label: &str, work: impl Future<Output = Result<T, ClusterError>>) -> anyhow::Result<T> {
+pub async fn interruptible<T>(
+    out: Output,
+    label: &str,
+    work: impl Future<Output = Result<T, ClusterError>>,
+) -> anyhow::Result<T> {
     interruptible_by(&mut signals::listen()?, out, label, work).await
 }
 
-/// Like [`interruptible`], for a command that waits several times. Once a handler is installed, a signal no longer kills the process. So
-/// all waits must share `signals`, and a signal between two waits interrupts the next.
+/// Like [`interruptible`], for a command that waits several times. Once a handler is installed, a
+/// signal no longer kills the process. So all waits must share `signals`, and a signal between two
+/// waits interrupts the next.
 pub async fn interruptible_by<T>(
     signals: &mut ShutdownSignals,
     out: Output,
@@ -264,13 +308,21 @@ pub async fn interruptible_by<T>(
     }
 }
 
-/// If a node did not start and the cluster has saved configs, adds a hint on how to remove one. An invalid saved config would fail every
-/// start. `up` is the subcommand to suggest.
+/// If a node did not start and the cluster has saved configs, adds a hint on how to remove one. An
+/// invalid saved config would fail every start. `up` is the subcommand to suggest.
 fn with_unset_hint(error: anyhow::Error, home: &Home, up: &str) -> anyhow::Error {
-    let has_configs = |state: ClusterState| !state.settings.is_empty() || state.nodes.iter().any(|node| !node.settings.is_empty());
+    let has_configs = |state: ClusterState| {
+        !state.settings.is_empty() || state.nodes.iter().any(|node| !node.settings.is_empty())
+    };
     match error.downcast::<Failure>() {
-        Ok(failure) if failure.code == NOT_STARTED && home.read().ok().flatten().is_some_and(has_configs) => {
-            let hint = format!("if the node rejected a saved config, remove it with 'klog cluster {up} --unset KEY'");
+        Ok(failure)
+            if failure.code == NOT_STARTED
+                && home.read().ok().flatten().is_some_and(has_configs) =>
+        {
+            let hint = format!(
+                "if the node rejected a saved config, remove it with 'klog cluster {up} --unset \
+                 KEY'"
+            );
             failure.hint(hint).into()
         }
         Ok(failure) => failure.into(),

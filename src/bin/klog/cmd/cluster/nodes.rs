@@ -1,11 +1,16 @@
-//! `klog cluster kill`, `pause`, `resume`, `stop` and `start`: control the processes of a local cluster.
+//! `klog cluster kill`, `pause`, `resume`, `stop` and `start`: control the processes of a local
+//! cluster.
 
-use klog::cluster::{Cluster, ClusterError, ClusterState, Home, Readiness, State, Status, spread_leaders, stranded};
+use klog::cluster::{
+    Cluster, ClusterError, ClusterState, Home, Readiness, State, Status, spread_leaders, stranded,
+};
 use klog::types::BrokerId;
 use serde_json::json;
 
 use super::services::{self, Target, parse_target};
-use super::{ClusterArgs, current_exe, interruptible, parse_node_id, runtime, unique_ids, with_unset_hint};
+use super::{
+    ClusterArgs, current_exe, interruptible, parse_node_id, runtime, unique_ids, with_unset_hint,
+};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::Output;
@@ -47,10 +52,12 @@ pub fn kill_command() -> Subcommand {
 pub fn pause_command() -> Subcommand {
     Subcommand::new("pause", "Pause nodes to simulate a hang (SIGSTOP)", pause)
         .details(
-            "Another node takes over leadership within a second, but the paused node's connections stay open. Its clients would wait for \
-             their own timeout: 60 s in librdkafka (socket.timeout.ms) or 30 s in Java (request.timeout.ms). This command therefore \
-             closes the node's client connections once the node is fenced, so that clients fail over immediately. Use --hang to see how \
-             your clients behave when a broker really hangs.",
+            "Another node takes over leadership within a second, but the paused node's \
+             connections stay open. Its clients would wait for their own timeout: 60 s in \
+             librdkafka (socket.timeout.ms) or 30 s in Java (request.timeout.ms). This command \
+             therefore closes the node's client connections once the node is fenced, so that \
+             clients fail over immediately. Use --hang to see how your clients behave when a \
+             broker really hangs.",
         )
         .examples(&[
             ("klog cluster pause 2", "Pause node 2 and disconnect its clients"),
@@ -73,7 +80,10 @@ pub fn stop_command() -> Subcommand {
 
 pub fn start_command() -> Subcommand {
     Subcommand::new("start", "Start stopped nodes on their previous ports", start)
-        .details("Waits until the nodes accept records. If all nodes were down, leadership returns to the preferred replicas.")
+        .details(
+            "Waits until the nodes accept records. If all nodes were down, leadership returns to \
+             the preferred replicas.",
+        )
         .examples(&[("klog cluster start 2", "Start node 2 and let it catch up")])
         .scope(Scope::LocalCluster)
 }
@@ -82,7 +92,8 @@ fn kill(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let home = args.cluster.home(ctx)?;
     let (ids, services) = services::split(&args.node, &home)?;
-    let (cluster, mut report) = for_each_node(&home, ids.clone(), out, "killed", async |cluster, id| cluster.kill(id))?;
+    let (cluster, mut report) =
+        for_each_node(&home, ids.clone(), out, "killed", async |cluster, id| cluster.kill(id))?;
     cluster.kill_services(&services);
     drop(cluster);
     services::report(&mut report, &home, &services);
@@ -108,8 +119,12 @@ fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<
             add_row(&mut report, id, "paused");
             match if hang { Ok(true) } else { cluster.let_clients_go(id).await } {
                 Ok(true) => (),
-                Ok(false) => out.info(format!("no other node took over from node {id}: its clients stay connected and wait")),
-                Err(error) => out.warn(format!("cannot disconnect the clients of node {id}, so they keep waiting: {error}")),
+                Ok(false) => out.info(format!(
+                    "no other node took over from node {id}: its clients stay connected and wait"
+                )),
+                Err(error) => out.warn(format!(
+                    "cannot disconnect the clients of node {id}, so they keep waiting: {error}"
+                )),
             }
         }
         Ok(())
@@ -118,22 +133,33 @@ fn pause(PauseArgs { nodes, hang }: PauseArgs, ctx: &Context) -> anyhow::Result<
     note_offline_topics(&home, &ids, out)
 }
 
-/// Points out topics that are offline without `ids`. The default replication factor is 1, which surprises users who expect a failover.
+/// Points out topics that are offline without `ids`. The default replication factor is 1, which
+/// surprises users who expect a failover.
 fn note_offline_topics(home: &Home, ids: &[BrokerId], out: Output) -> anyhow::Result<()> {
     let Some(state) = home.read().ok().flatten().filter(|_| !out.quiet) else { return Ok(()) };
     let topics = runtime()?.block_on(stranded(&state, ids));
     let Some(first) = topics.first() else { return Ok(()) };
-    let more = if topics.len() == 1 { String::new() } else { format!(" and {}", count_of(topics.len() as u64 - 1, "other topic")) };
+    let more = if topics.len() == 1 {
+        String::new()
+    } else {
+        format!(" and {}", count_of(topics.len() as u64 - 1, "other topic"))
+    };
     out.info(format!(
-        "partitions of '{first}'{more} have no replica on a running node and are offline until one returns \
-         (the replication factor is 1 unless set with -r or default.replication.factor)"
+        "partitions of '{first}'{more} have no replica on a running node and are offline until \
+         one returns (the replication factor is 1 unless set with -r or \
+         default.replication.factor)"
     ));
     Ok(())
 }
 
 fn resume(args: NodeArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (_, report) =
-        for_each_node(&args.cluster.home(ctx)?, unique_ids(args.node), ctx.out, "running", async |cluster, id| cluster.resume(id).await)?;
+    let (_, report) = for_each_node(
+        &args.cluster.home(ctx)?,
+        unique_ids(args.node),
+        ctx.out,
+        "running",
+        async |cluster, id| cluster.resume(id).await,
+    )?;
     report.finish()
 }
 
@@ -171,7 +197,8 @@ fn for_each_node(
 
 /// Returns the nodes in `ids` that exist, and reports the others.
 pub fn existing_nodes(cluster: &Cluster, ids: &[BrokerId], report: &mut Report) -> Vec<BrokerId> {
-    let (known, unknown): (Vec<BrokerId>, Vec<BrokerId>) = ids.iter().partition(|id| cluster.state().node(**id).is_ok());
+    let (known, unknown): (Vec<BrokerId>, Vec<BrokerId>) =
+        ids.iter().partition(|id| cluster.state().node(**id).is_ok());
     for id in unknown {
         if let Err(error) = cluster.state().node(id) {
             add_error(report, id, error);
@@ -196,7 +223,12 @@ fn stop(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
     note_offline_topics(&home, &ids, out)
 }
 
-async fn stop_all(cluster: &mut Cluster, ids: &[BrokerId], report: &mut Report, out: Output) -> Result<(), ClusterError> {
+async fn stop_all(
+    cluster: &mut Cluster,
+    ids: &[BrokerId],
+    report: &mut Report,
+    out: Output,
+) -> Result<(), ClusterError> {
     let is_alive = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.state().lives());
     let idle: Vec<BrokerId> = ids.iter().copied().filter(|id| !is_alive(id)).collect();
     for stopped in cluster.stop(ids).await? {
@@ -220,8 +252,9 @@ fn start(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut cluster = Cluster::open(&home).await?;
         cluster.settle().await?;
         let ids = existing_nodes(&cluster, &ids, &mut report);
-        let (running, idle): (Vec<_>, Vec<_>) =
-            ids.into_iter().partition(|id| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some()));
+        let (running, idle): (Vec<_>, Vec<_>) = ids
+            .into_iter()
+            .partition(|id| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some()));
         for id in running {
             add_row(&mut report, id, &cluster.state().node(id)?.state().to_string());
         }
@@ -245,18 +278,21 @@ fn start(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
 pub fn warn_if_not_ready(readiness: Readiness, out: Output) {
     match readiness {
         Readiness::TakesRecords => (),
-        Readiness::Hindered => out.warn("some nodes cannot reach each other: replicas stay out of sync until you run 'klog cluster heal'"),
+        Readiness::Hindered => out.warn(
+            "some nodes cannot reach each other: replicas stay out of sync until you run 'klog \
+             cluster heal'",
+        ),
         Readiness::NotAwaited => {
             out.warn(
-                "too few nodes are running or reachable: \
-                 the started nodes accept no records until you start more or run 'klog cluster heal'",
+                "too few nodes are running or reachable: the started nodes accept no records \
+                 until you start more or run 'klog cluster heal'",
             );
         }
     }
 }
 
-/// Runs after nodes have started. Warns about partitions without an eligible leader, and elects the preferred leaders if the whole cluster
-/// was restarted.
+/// Runs after nodes have started. Warns about partitions without an eligible leader, and elects the
+/// preferred leaders if the whole cluster was restarted.
 pub async fn check_leaders(state: &ClusterState, started: &[BrokerId], out: Output) {
     // A request to a paused node would hang.
     if state.nodes.iter().any(|node| node.state() != State::Running) {
@@ -265,11 +301,13 @@ pub async fn check_leaders(state: &ClusterState, started: &[BrokerId], out: Outp
     let Some(partitions) = Status::of(state).await.partitions else { return };
     if partitions.heirless_count > 0 {
         out.warn(format!(
-            "no replica is known to have all records of {} (see 'klog topic describe --health offline'); \
-             run 'klog cluster elect --unclean' to continue with the remaining records",
+            "no replica is known to have all records of {} (see 'klog topic describe --health \
+             offline'); run 'klog cluster elect --unclean' to continue with the remaining records",
             count_of(partitions.heirless_count as u64, "partition")
         ));
-    } else if partitions.all_count > 0 && state.nodes.iter().all(|node| started.contains(&node.id())) {
+    } else if partitions.all_count > 0
+        && state.nodes.iter().all(|node| started.contains(&node.id()))
+    {
         spread_leaders(state).await;
     }
 }

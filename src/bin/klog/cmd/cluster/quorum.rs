@@ -29,7 +29,10 @@ struct VoterArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("quorum", "Show any cluster's controller quorum, or change its voters", run)
         .details("Without a subcommand, lists the voters and observers.")
-        .examples(&[("klog cluster quorum -b kafka.example:9092", "Inspect a remote Apache Kafka cluster")])
+        .examples(&[(
+            "klog cluster quorum -b kafka.example:9092",
+            "Inspect a remote Apache Kafka cluster",
+        )])
         .acls(&[(Resource::Cluster, "describe")])
         .scope(Scope::Brokers)
         .subcommands([add_command(), remove_command()])
@@ -38,8 +41,9 @@ pub fn command() -> Subcommand {
 fn add_command() -> Subcommand {
     Subcommand::new("add", "Promote a node of a klog cluster to a voter", add)
         .details(
-            "The node must be running and have caught up with the metadata log. Fails unless a majority of the new voters is online. \
-             After the first explicit change, observers are promoted automatically only to replace an unregistered voter.",
+            "The node must be running and have caught up with the metadata log. Fails unless a \
+             majority of the new voters is online. After the first explicit change, observers are \
+             promoted automatically only to replace an unregistered voter.",
         )
         .examples(&[("klog cluster quorum add 4 -b k1.example:9092", "Make node 4 a voter")])
         .acls(&[(Resource::Cluster, "alter")])
@@ -48,10 +52,14 @@ fn add_command() -> Subcommand {
 fn remove_command() -> Subcommand {
     Subcommand::new("remove", "Make a voter of a klog cluster an observer", remove)
         .details(
-            "The node may be offline. It stays a broker and keeps its partitions, and is never promoted automatically. Fails unless a \
-             majority of the remaining voters is online. If the node is the controller, another voter takes over first.",
+            "The node may be offline. It stays a broker and keeps its partitions, and is never \
+             promoted automatically. Fails unless a majority of the remaining voters is online. \
+             If the node is the controller, another voter takes over first.",
         )
-        .examples(&[("klog cluster quorum remove 3 -b k1.example:9092", "Take the vote from node 3")])
+        .examples(&[(
+            "klog cluster quorum remove 3 -b k1.example:9092",
+            "Take the vote from node 3",
+        )])
         .acls(&[(Resource::Cluster, "alter")])
 }
 
@@ -63,12 +71,21 @@ fn remove(args: VoterArgs, ctx: &Context) -> anyhow::Result<()> {
     change_voters(args.node, ctx, async |admin, id| admin.remove_voter(id).await)
 }
 
-fn change_voters(id: BrokerId, ctx: &Context, change: impl AsyncFn(&Admin, BrokerId) -> Result<(), ClientError>) -> anyhow::Result<()> {
+fn change_voters(
+    id: BrokerId,
+    ctx: &Context,
+    change: impl AsyncFn(&Admin, BrokerId) -> Result<(), ClientError>,
+) -> anyhow::Result<()> {
     let out = ctx.out;
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
     session.block_on(change(&admin, id))?;
-    let voters: Vec<i32> = session.block_on(admin.describe_quorum())?.voters.iter().map(|voter| voter.id.get()).collect();
+    let voters: Vec<i32> = session
+        .block_on(admin.describe_quorum())?
+        .voters
+        .iter()
+        .map(|voter| voter.id.get())
+        .collect();
     let local = session.local_cluster();
     if let Some(home) = &local {
         session.block_on(save_voters(home, &voters))?;
@@ -76,10 +93,18 @@ fn change_voters(id: BrokerId, ctx: &Context, change: impl AsyncFn(&Admin, Broke
     if out.json {
         out.print_json(&json!({ "id": id.get(), "voters": voters }))?;
     }
-    let reminder = if local.is_some() { "" } else { "; list them in --peers on every node before its next start" };
+    let reminder = if local.is_some() {
+        ""
+    } else {
+        "; list them in --peers on every node before its next start"
+    };
     out.info(format!("the voters are now {}{reminder}", list_of(&voters)));
     if voters.len().is_multiple_of(2) {
-        out.warn(format!("{} voters survive no more failures than {}; add or remove one", voters.len(), voters.len() - 1));
+        out.warn(format!(
+            "{} voters survive no more failures than {}; add or remove one",
+            voters.len(),
+            voters.len() - 1
+        ));
     }
     Ok(())
 }
@@ -97,7 +122,8 @@ async fn save_voters(home: &Home, voters: &[i32]) -> Result<(), ClusterError> {
 fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let session = Session::open(ctx)?;
-    let quorum = fetch_quorum(&session)?.ok_or_else(|| no_controller(controller_timeout(&session)))?;
+    let quorum =
+        fetch_quorum(&session)?.ok_or_else(|| no_controller(controller_timeout(&session)))?;
     match out.json {
         true => out.print_json(&quorum_json(&quorum))?,
         false => print_quorum(&quorum, out)?,
@@ -105,9 +131,12 @@ fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Describes the quorum. Returns `None` after a timeout, because brokers without a controller keep retrying.
+/// Describes the quorum. Returns `None` after a timeout, because brokers without a controller keep
+/// retrying.
 pub fn fetch_quorum(session: &Session) -> Result<Option<QuorumInfo>, ClientError> {
-    match session.block_on(async { tokio::time::timeout(CONTROLLER_TIMEOUT, session.client.admin().describe_quorum()).await }) {
+    match session.block_on(async {
+        tokio::time::timeout(CONTROLLER_TIMEOUT, session.client.admin().describe_quorum()).await
+    }) {
         Ok(Err(ClientError::Timeout { .. })) | Err(_) => Ok(None),
         Ok(quorum) => quorum.map(Some),
     }
@@ -150,10 +179,17 @@ pub fn print_quorum(quorum: &QuorumInfo, out: Output) -> anyhow::Result<()> {
             ago(member.last_caught_up_ms),
         ]
     };
-    let role = |voter: &QuorumMember| if Some(voter.id) == quorum.leader { "leader" } else { "voter" };
+    let role =
+        |voter: &QuorumMember| if Some(voter.id) == quorum.leader { "leader" } else { "voter" };
     let voters = quorum.voters.iter().map(|voter| row(voter, role(voter)));
-    let rows: Vec<_> = voters.chain(quorum.observers.iter().map(|observer| row(observer, "observer"))).collect();
+    let rows: Vec<_> =
+        voters.chain(quorum.observers.iter().map(|observer| row(observer, "observer"))).collect();
     out.table(&["node", "role", "log end", "lag", "last fetch", "last caught up"], &rows)?;
-    out.info(format!("leader {}, term {}, high watermark {}", or_dash(quorum.leader), quorum.term, quorum.committed));
+    out.info(format!(
+        "leader {}, term {}, high watermark {}",
+        or_dash(quorum.leader),
+        quorum.term,
+        quorum.committed
+    ));
     Ok(())
 }

@@ -23,11 +23,12 @@ struct ResetArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("reset", "Empty a local cluster and load its cluster file again", run)
         .details(
-            "Deletes all topics, groups, schemas, users, ACLs, quotas and dynamic configs. It then reads the file of the last \
-             'klog cluster up -f' again, and creates its topics, users, ACLs, schemas and seed records. If that fails, nothing has \
-             changed.\n\n\
-             All nodes and services restart on their addresses, and all faults are cleared. Snapshots are kept. Clients may stay open: \
-             consumers rejoin their groups, idempotent producers continue, and transactional producers get an error.",
+            "Deletes all topics, groups, schemas, users, ACLs, quotas and dynamic configs. It \
+             then reads the file of the last 'klog cluster up -f' again, and creates its topics, \
+             users, ACLs, schemas and seed records. If that fails, nothing has changed.\n\n\
+             All nodes and services restart on their addresses, and all faults are cleared. \
+             Snapshots are kept. Clients may stay open: consumers rejoin their groups, idempotent \
+             producers continue, and transactional producers get an error.",
         )
         .examples(&[("klog cluster reset -y", "Start the next test from the seed data")])
         .scope(Scope::LocalCluster)
@@ -48,12 +49,13 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
     let program = current_exe()?;
     runtime()?.block_on(async {
         let mut signals = signals::listen()?;
-        let (cluster, staged) = interruptible_by(&mut signals, out, "loading the cluster file", async {
-            let cluster = Cluster::open(&home).await?;
-            let staged = cluster.stage_reset(&topics, &environment, &program).await?;
-            Ok((cluster, staged))
-        })
-        .await?;
+        let (cluster, staged) =
+            interruptible_by(&mut signals, out, "loading the cluster file", async {
+                let cluster = Cluster::open(&home).await?;
+                let staged = cluster.stage_reset(&topics, &environment, &program).await?;
+                Ok((cluster, staged))
+            })
+            .await?;
         restart_on(cluster, staged, &program, json!({}), out).await
     })?;
     out.info(format!("cluster '{name}' was reset"));
@@ -72,8 +74,15 @@ pub fn confirm(out: Output, action: &str, args: ConfirmArgs) -> anyhow::Result<b
     Ok(!args.dry_run)
 }
 
-/// Restarts the cluster on the staged data. Signals must already be handled, and are ignored so that the cluster is not left down.
-pub async fn restart_on(mut cluster: Cluster, staged: StagedData, program: &Path, mut result: Value, out: Output) -> anyhow::Result<()> {
+/// Restarts the cluster on the staged data. Signals must already be handled, and are ignored so
+/// that the cluster is not left down.
+pub async fn restart_on(
+    mut cluster: Cluster,
+    staged: StagedData,
+    program: &Path,
+    mut result: Value,
+    out: Output,
+) -> anyhow::Result<()> {
     let before = cluster.state().brokers();
     out.with_spinner("restarting the nodes", cluster.replace_data(staged, program)).await?;
     let (name, brokers) = (&cluster.state().name, cluster.state().brokers());

@@ -27,7 +27,8 @@ struct RestartArgs {
     cluster: ClusterArgs,
     /// Restart one node at a time
     ///
-    /// Waits between nodes until no partition is under-replicated, so all other nodes must be running.
+    /// Waits between nodes until no partition is under-replicated, so all other nodes must be
+    /// running.
     #[arg(long)]
     rolling: bool,
 }
@@ -35,10 +36,14 @@ struct RestartArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("restart", "Restart nodes gracefully", run)
         .details(
-            "Restarts all nodes and services if none is given. Nodes that are not running are started first. After a restart of all \
-             nodes, leadership returns to the preferred replicas that are in the ISR, unless auto.leader.rebalance.enable is false.",
+            "Restarts all nodes and services if none is given. Nodes that are not running are \
+             started first. After a restart of all nodes, leadership returns to the preferred \
+             replicas that are in the ISR, unless auto.leader.rebalance.enable is false.",
         )
-        .examples(&[("klog cluster restart --rolling", "Restart every node while the cluster stays available")])
+        .examples(&[(
+            "klog cluster restart --rolling",
+            "Restart every node while the cluster stays available",
+        )])
         .scope(Scope::LocalCluster)
 }
 
@@ -56,26 +61,35 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
             cluster.settle().await?;
             Ok(cluster)
         };
-        let mut cluster = interruptible_by(&mut ends, out, "waiting for another command", opening).await?;
+        let mut cluster =
+            interruptible_by(&mut ends, out, "waiting for another command", opening).await?;
         if ids.is_empty() && services.is_empty() {
             (ids, services) = (cluster.state().ids(), services::all(&home));
         }
         let ids = existing_nodes(&cluster, &ids, &mut report);
         let mut all_ready = true;
-        let batches = if rolling { rolling_batches(cluster.state(), &ids)? } else { vec![ids.clone()] };
+        let batches =
+            if rolling { rolling_batches(cluster.state(), &ids)? } else { vec![ids.clone()] };
         for ids in batches {
             let label = format!("restarting {}", format_nodes(&ids));
-            let is_alive = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
+            let is_alive =
+                |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.alive().is_some());
             let were_alive: Vec<BrokerId> = ids.iter().copied().filter(is_alive).collect();
-            let (stopped, readiness) = match interruptible_by(&mut ends, out, &label, cluster.restart(&ids, &program)).await {
-                Ok(restarted) => restarted,
-                Err(error) => {
-                    // Try to bring the stopped nodes back. The original error is reported, so a second failure is ignored.
-                    let back = cluster.bring_back(&were_alive, &program);
-                    interruptible_by(&mut ends, out, "starting the stopped nodes again", back).await.unwrap_or_default();
-                    return Err(with_unset_hint(error, &home, "up -d"));
-                }
-            };
+            let (stopped, readiness) =
+                match interruptible_by(&mut ends, out, &label, cluster.restart(&ids, &program))
+                    .await
+                {
+                    Ok(restarted) => restarted,
+                    Err(error) => {
+                        // Try to bring the stopped nodes back. The original error is reported, so a
+                        // second failure is ignored.
+                        let back = cluster.bring_back(&were_alive, &program);
+                        interruptible_by(&mut ends, out, "starting the stopped nodes again", back)
+                            .await
+                            .unwrap_or_default();
+                        return Err(with_unset_hint(error, &home, "up -d"));
+                    }
+                };
             for stopped in stopped.iter().filter(|stopped| stopped.killed) {
                 out.warn(format!("node {} did not stop and was killed", stopped.id));
             }
@@ -104,34 +118,50 @@ fn run(args: RestartArgs, ctx: &Context) -> anyhow::Result<()> {
     report.finish()
 }
 
-/// Returns the batches of a rolling restart: first all nodes that are not running, then each running node alone. Fails if any other node is
-/// down.
+/// Returns the batches of a rolling restart: first all nodes that are not running, then each
+/// running node alone. Fails if any other node is down.
 fn rolling_batches(state: &ClusterState, ids: &[BrokerId]) -> Result<Vec<Vec<BrokerId>>, Failure> {
-    if let Some(down) = state.nodes.iter().find(|node| !ids.contains(&node.id()) && node.state() != State::Running) {
+    if let Some(down) =
+        state.nodes.iter().find(|node| !ids.contains(&node.id()) && node.state() != State::Running)
+    {
         return Err(Failure::from(ClusterError::WrongState { id: down.id(), is: down.state() }));
     }
     // Waiting for an isolated node would hold the lock and keep the other nodes from restarting.
-    let is_needed = |id: &BrokerId| ids.contains(id) || state.node(*id).is_ok_and(|node| node.voter);
+    let is_needed =
+        |id: &BrokerId| ids.contains(id) || state.node(*id).is_ok_and(|node| node.voter);
     if let Some(id) = state.apart().into_iter().find(is_needed).filter(|_| ids.len() > 1) {
         return Err(Failure::from(ClusterError::CutOff { id }));
     }
-    let is_running = |id: &BrokerId| state.node(*id).is_ok_and(|node| node.state() == State::Running);
+    let is_running =
+        |id: &BrokerId| state.node(*id).is_ok_and(|node| node.state() == State::Running);
     let (running, idle): (Vec<BrokerId>, Vec<BrokerId>) = ids.iter().copied().partition(is_running);
     let idle = Some(idle).filter(|idle| !idle.is_empty());
     Ok(idle.into_iter().chain(running.into_iter().map(|id| vec![id])).collect())
 }
 
 /// Waits until every partition has all its replicas in sync.
-async fn wait_until_replicated(cluster: &mut Cluster, ends: &mut ShutdownSignals, out: Output) -> anyhow::Result<()> {
+async fn wait_until_replicated(
+    cluster: &mut Cluster,
+    ends: &mut ShutdownSignals,
+    out: Output,
+) -> anyhow::Result<()> {
     let replicated = async { Ok(cluster.until_replicated(REPLICATION_TIMEOUT).await) };
-    let Err(last) = interruptible_by(ends, out, "waiting for all replicas to rejoin the ISR", replicated).await? else { return Ok(()) };
+    let Err(last) =
+        interruptible_by(ends, out, "waiting for all replicas to rejoin the ISR", replicated)
+            .await?
+    else {
+        return Ok(());
+    };
     let problem = last.map_or_else(
         || "no node is responding".to_owned(),
         |counts| format!("{} partitions are still under-replicated", counts.short_count),
     );
     let failure = Failure::failed(
         "under_replicated",
-        format!("{problem} {} s after a restart; the remaining nodes were not restarted", REPLICATION_TIMEOUT.as_secs()),
+        format!(
+            "{problem} {} s after a restart; the remaining nodes were not restarted",
+            REPLICATION_TIMEOUT.as_secs()
+        ),
     );
     Err(failure.hint("see 'klog topic describe --health under-replicated'").into())
 }

@@ -40,21 +40,30 @@ fn run(args: RmArgs, ctx: &Context) -> anyhow::Result<()> {
     let name = state.name.clone();
     // Fail before prompting if the cluster is running.
     state.is_down()?;
-    let data_dirs = |state: &ClusterState| state.nodes.iter().map(|node| node.data.display().to_string()).collect::<Vec<_>>();
+    let data_dirs = |state: &ClusterState| {
+        state.nodes.iter().map(|node| node.data.display().to_string()).collect::<Vec<_>>()
+    };
     let data = data_dirs(&state);
     if args.dry_run {
         if out.json {
             out.print_json(&json!({ "name": name, "data": data, "removed": false }))?;
         }
-        out.info(format!("cluster '{name}' would be removed with all records in {}", data.join(", ")));
+        out.info(format!(
+            "cluster '{name}' would be removed with all records in {}",
+            data.join(", ")
+        ));
         return Ok(());
     }
     let ids = || data.iter().map(|data| cluster_id(Path::new(data))).collect::<Vec<_>>();
     let confirmed_ids = ids();
-    out.confirm(&format!("Remove cluster '{name}' with all records in {}?", data.join(", ")), args.yes)?;
+    out.confirm(
+        &format!("Remove cluster '{name}' with all records in {}?", data.join(", ")),
+        args.yes,
+    )?;
     let cluster = runtime()?.block_on(Cluster::open(&home))?;
     if data_dirs(cluster.state()) != data || ids() != confirmed_ids {
-        let message = format!("cluster '{name}' changed while waiting for confirmation; nothing was removed");
+        let message =
+            format!("cluster '{name}' changed while waiting for confirmation; nothing was removed");
         return Err(Failure::failed("changed", message).hint("run 'klog cluster rm' again").into());
     }
     cluster.remove()?;

@@ -5,7 +5,8 @@ mod hold;
 use std::ffi::OsString;
 
 use klog::cluster::{
-    self, CommandOutcome, Died, Environment, NODES_DEFAULT, Plan, ShutdownSignal, State, TemporaryCluster, Topic, numbered,
+    self, CommandOutcome, Died, Environment, NODES_DEFAULT, Plan, ShutdownSignal, State,
+    TemporaryCluster, Topic, numbered,
 };
 use klog::types::TopicName;
 
@@ -31,8 +32,9 @@ struct RunArgs {
     topic: Vec<Topic>,
     /// Run no command: print JSON and wait for stdin to end
     ///
-    /// For test fixtures. Prints the addresses, client properties and environment variables on one line. The cluster is removed when stdin
-    /// has input or is closed, or when the parent process exits.
+    /// For test fixtures. Prints the addresses, client properties and environment variables on one
+    /// line. The cluster is removed when stdin has input or is closed, or when the parent process
+    /// exits.
     #[arg(long, conflicts_with = "command")]
     hold: bool,
     /// Command to run, with its arguments
@@ -43,20 +45,33 @@ struct RunArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("run", "Run a command against a temporary cluster", run)
         .details(
-            "Starts a cluster on free ports, waits until every node has acknowledged a record, runs the command, and removes the \
-             cluster. Nothing is left behind unless klog itself is killed while no node is running.\n\n\
-             The command gets the broker addresses in KLOG_BROKERS and BOOTSTRAP_SERVERS, and this klog first in its PATH. KLOG_CLUSTER \
-             is set, so 'klog cluster kill' and similar subcommands act on this cluster.\n\n\
-             Depending on the options, it also gets SCHEMA_REGISTRY_URL, KLOG_CONSOLE_URL, KLOG_TOKEN_URL, KLOG_EXPOSED_BROKERS, and the \
-             paths KLOG_JAVA_PROPERTIES and KLOG_LIBRDKAFKA_PROPERTIES. With -f, the file's name, data and node ports are ignored.\n\n\
-             Exits with the command's exit code, or with 1 if the command succeeded but a node crashed unexpectedly. Ctrl-C goes to the \
-             command. If a signal terminates the command, its child processes are terminated too, except daemons (setsid) and processes \
-             that ignore SIGHUP.",
+            "Starts a cluster on free ports, waits until every node has acknowledged a record, \
+             runs the command, and removes the cluster. Nothing is left behind unless klog itself \
+             is killed while no node is running.\n\n\
+             The command gets the broker addresses in KLOG_BROKERS and BOOTSTRAP_SERVERS, and \
+             this klog first in its PATH. KLOG_CLUSTER is set, so 'klog cluster kill' and similar \
+             subcommands act on this cluster.\n\n\
+             Depending on the options, it also gets SCHEMA_REGISTRY_URL, KLOG_CONSOLE_URL, \
+             KLOG_TOKEN_URL, KLOG_EXPOSED_BROKERS, and the paths KLOG_JAVA_PROPERTIES and \
+             KLOG_LIBRDKAFKA_PROPERTIES. With -f, the file's name, data and node ports are \
+             ignored.\n\nExits with the command's exit code, or with 1 if the command succeeded \
+             but a node crashed unexpectedly. Ctrl-C goes to the command. If a signal terminates \
+             the command, its child processes are terminated too, except daemons (setsid) and \
+             processes that ignore SIGHUP.",
         )
         .examples(&[
-            ("klog cluster run -- ./my-tests.sh", "Run tests against a temporary three-node cluster"),
-            ("klog cluster run -n 1 --set num.partitions=6 -- sh", "Open a shell with a temporary broker"),
-            ("klog cluster run --hold --topic orders:6", "Print the details of a temporary broker, and keep it until you press Enter"),
+            (
+                "klog cluster run -- ./my-tests.sh",
+                "Run tests against a temporary three-node cluster",
+            ),
+            (
+                "klog cluster run -n 1 --set num.partitions=6 -- sh",
+                "Open a shell with a temporary broker",
+            ),
+            (
+                "klog cluster run --hold --topic orders:6",
+                "Print the details of a temporary broker, and keep it until you press Enter",
+            ),
         ])
 }
 
@@ -64,29 +79,47 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let argv = &args.command;
     if argv.is_empty() && !args.hold {
-        return Err(Failure::usage("no command was given").hint("use 'klog cluster run -- COMMAND…'").into());
+        return Err(Failure::usage("no command was given")
+            .hint("use 'klog cluster run -- COMMAND…'")
+            .into());
     }
     let (description, environment) = args.definition.load(out)?;
     let default_count = if args.hold { 1 } else { NODES_DEFAULT };
-    let mut nodes = args.nodes.map(numbered).or(description.nodes).unwrap_or_else(|| numbered(default_count));
+    let mut nodes =
+        args.nodes.map(numbered).or(description.nodes).unwrap_or_else(|| numbered(default_count));
     // Concurrent runs may share the file.
     nodes.iter_mut().for_each(|node| node.port = None);
     let mut topics = description.topics;
     for topic in args.topic {
         match topics.iter_mut().find(|known| known.name == topic.name) {
-            Some(known) => (known.partitions, known.replicas) = (topic.partitions.or(known.partitions), topic.replicas.or(known.replicas)),
+            Some(known) => {
+                (known.partitions, known.replicas) =
+                    (topic.partitions.or(known.partitions), topic.replicas.or(known.replicas))
+            }
             None => topics.push(topic),
         }
     }
 
     let temporary = TemporaryCluster::new()?;
-    let plan = temporary.plan(current_exe()?, nodes.len(), args.definition.broker_configs(description.settings)?);
+    let plan = temporary.plan(
+        current_exe()?,
+        nodes.len(),
+        args.definition.broker_configs(description.settings)?,
+    );
     let plan = Plan { nodes: Some(nodes), topics, ..plan };
     warn_ignored_configs(&plan, out);
     let ended = runtime()?.block_on(run_command(&plan, &environment, argv, out))?;
-    let dead_services: Vec<_> = plan.home.services().into_iter().filter(|status| status.state == State::Died).collect();
+    let dead_services: Vec<_> =
+        plan.home.services().into_iter().filter(|status| status.state == State::Died).collect();
     for status in &dead_services {
-        out.warn(format!("the {} died while the command was running\n{}", status.service, status.log_tail()).trim_end());
+        out.warn(
+            format!(
+                "the {} died while the command was running\n{}",
+                status.service,
+                status.log_tail()
+            )
+            .trim_end(),
+        );
     }
     drop(temporary);
     if ended.code != ShutdownSignal::Interrupt.code() {
@@ -102,16 +135,27 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 /// Starts the cluster and runs `argv`. Without a command, holds the cluster for the parent process.
-async fn run_command(plan: &Plan, environment: &Environment, argv: &[OsString], out: Output) -> anyhow::Result<CommandOutcome> {
+async fn run_command(
+    plan: &Plan,
+    environment: &Environment,
+    argv: &[OsString],
+    out: Output,
+) -> anyhow::Result<CommandOutcome> {
     let mut ends = signals::listen()?;
-    let up = interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(environment)).await?;
+    let up =
+        interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(environment)).await?;
     let state = up.cluster.state().clone();
     // Release the cluster's lock, so that the command can change it.
     drop(up);
     services::warn_if_open(&state, out);
     out.debug(format!("{} in {}", state.brokers(), plan.home.folder().display()));
     let died = |died: &Died| {
-        out.warn(format!("node {} died while the command was running{}{}", died.id, exit_status_suffix(died), log_tail_suffix(died)))
+        out.warn(format!(
+            "node {} died while the command was running{}{}",
+            died.id,
+            exit_status_suffix(died),
+            log_tail_suffix(died)
+        ))
     };
     if argv.is_empty() {
         return hold::hold(&plan.home, &state, &mut ends, out, &died).await;
@@ -125,14 +169,25 @@ async fn run_command(plan: &Plan, environment: &Environment, argv: &[OsString], 
 
 /// Parses `NAME[:PARTITIONS[:REPLICAS]]`.
 fn parse_topic(text: &str) -> Result<Topic, Failure> {
-    let invalid = |reason: String| Failure::usage(format!("invalid value {text:?} for --topic: {reason}"));
-    let malformed = || invalid("expected NAME[:PARTITIONS[:REPLICAS]] with positive numbers".to_owned());
+    let invalid =
+        |reason: String| Failure::usage(format!("invalid value {text:?} for --topic: {reason}"));
+    let malformed =
+        || invalid("expected NAME[:PARTITIONS[:REPLICAS]] with positive numbers".to_owned());
     let mut parts = text.splitn(3, ':');
-    let name = TopicName::new(parts.next().unwrap_or_default()).map_err(|error| invalid(error.to_string()))?;
-    let mut count = || parts.next().map(|part| part.parse::<i32>().ok().filter(|count| *count > 0).ok_or_else(malformed)).transpose();
+    let name = TopicName::new(parts.next().unwrap_or_default())
+        .map_err(|error| invalid(error.to_string()))?;
+    let mut count = || {
+        parts
+            .next()
+            .map(|part| part.parse::<i32>().ok().filter(|count| *count > 0).ok_or_else(malformed))
+            .transpose()
+    };
     let partitions = count()?;
     let replicas = count()?;
-    let replicas = replicas.map(i16::try_from).transpose().map_err(|_| invalid("the replication factor is too large".to_owned()))?;
+    let replicas = replicas
+        .map(i16::try_from)
+        .transpose()
+        .map_err(|_| invalid("the replication factor is too large".to_owned()))?;
     Ok(Topic { name: name.to_string(), partitions, replicas, configs: Default::default() })
 }
 
@@ -143,5 +198,9 @@ pub fn exit_status_suffix(died: &Died) -> String {
 
 /// Formats a node's last log lines as a suffix for a message.
 pub fn log_tail_suffix(died: &Died) -> String {
-    if died.last_words.is_empty() { String::new() } else { format!("; last log lines:\n{}", died.last_words) }
+    if died.last_words.is_empty() {
+        String::new()
+    } else {
+        format!("; last log lines:\n{}", died.last_words)
+    }
 }

@@ -6,7 +6,8 @@ use klog::toolkit::properties::providers::Providers;
 use crate::error::Failure;
 use crate::output::Output;
 
-/// Replaces the references, and warns about text that only looks like one. Messages never show a password.
+/// Replaces the references, and warns about text that only looks like one. Messages never show a
+/// password.
 pub fn resolve(environment: &mut Environment, out: Output) -> Result<(), Failure> {
     let providers = Providers::predeclared(environment.directory());
     let resolved = environment.resolve_passwords(&|user, password| {

@@ -17,7 +17,10 @@ pub enum Target {
 }
 
 pub fn parse_target(text: &str) -> Result<Target, Failure> {
-    Service::named(text).map_or_else(|| parse_node_id(text).map(Target::Node), |service| Ok(Target::Service(service)))
+    Service::named(text).map_or_else(
+        || parse_node_id(text).map(Target::Node),
+        |service| Ok(Target::Service(service)),
+    )
 }
 
 /// Splits `targets` into nodes and services. Fails if the cluster lacks one of the services.
@@ -31,8 +34,15 @@ pub fn split(targets: &[Target], home: &Home) -> Result<(Vec<BrokerId>, Vec<Serv
         }
     }
     if let Some(missing) = services.iter().find(|service| !all(home).contains(service)) {
-        let flag = if *missing == Service::Issuer { "--sasl OAUTHBEARER".to_owned() } else { format!("--with {missing}") };
-        let failure = Failure::failed("unknown_service", format!("cluster '{}' has no {missing}", home.name()));
+        let flag = if *missing == Service::Issuer {
+            "--sasl OAUTHBEARER".to_owned()
+        } else {
+            format!("--with {missing}")
+        };
+        let failure = Failure::failed(
+            "unknown_service",
+            format!("cluster '{}' has no {missing}", home.name()),
+        );
         return Err(failure.hint(format!("add it with 'klog cluster up -d {flag}'")));
     }
     Ok((unique_ids(ids), services))
@@ -68,12 +78,16 @@ pub fn with_details(mut cluster: Value, home: &Home, state: &ClusterState) -> Va
 
 /// Prints every address that the cluster listens on.
 pub fn note_addresses(home: &Home, state: &ClusterState, out: Output) {
-    let mut lines = vec!["listening on these addresses, and on ::1 like on 127.0.0.1 if it is available:".to_owned()];
+    let mut lines = vec![
+        "listening on these addresses, and on ::1 like on 127.0.0.1 if it is available:".to_owned(),
+    ];
     for node in &state.nodes {
         lines.push(format!("  node {}: {}", node.id(), state.bound_addresses(node).join(", ")));
     }
     for service in all(home) {
-        lines.extend(home.bound_service_address(service).map(|address| format!("  {service}: {address}")));
+        lines.extend(
+            home.bound_service_address(service).map(|address| format!("  {service}: {address}")),
+        );
     }
     out.info(lines.join("\n"));
 }
@@ -81,31 +95,50 @@ pub fn note_addresses(home: &Home, state: &ClusterState, out: Output) {
 /// Prints how clients connect to a cluster that is secured or exposed.
 pub fn note_access(state: &ClusterState, out: Output) {
     let options = state.options();
-    if let Some([java, librdkafka]) = state.client_files().filter(|_| options.tls || options.sasl.is_some()) {
+    if let Some([java, librdkafka]) =
+        state.client_files().filter(|_| options.tls || options.sasl.is_some())
+    {
         out.info(format!("{} properties for Java: {}", options.protocol(), java.display()));
-        out.info(format!("{} properties for librdkafka: {}", options.protocol(), librdkafka.display()));
+        out.info(format!(
+            "{} properties for librdkafka: {}",
+            options.protocol(),
+            librdkafka.display()
+        ));
     }
     if let Some(brokers) = state.exposed_brokers() {
         out.info(format!("brokers for containers: {brokers}"));
     }
 }
 
-/// Warns if the registry ignores the ACLs, or if other machines may be able to connect without authentication or to read passwords
-/// despite TLS.
+/// Warns if the registry ignores the ACLs, or if other machines may be able to connect without
+/// authentication or to read passwords despite TLS.
 pub fn warn_if_open(state: &ClusterState, out: Output) {
     let options = state.options();
-    let has_authorizer =
-        state.nodes.iter().any(|node| state.settings_of(node).get("authorizer.class.name").is_some_and(|class| !class.is_empty()));
-    if has_authorizer && options.services.contains_key(&Service::Registry) && !options.registry_authorizes {
-        out.warn("the registry ignores the ACLs, so each of its users can change every subject; apply them with --registry-authorize");
+    let has_authorizer = state.nodes.iter().any(|node| {
+        state.settings_of(node).get("authorizer.class.name").is_some_and(|class| !class.is_empty())
+    });
+    if has_authorizer
+        && options.services.contains_key(&Service::Registry)
+        && !options.registry_authorizes
+    {
+        out.warn(
+            "the registry ignores the ACLs, so each of its users can change every subject; apply \
+             them with --registry-authorize",
+        );
     }
     let Some(ip) = options.exposed_ip().filter(|ip| !ip.is_loopback()) else { return };
     if options.sasl.is_none() {
         let address = if ip.is_unspecified() { "this machine".to_owned() } else { ip.to_string() };
-        out.warn(format!("anyone who can reach {address} can use the cluster; require authentication with --sasl"));
+        out.warn(format!(
+            "anyone who can reach {address} can use the cluster; require authentication with \
+             --sasl"
+        ));
     } else {
         for service in options.services.keys().filter(|service| **service != Service::Console) {
-            out.warn(format!("the {service} is exposed over plain HTTP, so clients send it their passwords unencrypted"));
+            out.warn(format!(
+                "the {service} is exposed over plain HTTP, so clients send it their passwords \
+                 unencrypted"
+            ));
         }
     }
 }

@@ -34,19 +34,25 @@ pub fn command() -> Subcommand {
         .subcommands([
             Subcommand::new("save", "Save records, offsets, schemas, users and configs", save)
                 .details(
-                    "Running nodes are paused while their data directories are copied into the cluster's directory, so clients keep \
-                     their connections. Replacing a snapshot needs confirmation.",
+                    "Running nodes are paused while their data directories are copied into the \
+                     cluster's directory, so clients keep their connections. Replacing a snapshot \
+                     needs confirmation.",
                 )
                 .examples(&[("klog cluster snapshot save seeded", "Save the current state")]),
             Subcommand::new("restore", "Replace all data with a snapshot", restore)
                 .details(
-                    "All nodes and services restart on their addresses, and all faults are cleared. Transactions that were open in the \
-                     snapshot are aborted, and its groups have no members. An interrupted restore leaves the old data or the new data.\n\n\
-                     Clients may stay open: consumers rejoin their groups, idempotent producers continue, and transactional producers \
-                     get an error.",
+                    "All nodes and services restart on their addresses, and all faults are \
+                     cleared. Transactions that were open in the snapshot are aborted, and its \
+                     groups have no members. An interrupted restore leaves the old data or the \
+                     new data.\n\nClients may stay open: consumers rejoin their groups, \
+                     idempotent producers continue, and transactional producers get an error.",
                 )
-                .examples(&[("klog cluster snapshot restore seeded -y", "Go back to a snapshot without being asked")]),
-            Subcommand::new("list", "List the snapshots", list).examples(&[("klog cluster snapshot list", "Show names, times and sizes")]),
+                .examples(&[(
+                    "klog cluster snapshot restore seeded -y",
+                    "Go back to a snapshot without being asked",
+                )]),
+            Subcommand::new("list", "List the snapshots", list)
+                .examples(&[("klog cluster snapshot list", "Show names, times and sizes")]),
             Subcommand::new("delete", "Delete a snapshot", delete)
                 .examples(&[("klog cluster snapshot delete seeded", "Free its disk space")]),
         ])
@@ -57,14 +63,21 @@ fn save(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.cluster.home(ctx)?;
     let name = &args.snapshot;
     let exists = home.snapshot(name).is_some();
-    let action = format!("{} snapshot '{name}' of cluster '{}'", if exists { "replace" } else { "save" }, home.name());
+    let action = format!(
+        "{} snapshot '{name}' of cluster '{}'",
+        if exists { "replace" } else { "save" },
+        home.name()
+    );
     if !confirm(out, &action, ConfirmArgs { yes: args.confirm.yes || !exists, ..args.confirm })? {
         return Ok(());
     }
     let snapshot = runtime()?.block_on(async {
         // With a handler, Ctrl-C cannot end the process while the nodes are paused.
         let mut signals = signals::listen()?;
-        interruptible_by(&mut signals, out, "saving the snapshot", async { Cluster::open(&home).await?.save_snapshot(name).await }).await
+        interruptible_by(&mut signals, out, "saving the snapshot", async {
+            Cluster::open(&home).await?.save_snapshot(name).await
+        })
+        .await
     })?;
     if out.json {
         out.print_json(&to_json(&snapshot))?;
@@ -78,13 +91,23 @@ fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.cluster.home(ctx)?;
     let name = &args.snapshot;
     find(&home, name)?;
-    if !confirm(out, &format!("replace all data of cluster '{}' with snapshot '{name}'", home.name()), args.confirm)? {
+    if !confirm(
+        out,
+        &format!("replace all data of cluster '{}' with snapshot '{name}'", home.name()),
+        args.confirm,
+    )? {
         return Ok(());
     }
     let program = current_exe()?;
     runtime()?.block_on(async {
         let mut signals = signals::listen()?;
-        let cluster = interruptible_by(&mut signals, out, "waiting for another command", Cluster::open(&home)).await?;
+        let cluster = interruptible_by(
+            &mut signals,
+            out,
+            "waiting for another command",
+            Cluster::open(&home),
+        )
+        .await?;
         let staged = cluster.stage_snapshot(&find(&home, name)?)?;
         restart_on(cluster, staged, &program, json!({ "snapshot": name }), out).await
     })?;
@@ -95,7 +118,12 @@ fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
 fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(ctx.out, "snapshots", &["snapshot", "created", "size", "nodes"]);
     for snapshot in args.home(ctx)?.snapshots() {
-        let row = vec![snapshot.name.clone(), format_time(snapshot.created.0), format_size(snapshot.bytes()), list_of(&snapshot.nodes)];
+        let row = vec![
+            snapshot.name.clone(),
+            format_time(snapshot.created.0),
+            format_size(snapshot.bytes()),
+            list_of(&snapshot.nodes),
+        ];
         report.add(row, to_json(&snapshot));
     }
     report.finish()
@@ -106,7 +134,11 @@ fn delete(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
     let home = args.cluster.home(ctx)?;
     let name = &args.snapshot;
     find(&home, name)?;
-    if !confirm(out, &format!("delete snapshot '{name}' of cluster '{}'", home.name()), args.confirm)? {
+    if !confirm(
+        out,
+        &format!("delete snapshot '{name}' of cluster '{}'", home.name()),
+        args.confirm,
+    )? {
         return Ok(());
     }
     runtime()?.block_on(Cluster::open(&home))?.delete_snapshot(&find(&home, name)?)?;
@@ -120,7 +152,8 @@ fn delete(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
 fn find(home: &Home, name: &str) -> Result<Snapshot, Failure> {
     home.snapshot(name).ok_or_else(|| {
         let message = format!("cluster '{}' has no snapshot '{name}'", home.name());
-        Failure::failed("unknown_snapshot", message).hint("list the snapshots with 'klog cluster snapshot list'")
+        Failure::failed("unknown_snapshot", message)
+            .hint("list the snapshots with 'klog cluster snapshot list'")
     })
 }
 

@@ -3,7 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use klog::cluster::{Cluster, ClusterState, Home, NodeStatus, Partitions, Role, ServiceStatus, State, Status};
+use klog::cluster::{
+    Cluster, ClusterState, Home, NodeStatus, Partitions, Role, ServiceStatus, State, Status,
+};
 use klog::inspect::awaiting_repair;
 use serde_json::{Value, json};
 
@@ -17,7 +19,8 @@ use crate::output::report::{count_of, format_size, list_of, or_dash};
 use crate::output::{Output, clear_screen, is_peer_closed};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-const HEADERS: &[&str] = &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];
+const HEADERS: &[&str] =
+    &["node", "pid", "address", "state", "role", "leader of", "in sync", "memory", "disk", "data"];
 
 #[derive(clap::Args)]
 struct StatusArgs {
@@ -31,8 +34,9 @@ struct StatusArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("status", "Show the state of each node in a local cluster", run)
         .details(
-            "A node's state is running, paused, stopped, killed (by 'klog cluster kill') or died (exited unexpectedly). The command \
-             fails if a node or service died. Use -v to show the data directories.",
+            "A node's state is running, paused, stopped, killed (by 'klog cluster kill') or died \
+             (exited unexpectedly). The command fails if a node or service died. Use -v to show \
+             the data directories.",
         )
         .examples(&[("klog cluster status --watch", "Watch the node states")])
         .scope(Scope::LocalCluster)
@@ -77,27 +81,44 @@ fn show(home: &Home, state: &ClusterState, status: &Status, out: Output) -> anyh
     out.table(&HEADERS[..columns], &rows)?;
     services::note_access(state, out);
     for listener in state.nodes.iter().flat_map(|node| state.published_listeners(node)) {
-        out.info(format!("node {} publishes listener {} at {}", listener.node, listener.name, listener.address()));
+        out.info(format!(
+            "node {} publishes listener {} at {}",
+            listener.node,
+            listener.name,
+            listener.address()
+        ));
     }
     for node in &status.nodes {
         let id = node.node.id();
         let damaged = awaiting_repair(&node.node.data);
         if !damaged.is_empty() {
-            out.warn(format!("node {id} has damaged records in {}; see 'klog cluster logs {id}'", list_of(&damaged)));
+            out.warn(format!(
+                "node {id} has damaged records in {}; see 'klog cluster logs {id}'",
+                list_of(&damaged)
+            ));
         }
     }
     if let Some(Partitions { all_count, short_count, offline_count, .. }) = status.partitions {
-        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
+        let offline =
+            if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
         let name = &status.name;
         let brokers = &status.brokers;
         let all = count_of(all_count as u64, "partition");
-        out.info(format!("cluster '{name}' at {brokers}: {all}, {short_count} under-replicated{offline}"));
+        out.info(format!(
+            "cluster '{name}' at {brokers}: {all}, {short_count} under-replicated{offline}"
+        ));
         let leads = |node: &NodeStatus| node.role == Some(Role::Controller) && node.pid.is_some();
         if !status.nodes.iter().any(leads) {
-            out.warn(format!("there is no controller, so metadata cannot be changed: {}", out.hints.render(&Hint::NoController)));
+            out.warn(format!(
+                "there is no controller, so metadata cannot be changed: {}",
+                out.hints.render(&Hint::NoController)
+            ));
         }
     } else if status.nodes.iter().any(|node| node.pid.is_some()) {
-        out.warn("no node is responding: the nodes may be paused, isolated or without a quorum; see 'klog cluster logs'");
+        out.warn(
+            "no node is responding: the nodes may be paused, isolated or without a quorum; see \
+             'klog cluster logs'",
+        );
     }
     Ok(())
 }
@@ -140,7 +161,12 @@ fn row(node: &NodeStatus) -> Vec<String> {
 }
 
 fn service_row(status: ServiceStatus) -> Vec<String> {
-    let mut row = vec![status.service.to_string(), or_dash(status.pid), or_dash(status.url), status.state.to_string()];
+    let mut row = vec![
+        status.service.to_string(),
+        or_dash(status.pid),
+        or_dash(status.url),
+        status.state.to_string(),
+    ];
     row.resize(HEADERS.len(), "-".to_owned());
     row
 }
@@ -168,7 +194,9 @@ fn node_object(node: &NodeStatus) -> Value {
 
 /// Fails if a node or service died, so that scripts can detect it.
 fn check_alive(home: &Home, status: &Status) -> anyhow::Result<()> {
-    match status.nodes.iter().any(|node| node.state == State::Died) || home.services().iter().any(|service| service.state == State::Died) {
+    match status.nodes.iter().any(|node| node.state == State::Died)
+        || home.services().iter().any(|service| service.state == State::Died)
+    {
         true => Err(SilentExit(FAILED).into()),
         false => Ok(()),
     }

@@ -33,9 +33,11 @@ struct TraceArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("trace", "Stream the client requests to a local cluster", run)
         .details(
-            "Prints the time, node, client id, API and version, topics or group, result and latency of each request when it completes. \
-             The first line on stderr means that all running nodes are traced. Record data and credentials are never shown. A slow \
-             reader loses lines, which are counted on stderr. Runs until it is interrupted or the cluster is removed.",
+            "Prints the time, node, client id, API and version, topics or group, result and \
+             latency of each request when it completes. The first line on stderr means that all \
+             running nodes are traced. Record data and credentials are never shown. A slow reader \
+             loses lines, which are counted on stderr. Runs until it is interrupted or the \
+             cluster is removed.",
         )
         .examples(&[
             ("klog cluster trace --client-id billing", "See what one application sends"),
@@ -54,7 +56,9 @@ fn run(args: TraceArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut trace = RequestTrace::attach(&home, &filter, args.all).await?;
         // Programs wait for this line, so -q does not hide it.
         out.warn(format!("tracing {}", format_nodes(trace.nodes())));
-        while let Some(events) = trace.next(shutdown.is_requested() || is_peer_closed(&io::stdout())).await {
+        while let Some(events) =
+            trace.next(shutdown.is_requested() || is_peer_closed(&io::stdout())).await
+        {
             events.into_iter().try_for_each(|event| print(event, out)).map_err(stdout_error)?;
         }
         Ok(())
@@ -67,9 +71,18 @@ fn print(event: TraceEvent, out: Output) -> io::Result<()> {
         TraceEvent::Detached(id) => out.info(format!("node {id} has stopped")),
         TraceEvent::Requests(id, requests, lost_count) => {
             let line = if out.json { json_line } else { text_line };
-            io::stdout().write_all(requests.iter().map(|request| line(id, request) + "\n").collect::<String>().as_bytes())?;
+            io::stdout().write_all(
+                requests
+                    .iter()
+                    .map(|request| line(id, request) + "\n")
+                    .collect::<String>()
+                    .as_bytes(),
+            )?;
             if lost_count > 0 {
-                out.warn(format!("lost {lost_count} lines from node {id}, because the output was read too slowly"));
+                out.warn(format!(
+                    "lost {lost_count} lines from node {id}, because the output was read too \
+                     slowly"
+                ));
             }
         }
     }
@@ -77,7 +90,18 @@ fn print(event: TraceEvent, out: Output) -> io::Result<()> {
 }
 
 fn json_line(node: BrokerId, request: &TracedRequest) -> String {
-    let TracedRequest { time_ms, client_id, api, version, topics, groups, txn_ids, result, faults, latency_us } = request;
+    let TracedRequest {
+        time_ms,
+        client_id,
+        api,
+        version,
+        topics,
+        groups,
+        txn_ids,
+        result,
+        faults,
+        latency_us,
+    } = request;
     let line = json!({
         "time": format_time(*time_ms), "node": node.get(), "client_id": client_id, "api": api, "version": version, "topics": topics,
         "groups": groups, "txn_ids": txn_ids, "result": result, "faults": faults, "latency_ms": *latency_us as f64 / 1000.0,
@@ -86,9 +110,27 @@ fn json_line(node: BrokerId, request: &TracedRequest) -> String {
 }
 
 fn text_line(node: BrokerId, request: &TracedRequest) -> String {
-    let TracedRequest { time_ms, client_id, api, version, topics, groups, txn_ids, result, faults, latency_us } = request;
-    let mut line = format!("{} node={node} client={} {api} v{version}", format_time(*time_ms), word(client_id));
-    for (label, names) in [("group", groups), ("txn", txn_ids), ("topic", topics)].into_iter().filter(|(_, names)| !names.is_empty()) {
+    let TracedRequest {
+        time_ms,
+        client_id,
+        api,
+        version,
+        topics,
+        groups,
+        txn_ids,
+        result,
+        faults,
+        latency_us,
+    } = request;
+    let mut line = format!(
+        "{} node={node} client={} {api} v{version}",
+        format_time(*time_ms),
+        word(client_id)
+    );
+    for (label, names) in [("group", groups), ("txn", txn_ids), ("topic", topics)]
+        .into_iter()
+        .filter(|(_, names)| !names.is_empty())
+    {
         let mut shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| word(name)).collect();
         shown.extend((names.len() > NAMES_MAX).then(|| "…".to_owned()));
         line += &format!(" {label}={}", shown.join(","));
@@ -103,5 +145,9 @@ fn text_line(node: BrokerId, request: &TracedRequest) -> String {
 /// Escapes a name that a client chose, so that it cannot control the terminal or forge a field.
 fn word(name: &str) -> String {
     let escaped = visible(name);
-    if name.is_empty() || name.contains([' ', ',', '"']) { format!("\"{}\"", escaped.replace('"', "\\\"")) } else { escaped }
+    if name.is_empty() || name.contains([' ', ',', '"']) {
+        format!("\"{}\"", escaped.replace('"', "\\\""))
+    } else {
+        escaped
+    }
 }

@@ -23,8 +23,14 @@ struct UnregisterArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("unregister", "Remove a retired broker from any cluster's metadata", run)
-        .details("Fails if the broker still has replicas. For a local cluster, use 'klog cluster decommission'.")
-        .examples(&[("klog cluster unregister 3 -b k1.example:9092", "Forget broker 3 after its machine was replaced")])
+        .details(
+            "Fails if the broker still has replicas. For a local cluster, use 'klog cluster \
+             decommission'.",
+        )
+        .examples(&[(
+            "klog cluster unregister 3 -b k1.example:9092",
+            "Forget broker 3 after its machine was replaced",
+        )])
         .acls(&[(Resource::Topic, "describe"), (Resource::Cluster, "alter")])
         .scope(Scope::Brokers)
 }
@@ -36,7 +42,8 @@ fn run(args: UnregisterArgs, ctx: &Context) -> anyhow::Result<()> {
     require_no_replicas(&session, id)?;
     session.confirm(&format!("Unregister broker {id}?"), args.yes)?;
     if !args.yes {
-        // The controller lets a stopped broker go with its replicas, and it may have got some during the prompt.
+        // The controller lets a stopped broker go with its replicas, and it may have got some
+        // during the prompt.
         require_no_replicas(&session, id)?;
     }
     session.block_on(session.client.admin().unregister_broker(id))?;
@@ -54,8 +61,13 @@ fn require_no_replicas(session: &Session, id: BrokerId) -> anyhow::Result<()> {
         .map(|topic| topic.name.as_str())
         .collect();
     if let Some(example) = hosted.first() {
-        let message = format!("broker {id} still has replicas of {}, such as {example}", count_of(hosted.len() as u64, "topic"));
-        return Err(Failure::failed("in_use", message).hint("reassign them first; see 'klog topic replicas --help'").into());
+        let message = format!(
+            "broker {id} still has replicas of {}, such as {example}",
+            count_of(hosted.len() as u64, "topic")
+        );
+        return Err(Failure::failed("in_use", message)
+            .hint("reassign them first; see 'klog topic replicas --help'")
+            .into());
     }
     Ok(())
 }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klog::cluster::{
-    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Home, NodeState, Plan, PortChoice, Readiness, ShutdownSignals,
-    StartOutcome, Status, Up, Watch, numbered,
+    self, Change, Cluster, ClusterState, DEFAULT_NAME, Description, Home, NodeState, Plan,
+    PortChoice, Readiness, ShutdownSignals, StartOutcome, Status, Up, Watch, numbered,
 };
 use klog::config::{self, ConfigError};
 use klog::toolkit::topic_config::lower_defaults;
@@ -16,7 +16,10 @@ use serde_json::json;
 use super::compose::{self, Summary};
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
 use super::run::{exit_status_suffix, log_tail_suffix};
-use super::{current_exe, interruptible_by, merge_names, nodes, parse_port, runtime, services, status, with_unset_hint};
+use super::{
+    current_exe, interruptible_by, merge_names, nodes, parse_port, runtime, services, status,
+    with_unset_hint,
+};
 use crate::cmd::topic::apply;
 use crate::command::{Names, Scope, Subcommand};
 use crate::context::Context;
@@ -72,36 +75,51 @@ struct UpArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("up", "Start a local cluster, or restart its stopped nodes", run)
         .details(
-            "Waits until every node has acknowledged a fully replicated record, then prints the broker addresses to stdout. A failed \
-             start is rolled back.\n\n\
-             Without -d, the command stays in the foreground and shows cluster events. Ctrl-C stops the cluster gracefully, and a second \
-             Ctrl-C stops it immediately. The data is kept for the next 'klog cluster up'.\n\n\
-             If the cluster is already running, its ports stay the same, missing topics are created, and config changes take effect at \
-             the next restart. If it was down, leadership returns to the preferred replicas.\n\n\
-             With a Docker Compose file (-f), klog starts its brokers, schema registry and UI on their published ports, and creates its \
-             topics. It needs no Docker and runs nothing from the file. A table shows what happens to each service.\n\n\
-             Keys of a cluster.yaml (-f):\n\
-             name      cluster name\n\
+            "Waits until every node has acknowledged a fully replicated record, then prints the \
+             broker addresses to stdout. A failed start is rolled back.\n\n\
+             Without -d, the command stays in the foreground and shows cluster events. Ctrl-C \
+             stops the cluster gracefully, and a second Ctrl-C stops it immediately. The data is \
+             kept for the next 'klog cluster up'.\n\n\
+             If the cluster is already running, its ports stay the same, missing topics are \
+             created, and config changes take effect at the next restart. If it was down, \
+             leadership returns to the preferred replicas.\n\n\
+             With a Docker Compose file (-f), klog starts its brokers, schema registry and UI on \
+             their published ports, and creates its topics. It needs no Docker and runs nothing \
+             from the file. A table shows what happens to each service.\n\n\
+             Keys of a cluster.yaml (-f):\nname      cluster name\n\
              nodes     a count, or a list of {id, port, settings}\n\
              port      port of the first node\n\
-             data      data directory\n\
-             settings  broker configs for every node\n\
+             data      data directory\nsettings  broker configs for every node\n\
              topics    {NAME: {partitions, replicas, configs}}\n\
              users     a list of {name, password}\n\
              acls      a list of {user, allow or deny, topic, group, …}\n\
              schemas   a list of {subject, file, …}\n\
              seeds     a list of {topic, file, …}, loaded once\n\
              tls, sasl, expose, with and registry-authorize, like the flags\n\n\
-             The options --tls, --sasl, --expose, --with and --registry-authorize are saved until --without turns them off. klog writes \
-             client properties for Java and librdkafka to the cluster's directory. Its own commands need no flags to connect.\n\n\
-             Flags override the file. Broker configs are saved for later starts. With -f, the file's configs replace all saved ones.",
+             The options --tls, --sasl, --expose, --with and --registry-authorize are saved until \
+             --without turns them off. klog writes client properties for Java and librdkafka to \
+             the cluster's directory. Its own commands need no flags to connect.\n\n\
+             Flags override the file. Broker configs are saved for later starts. With -f, the \
+             file's configs replace all saved ones.",
         )
         .examples(&[
             ("klog cluster up -d", "Start three nodes on 127.0.0.1:9092, 9093 and 9094"),
-            ("klog cluster up -n 5 --name big --port auto -d", "Start a second cluster with five nodes on free ports"),
-            ("klog cluster up -d --tls --sasl SCRAM-SHA-512 --with registry", "Start a secured cluster with a schema registry"),
-            ("klog cluster up -f cluster.yaml", "Start the cluster defined in a file, in the foreground"),
-            ("klog cluster up -d -f docker-compose.yml", "Start the Kafka services of a Compose project, without Docker"),
+            (
+                "klog cluster up -n 5 --name big --port auto -d",
+                "Start a second cluster with five nodes on free ports",
+            ),
+            (
+                "klog cluster up -d --tls --sasl SCRAM-SHA-512 --with registry",
+                "Start a secured cluster with a schema registry",
+            ),
+            (
+                "klog cluster up -f cluster.yaml",
+                "Start the cluster defined in a file, in the foreground",
+            ),
+            (
+                "klog cluster up -d -f docker-compose.yml",
+                "Start the Kafka services of a Compose project, without Docker",
+            ),
         ])
         .scope(Scope::LocalCluster)
         .complete("name", Names::None)
@@ -111,15 +129,22 @@ pub fn command() -> Subcommand {
 fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let saved_expose = |project: &str| {
-        let home = Home::named(args.cluster.as_deref().or(args.name.as_deref()).unwrap_or(project)).ok()?;
+        let home = Home::named(args.cluster.as_deref().or(args.name.as_deref()).unwrap_or(project))
+            .ok()?;
         home.read().ok()??.options().expose.clone()
     };
-    let (description, environment, mut summary) = args.definition.load_with_ports(args.port, &saved_expose, out)?;
+    let (description, environment, mut summary) =
+        args.definition.load_with_ports(args.port, &saved_expose, out)?;
     let plan = plan(&args, description, summary.as_ref(), out)?;
     match &summary {
         Some(summary) if args.dry_run => return Ok(print_plan(&plan, summary, out)?),
         Some(summary) => summary.check_ports(&plan.home)?,
-        None if args.dry_run => return Err(Failure::usage("--dry-run needs a Docker Compose file: add -f docker-compose.yml").into()),
+        None if args.dry_run => {
+            return Err(Failure::usage(
+                "--dry-run needs a Docker Compose file: add -f docker-compose.yml",
+            )
+            .into());
+        }
         None => {}
     }
     warn_ignored_configs(&plan, out);
@@ -130,25 +155,41 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         let mut ends = signals::listen()?;
         let start_time = Instant::now();
         let retry_command = if detach { "up -d" } else { "up" };
-        let up =
-            interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(&environment)).await.map_err(|error| match plan.anew {
+        let up = interruptible_by(&mut ends, out, "starting the nodes", plan.up_with(&environment))
+            .await
+            .map_err(|error| match plan.anew {
                 // A file replaces the saved configs.
                 true => error,
                 false => with_unset_hint(error, &plan.home, retry_command),
             })?;
-        summary.iter_mut().for_each(|summary| summary.set_addresses(&plan.home, up.cluster.state()));
+        summary
+            .iter_mut()
+            .for_each(|summary| summary.set_addresses(&plan.home, up.cluster.state()));
         match print_started(&up, &plan.home, summary.as_ref(), start_time.elapsed(), out) {
             // Do not exit here, because a foreground cluster would then keep running.
-            Err(error) if !detach => out.warn(format!("cannot print the broker addresses: {error}")),
+            Err(error) if !detach => {
+                out.warn(format!("cannot print the broker addresses: {error}"))
+            }
             result => result?,
         }
         if has_lost_state && matches!(up.came, StartOutcome::Started { .. }) {
-            out.warn(format!("the cluster had no state file: {}", crate::error::cluster::CONFIGS_LOST));
+            out.warn(format!(
+                "the cluster had no state file: {}",
+                crate::error::cluster::CONFIGS_LOST
+            ));
         }
         let state = up.cluster.state().clone();
         // The cluster is up even if the record cannot be written.
-        for grant in plan.anew.then(|| environment.record_grants(&up.cluster).unwrap_or_default()).into_iter().flatten() {
-            out.warn(format!("'{grant}' is no longer in the file but was not undone; use 'klog user delete' or 'klog acl remove'"));
+        for grant in plan
+            .anew
+            .then(|| environment.record_grants(&up.cluster).unwrap_or_default())
+            .into_iter()
+            .flatten()
+        {
+            out.warn(format!(
+                "'{grant}' is no longer in the file but was not undone; use 'klog user delete' or \
+                 'klog acl remove'"
+            ));
         }
         if let Some(saved_state) = &saved_state {
             warn_dropped_configs(saved_state, &plan, out);
@@ -166,44 +207,80 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         // Release the cluster's lock, so that `klog cluster kill` and others can change it.
         drop(up);
-        if detach { Ok(()) } else { run_in_foreground(&plan.home, &state, summary.as_ref(), ends, out).await }
+        if detach {
+            Ok(())
+        } else {
+            run_in_foreground(&plan.home, &state, summary.as_ref(), ends, out).await
+        }
     })
 }
 
-fn plan(args: &UpArgs, mut description: Description, compose: Option<&Summary>, out: Output) -> anyhow::Result<Plan> {
+fn plan(
+    args: &UpArgs,
+    mut description: Description,
+    compose: Option<&Summary>,
+    out: Output,
+) -> anyhow::Result<Plan> {
     let from_environment = cluster::named_by_environment();
-    let name = match (merge_names(args.cluster.as_deref(), args.name.as_deref())?.map(str::to_owned).or(description.name), from_environment)
-    {
+    let name = match (
+        merge_names(args.cluster.as_deref(), args.name.as_deref())?
+            .map(str::to_owned)
+            .or(description.name),
+        from_environment,
+    ) {
         // All other subcommands would still select that cluster instead of the new one.
         (None, Some(dir)) if dir.contains('/') => {
-            let failure =
-                Failure::usage(format!("{} points to the cluster in {dir}, as it does inside 'klog cluster run'", cluster::VARIABLE));
+            let failure = Failure::usage(format!(
+                "{} points to the cluster in {dir}, as it does inside 'klog cluster run'",
+                cluster::VARIABLE
+            ));
             return Err(failure
-                .hint("start one of its nodes with 'klog cluster start N', or create another cluster with 'klog cluster up NAME'")
+                .hint(
+                    "start one of its nodes with 'klog cluster start N', or create another \
+                     cluster with 'klog cluster up NAME'",
+                )
                 .into());
         }
-        (named, from_environment) => named.or(from_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned()),
+        (named, from_environment) => {
+            named.or(from_environment).unwrap_or_else(|| DEFAULT_NAME.to_owned())
+        }
     };
     let home = Home::named(&name).map_err(|error| match compose {
-        Some(_) if matches!(error, cluster::ClusterError::Name { .. }) => Failure::from(error).hint("choose one with --name"),
+        Some(_) if matches!(error, cluster::ClusterError::Name { .. }) => {
+            Failure::from(error).hint("choose one with --name")
+        }
         Some(_) | None => error.into(),
     })?;
     if let Some(summary) = compose {
         compose::check_owner(&home, &summary.directory)?;
         if args.nodes.is_some() {
-            return Err(Failure::usage("-n conflicts with a Compose file, which defines the brokers").into());
+            return Err(Failure::usage(
+                "-n conflicts with a Compose file, which defines the brokers",
+            )
+            .into());
         }
     }
     out.hints.set_local_cluster(&home, Some(&name), default_brokers);
     let unset = validate_unset(&args.unset, &home)?;
-    // ACLs in a file imply the authorizer, but removing them from the file must not allow everything.
-    if let Some(mut saved) = home.read().ok().flatten().filter(|saved| saved.options().sasl.is_some() && compose.is_none())
+    // ACLs in a file imply the authorizer, but removing them from the file must not allow
+    // everything.
+    if let Some(mut saved) = home
+        .read()
+        .ok()
+        .flatten()
+        .filter(|saved| saved.options().sasl.is_some() && compose.is_none())
         && let Some((key, class)) = saved.settings.remove_entry("authorizer.class.name")
     {
         description.settings.entry(key).or_insert(class);
     }
     // `--unset` overrides the file.
-    for settings in description.nodes.iter_mut().flatten().map(|node| &mut node.settings).chain([&mut description.settings]) {
+    for settings in description
+        .nodes
+        .iter_mut()
+        .flatten()
+        .map(|node| &mut node.settings)
+        .chain([&mut description.settings])
+    {
         settings.retain(|key, _| !unset.contains(key));
     }
 
@@ -222,13 +299,19 @@ fn plan(args: &UpArgs, mut description: Description, compose: Option<&Summary>, 
     })
 }
 
-/// Lists the saved configs that the file removes. A file that was written for `klog topic apply` would silently remove all of them.
+/// Lists the saved configs that the file removes. A file that was written for `klog topic apply`
+/// would silently remove all of them.
 fn warn_dropped_configs(saved_state: &ClusterState, plan: &Plan, out: Output) {
     let is_dropped = |key: &&String| !plan.settings.contains_key(*key) && !plan.unset.contains(key);
-    let mut dropped: Vec<String> = saved_state.settings.keys().filter(is_dropped).cloned().collect();
+    let mut dropped: Vec<String> =
+        saved_state.settings.keys().filter(is_dropped).cloned().collect();
     for node in &saved_state.nodes {
-        let is_planned =
-            |key: &String| plan.nodes.iter().flatten().any(|planned| planned.id == node.id() && planned.settings.contains_key(key));
+        let is_planned = |key: &String| {
+            plan.nodes
+                .iter()
+                .flatten()
+                .any(|planned| planned.id == node.id() && planned.settings.contains_key(key))
+        };
         dropped.extend(
             node.settings
                 .keys()
@@ -243,10 +326,17 @@ fn warn_dropped_configs(saved_state: &ClusterState, plan: &Plan, out: Output) {
 
 /// Warns about config changes that may delete records.
 fn warn_lower_retention(saved_state: &ClusterState, state: &ClusterState, out: Output) {
-    let lowered_on =
-        |node: &NodeState| Some(lower_defaults(&saved_state.settings_of(saved_state.node(node.id()).ok()?), &state.settings_of(node)));
+    let lowered_on = |node: &NodeState| {
+        Some(lower_defaults(
+            &saved_state.settings_of(saved_state.node(node.id()).ok()?),
+            &state.settings_of(node),
+        ))
+    };
     for lowered in state.nodes.iter().filter_map(lowered_on).flatten().collect::<BTreeSet<_>>() {
-        out.warn(format!("topics that use the broker default may now delete records that they previously retained: {lowered}"));
+        out.warn(format!(
+            "topics that use the broker default may now delete records that they previously \
+             retained: {lowered}"
+        ));
     }
 }
 
@@ -254,10 +344,15 @@ fn warn_lower_retention(saved_state: &ClusterState, state: &ClusterState, out: O
 fn validate_unset(keys: &[String], home: &Home) -> Result<Vec<String>, Failure> {
     let saved_state = home.read().ok().flatten();
     let is_saved = |key: &str| {
-        saved_state.iter().any(|state| state.settings.contains_key(key) || state.nodes.iter().any(|node| node.settings.contains_key(key)))
+        saved_state.iter().any(|state| {
+            state.settings.contains_key(key)
+                || state.nodes.iter().any(|node| node.settings.contains_key(key))
+        })
     };
 
-    if let Some(unknown) = keys.iter().find(|key| config::start_key(key).is_none() && !is_saved(key)) {
+    if let Some(unknown) =
+        keys.iter().find(|key| config::start_key(key).is_none() && !is_saved(key))
+    {
         let error = ConfigError::Unknown { scope: config::Scope::Broker, name: unknown.clone() };
         return Err(Failure::usage(error.to_string()));
     }
@@ -277,7 +372,13 @@ fn print_plan(plan: &Plan, summary: &Summary, out: Output) -> io::Result<()> {
     out.print_json(&json!({ "name": plan.home.name(), "compose": summary.json(), "nodes": nodes, "topics": plan.topics }))
 }
 
-fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Duration, out: Output) -> anyhow::Result<()> {
+fn print_started(
+    up: &Up,
+    home: &Home,
+    summary: Option<&Summary>,
+    elapsed: Duration,
+    out: Output,
+) -> anyhow::Result<()> {
     let Up { cluster, came, outdated } = up;
     let state = cluster.state();
     summary.filter(|_| !out.json).map(|summary| summary.print(out)).transpose()?;
@@ -285,7 +386,9 @@ fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Durat
     match came {
         StartOutcome::Started { ids, readiness } => {
             let acknowledged = match readiness {
-                Readiness::TakesRecords => format!(", accepting records after {} ms", elapsed.as_millis()),
+                Readiness::TakesRecords => {
+                    format!(", accepting records after {} ms", elapsed.as_millis())
+                }
                 Readiness::Hindered | Readiness::NotAwaited => String::new(),
             };
             out.info(format!("cluster '{name}': {} started{acknowledged}", format_nodes(ids)));
@@ -293,26 +396,43 @@ fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Durat
         }
         StartOutcome::Already { found, paused } => {
             if *found {
-                out.warn(format!("the state file of cluster '{name}' was missing and has been rebuilt from the running nodes"));
+                out.warn(format!(
+                    "the state file of cluster '{name}' was missing and has been rebuilt from the \
+                     running nodes"
+                ));
             }
-            out.info(format!("cluster '{name}' is already running ({})", format_nodes(state.ids())));
+            out.info(format!(
+                "cluster '{name}' is already running ({})",
+                format_nodes(state.ids())
+            ));
             if !paused.is_empty() {
                 let are = if paused.len() == 1 { "is" } else { "are" };
-                out.warn(format!("{} {are} paused; run 'klog cluster resume {}'", format_nodes(paused), list_of(paused).replace(',', " ")));
+                out.warn(format!(
+                    "{} {are} paused; run 'klog cluster resume {}'",
+                    format_nodes(paused),
+                    list_of(paused).replace(',', " ")
+                ));
             }
         }
     }
     if !outdated.is_empty() {
         let are = if outdated.len() == 1 { "is" } else { "are" };
         let nodes = format_nodes(outdated);
-        out.warn(format!("{nodes} {are} still running with the old config; apply the new one with 'klog cluster restart --rolling'"));
+        out.warn(format!(
+            "{nodes} {are} still running with the old config; apply the new one with 'klog \
+             cluster restart --rolling'"
+        ));
     }
     services::note_addresses(home, state, out);
     services::note_access(state, out);
     services::warn_if_open(state, out);
     session::warn_if_not_default(state, out);
     for status in home.services() {
-        out.info(format!("{}: {}", status.service, status.url.unwrap_or_else(|| status.state.to_string())));
+        out.info(format!(
+            "{}: {}",
+            status.service,
+            status.url.unwrap_or_else(|| status.state.to_string())
+        ));
     }
     let started = match came {
         StartOutcome::Started { ids, .. } => ids.iter().map(|id| id.get()).collect(),
@@ -320,7 +440,8 @@ fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Durat
     };
     match out.json {
         true => {
-            let mut object = json!({ "name": name, "brokers": state.application_brokers(), "started": started });
+            let mut object =
+                json!({ "name": name, "brokers": state.application_brokers(), "started": started });
             summary.into_iter().for_each(|summary| object["compose"] = summary.json());
             out.print_json(&services::with_details(object, home, state))?
         }
@@ -334,14 +455,22 @@ fn print_started(up: &Up, home: &Home, summary: Option<&Summary>, elapsed: Durat
 
 /// Warns about nodes whose process is running but does not respond.
 async fn warn_unresponsive(state: &ClusterState, out: Output) {
-    for id in Status::of(state).await.nodes.iter().filter(|node| node.answers == Some(false)).map(|node| node.node.id()) {
+    for id in Status::of(state)
+        .await
+        .nodes
+        .iter()
+        .filter(|node| node.answers == Some(false))
+        .map(|node| node.node.id())
+    {
         out.warn(format!("node {id} is running but not responding; see 'klog cluster logs {id}'"));
     }
 }
 
 /// Warns about existing topics that differ from the file, because `up` only creates missing ones.
 async fn warn_topic_differences(state: &ClusterState, description: &[cluster::Topic], out: Output) {
-    let compare = async { apply::differences(&state.connect_launcher(&state.brokers()).await?, description).await };
+    let compare = async {
+        apply::differences(&state.connect_launcher(&state.brokers()).await?, description).await
+    };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
         for difference in differences {
@@ -385,7 +514,8 @@ async fn run_in_foreground(
             }
             _ = next.tick() => match home.read() {
                 Ok(Some(state)) if draws && !is_in_background() => {
-                    // Writing to a closed terminal fails before SIGHUP arrives. Ignore that, because the nodes must still be stopped.
+                    // Writing to a closed terminal fails before SIGHUP arrives. Ignore that,
+                    // because the nodes must still be stopped.
                     let _ = status::draw(home, &state, out).await;
                     let _ = summary.map(|summary| summary.print(out));
                     recent.iter().for_each(|line| out.info(line));
@@ -399,14 +529,21 @@ async fn run_in_foreground(
     }
 }
 
-/// Returns whether another command stopped all nodes. A restart also does that briefly, but holds the lock until they run again.
+/// Returns whether another command stopped all nodes. A restart also does that briefly, but holds
+/// the lock until they run again.
 async fn is_down(home: &Home) -> bool {
-    let all_stopped = |state: &ClusterState| state.nodes.iter().all(|node| node.state() == cluster::State::Stopped);
+    let all_stopped = |state: &ClusterState| {
+        state.nodes.iter().all(|node| node.state() == cluster::State::Stopped)
+    };
     if !home.read().ok().flatten().is_some_and(|state| all_stopped(&state)) {
         return false;
     }
     // If the lock times out, check again after the next event.
-    let Some(cluster) = Cluster::open(home).await.ok().filter(|cluster| all_stopped(cluster.state())) else { return false };
+    let Some(cluster) =
+        Cluster::open(home).await.ok().filter(|cluster| all_stopped(cluster.state()))
+    else {
+        return false;
+    };
     // The foreground command is about to exit, and must leave nothing running.
     cluster.stop_services(&services::all(home)).await;
     true
@@ -423,7 +560,9 @@ fn describe_change(change: &Change) -> String {
     match change {
         Change::Started(id) => format!("node {id} was started"),
         Change::Is(id, state) => format!("node {id} is {state}"),
-        Change::Died(died) => format!("node {} died{}{}", died.id, exit_status_suffix(died), log_tail_suffix(died)),
+        Change::Died(died) => {
+            format!("node {} died{}{}", died.id, exit_status_suffix(died), log_tail_suffix(died))
+        }
     }
 }
 

@@ -21,26 +21,39 @@ impl Backlog {
             return Err(crate::cmd::group::unknown(group).into());
         }
         if state.info.kind == GroupKind::Share {
-            session.out.info(format!("'{group}' is a share group, which may have completed some records after its start offsets"));
+            session.out.info(format!(
+                "'{group}' is a share group, which may have completed some records after its \
+                 start offsets"
+            ));
         }
         Ok(Backlog(state))
     }
 
     /// Returns the existing topics in which the group has offsets or assigned partitions.
     pub fn topics(&self, session: &Session) -> anyhow::Result<Vec<TopicName>> {
-        let mut topics: Vec<TopicName> = self.0.partitions().into_iter().map(|tp| tp.topic).collect();
+        let mut topics: Vec<TopicName> =
+            self.0.partitions().into_iter().map(|tp| tp.topic).collect();
         topics.dedup();
         if topics.is_empty() {
-            let failure = Failure::failed("unknown_topic", format!("group '{}' has no offsets and no assignment", self.0.info.group));
+            let failure = Failure::failed(
+                "unknown_topic",
+                format!("group '{}' has no offsets and no assignment", self.0.info.group),
+            );
             return Err(failure.hint("name the topics to read").into());
         }
         let cluster = session.block_on(session.client.metadata(Topics::Named(&topics)))?;
-        topics.retain(|topic| cluster.failed.get(topic.as_str()) != Some(&ErrorCode::UnknownTopicOrPartition));
+        topics.retain(|topic| {
+            cluster.failed.get(topic.as_str()) != Some(&ErrorCode::UnknownTopicOrPartition)
+        });
         Ok(topics)
     }
 
     /// Returns the start of each partition: the committed offset, or else the log start offset.
-    pub fn starts(&self, session: &Session, watermarks: &Watermarks) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+    pub fn starts(
+        &self,
+        session: &Session,
+        watermarks: &Watermarks,
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
         let group = &self.0.info.group;
         let out = session.out;
         let mut starts = BTreeMap::new();
@@ -55,10 +68,14 @@ impl Backlog {
             ahead.extend((start > end).then(|| tp.clone()));
             starts.insert(tp.clone(), start.max(log_start));
         }
-        // A group that uses `read_uncommitted` may be past the last stable offset, but not past the high watermark.
+        // A group that uses `read_uncommitted` may be past the last stable offset, but not past the
+        // high watermark.
         for (tp, end) in session.watermarks(&ahead)?.end_offsets() {
             if let Some(start) = starts.get(&tp).filter(|start| **start > end) {
-                out.warn(format!("the backlog in {tp} is unknown: offset {start} of group '{group}' is past the end of the log at {end}"));
+                out.warn(format!(
+                    "the backlog in {tp} is unknown: offset {start} of group '{group}' is past \
+                     the end of the log at {end}"
+                ));
             }
         }
         if uncommitted > 0 {

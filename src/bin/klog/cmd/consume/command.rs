@@ -56,7 +56,8 @@ pub struct ConsumeArgs {
     pub retry_delay: Option<Duration>,
     /// Start offset, @TIME or range [default: start]
     ///
-    /// With -g, the start applies only to partitions without a committed offset. See Positions below.
+    /// With -g, the start applies only to partitions without a committed offset. See Positions
+    /// below.
     #[arg(short, long, value_name = "POSITION")]
     pub offset: Vec<String>,
     /// Exit after N records
@@ -64,25 +65,28 @@ pub struct ConsumeArgs {
     pub count: Option<u64>,
     /// Start with the last N records across partitions
     ///
-    /// Records are chosen by timestamp. The result is approximate if timestamps are out of order, because the backward search stops at a
-    /// run of old records.
+    /// Records are chosen by timestamp. The result is approximate if timestamps are out of order,
+    /// because the backward search stops at a run of old records.
     #[arg(long, value_name = "N")]
     pub tail: Option<usize>,
     /// Print the current value of each key, then exit
     ///
-    /// Prints the last record of each key in each partition, unless it is a tombstone. Records without a key are skipped. --grep and --jq
-    /// apply after this selection. With an end in -o, only the records before that end count.
+    /// Prints the last record of each key in each partition, unless it is a tombstone. Records
+    /// without a key are skipped. --grep and --jq apply after this selection. With an end in -o,
+    /// only the records before that end count.
     #[arg(long)]
     pub last_per_key: bool,
     /// Print what GROUP has not read yet, then exit
     ///
-    /// Starts at the group's committed offsets, without joining the group or committing. TOPIC defaults to the group's topics.
+    /// Starts at the group's committed offsets, without joining the group or committing. TOPIC
+    /// defaults to the group's topics.
     #[arg(long, value_name = "GROUP", value_parser = args::non_empty)]
     pub backlog: Option<String>,
     /// 'time' merges partitions by timestamp
     ///
-    /// By default, records are printed as they arrive. The merge waits for every partition that may have an older record: up to 200 ms for
-    /// an idle partition and 5 s for an unresponsive leader. With an end (-e), it waits for all partitions.
+    /// By default, records are printed as they arrive. The merge waits for every partition that may
+    /// have an older record: up to 200 ms for an idle partition and 5 s for an unresponsive leader.
+    /// With an end (-e), it waits for all partitions.
     #[arg(long, hide_short_help = true)]
     pub order: Option<Order>,
     /// Exit at the current end of the partitions
@@ -90,14 +94,16 @@ pub struct ConsumeArgs {
     pub exit: bool,
     /// Decode records: auto, avro, int64, FILE, …
     ///
-    /// Write key=TYPE or value=TYPE to decode only that part (repeatable). Filters and formats see the decoded record. A record that
-    /// cannot be decoded stops the command, and its offset is not committed. See Deserializers below.
+    /// Write key=TYPE or value=TYPE to decode only that part (repeatable). Filters and formats see
+    /// the decoded record. A record that cannot be decoded stops the command, and its offset is not
+    /// committed. See Deserializers below.
     #[arg(short = 's', long, value_name = "TYPE")]
     pub deserializer: Vec<String>,
     /// Schema registry
     ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file, KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's
-    /// registry. KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
+    /// Defaults to the first of: schema.registry.url in -X or the -F file,
+    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
+    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
     pub registry: Option<String>,
     /// Print records with a format string
@@ -108,13 +114,15 @@ pub struct ConsumeArgs {
     pub json_lines: bool,
     /// Print text (default), json (same as -J) or csv
     ///
-    /// CSV has one row per record, or per result of --jq. A cell that a spreadsheet would evaluate gets a leading apostrophe.
+    /// CSV has one row per record, or per result of --jq. A cell that a spreadsheet would evaluate
+    /// gets a leading apostrophe.
     #[arg(long, value_name = "TYPE")]
     pub output: Option<OutputType>,
     /// Filter and project records with a jq expression
     ///
-    /// Its input is the object that '-J --value json' prints: .key, .value, .headers, .topic, .partition, .offset and .timestamp. Each
-    /// result is one line; strings are quoted only with -J. An error in the expression stops the command.
+    /// Its input is the object that '-J --value json' prints: .key, .value, .headers, .topic,
+    /// .partition, .offset and .timestamp. Each result is one line; strings are quoted only with
+    /// -J. An error in the expression stops the command.
     #[arg(long, value_name = "EXPR")]
     pub jq: Option<String>,
     /// With -J, print values as text (default) or json
@@ -138,7 +146,8 @@ pub struct ConsumeArgs {
     pub grep: Vec<String>,
     /// Isolation level [default: committed]
     ///
-    /// 'committed' (read_committed) hides the records of open and aborted transactions. 'uncommitted' (read_uncommitted) shows them.
+    /// 'committed' (read_committed) hides the records of open and aborted transactions.
+    /// 'uncommitted' (read_uncommitted) shows them.
     #[arg(long, value_name = "LEVEL", value_parser = ["committed", "uncommitted"])]
     pub isolation: Option<String>,
     /// Also print transaction markers (control records)
@@ -146,19 +155,21 @@ pub struct ConsumeArgs {
     pub control: bool,
     /// Do not decode internal topics and markers
     ///
-    /// Applies to __consumer_offsets, __transaction_state and transaction markers. Also turns off the automatic decoding of schemas on a
-    /// terminal.
+    /// Applies to __consumer_offsets, __transaction_state and transaction markers. Also turns off
+    /// the automatic decoding of schemas on a terminal.
     #[arg(long, hide_short_help = true)]
     pub raw: bool,
     /// Exit after this idle time, e.g. 10s
     ///
-    /// Fails if -e, -c or the end of a range was not reached. With -g, the timer starts once the group has assigned partitions, and the
-    /// command fails if no assignment arrives within default.api.timeout.ms plus this time.
+    /// Fails if -e, -c or the end of a range was not reached. With -g, the timer starts once the
+    /// group has assigned partitions, and the command fails if no assignment arrives within
+    /// default.api.timeout.ms plus this time.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     pub timeout: Option<Duration>,
 }
 
-/// A delimiter with its escape sequences resolved. The alias keeps clap from treating it as a list of values.
+/// A delimiter with its escape sequences resolved. The alias keeps clap from treating it as a list
+/// of values.
 type Bytes = Vec<u8>;
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -182,81 +193,96 @@ pub enum ValueType {
 pub fn command() -> Subcommand {
     Subcommand::new("consume", "Consume records and print them to stdout", super::run)
         .details(
-            "By default, reads from the start and keeps waiting for new records. Partitions added in the meantime, and new topics that \
-             match -r, are read from their start.\n\n\
-             On a terminal, control characters in records are escaped and JSON is coloured (unless NO_COLOR is set). Pipes and files get \
-             the bytes unchanged. If a schema registry is known, a terminal also gets records with a schema id decoded.\n\n\
-             Deserializers (-s):\n\
-             auto         any format from the registry, if there is a schema id\n\
-             avro         require this format; also protobuf, json-schema\n\
+            "By default, reads from the start and keeps waiting for new records. Partitions added \
+             in the meantime, and new topics that match -r, are read from their start.\n\n\
+             On a terminal, control characters in records are escaped and JSON is coloured \
+             (unless NO_COLOR is set). Pipes and files get the bytes unchanged. If a schema \
+             registry is known, a terminal also gets records with a schema id decoded.\n\n\
+             Deserializers (-s):\nauto         any format from the registry, if there is a schema \
+             id\navro         require this format; also protobuf, json-schema\n\
              FILE         a local .avsc, .proto[#MESSAGE] or .json schema\n\
              int64        a big-endian number; also int16, int32, float, double\n\
              uuid         a UUID, as text or 16 bytes\n\
              PACK         a kcat pack string such as '>q', of < > b B h H i I q Q c s $\n\
-             raw          no decoding\n\n\
-             -s header:NAME=TYPE decodes a header as a number, a UUID or with a pack string. -s headers=auto prints the binary partitions, \
-             offsets and timestamps in Spring Kafka's headers in decimal.\n\n\
-             Positions (-o):\n\
-             start    the log start offset\n\
+             raw          no decoding\n\n-s header:NAME=TYPE decodes a header as a number, a UUID \
+             or with a pack string. -s headers=auto prints the binary partitions, offsets and \
+             timestamps in Spring Kafka's headers in decimal.\n\n\
+             Positions (-o):\nstart    the log start offset\n\
              end      the end of the partition\n\
              stored   the group's committed offset\n\
-             N        offset N\n\
-             +N       N offsets after the start\n\
+             N        offset N\n+N       N offsets after the start\n\
              -N       N offsets before the end\n\
              @TIME    the first offset with a timestamp at or after TIME\n\
              FROM:TO  a range that excludes TO: N:M, :end, @T1:T2, @TIME:+1h\n\n\
-             +N and -N count offsets, including those of transaction markers, aborted records and records removed by compaction; use \
-             --tail to count records. A position past the end means the end, but a range N:M waits for its offsets.\n\n\
-             TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as -1h. Without a UTC offset it is local \
-             time (TZ). With a range or -e, only records whose own timestamps lie in the range are printed. klog looks for late records \
-             until a partition has more than 100,000 newer records in a row, or 16 MiB of them. With -g, it stops at the first newer \
-             record.\n\n\
-             Commits (-g):\n\
-             An offset is committed only after its record has been read from stdout, and klog waits for that before it exits. It commits \
-             once per second; change this with -X auto.commit.interval.ms=MS or -X enable.auto.commit=false. The first 1000 records go \
-             through a pipe one at a time, so '| head -2' commits exactly two. Later records go in batches sized to the reading \
-             program's speed. Data that this program has buffered counts as read.\n\n\
-             Share groups (--share):\n\
-             A record is accepted after it has been read from stdout. -o sets where a new group starts, and -e exits when the group has \
-             no records left. --exec runs COMMAND with /bin/sh and writes the record to its stdin, by default the value without a \
-             newline. The variables KLOG_RECORD_TOPIC, _PARTITION, _OFFSET, _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold \
-             the metadata. A released record is retried until it reaches the group's delivery limit (5 by default).\n\n\
+             +N and -N count offsets, including those of transaction markers, aborted records and \
+             records removed by compaction; use --tail to count records. A position past the end \
+             means the end, but a range N:M waits for its offsets.\n\n\
+             TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as \
+             -1h. Without a UTC offset it is local time (TZ). With a range or -e, only records \
+             whose own timestamps lie in the range are printed. klog looks for late records until \
+             a partition has more than 100,000 newer records in a row, or 16 MiB of them. With \
+             -g, it stops at the first newer record.\n\n\
+             Commits (-g):\nAn offset is committed only after its record has been read from \
+             stdout, and klog waits for that before it exits. It commits once per second; change \
+             this with -X auto.commit.interval.ms=MS or -X enable.auto.commit=false. The first \
+             1000 records go through a pipe one at a time, so '| head -2' commits exactly two. \
+             Later records go in batches sized to the reading program's speed. Data that this \
+             program has buffered counts as read.\n\n\
+             Share groups (--share):\nA record is accepted after it has been read from stdout. -o \
+             sets where a new group starts, and -e exits when the group has no records left. \
+             --exec runs COMMAND with /bin/sh and writes the record to its stdin, by default the \
+             value without a newline. The variables KLOG_RECORD_TOPIC, _PARTITION, _OFFSET, \
+             _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold the metadata. A released \
+             record is retried until it reaches the group's delivery limit (5 by default).\n\n\
              Output format (-f), as in kcat:\n\
-             %t      topic\n\
-             %p      partition\n\
-             %o      offset\n\
-             %k      key\n\
-             %v, %s  value\n\
+             %t      topic\n%p      partition\n\
+             %o      offset\n%k      key\n%v, %s  value\n\
              %K      key size (-1 for null)\n\
              %V, %S  value size (-1 for null)\n\
              %R      value size as 4 bytes\n\
              %h      headers as name=value,…\n\
              %h{…}   each header in a nested format (%k name, %v value)\n\
-             %H      number of headers\n\
-             %T      timestamp in milliseconds\n\
+             %H      number of headers\n%T      timestamp in milliseconds\n\
              %d      timestamp in RFC 3339; %d{…} takes a strftime format\n\
-             %e      leader epoch\n\
-             %x, %y  producer ID, producer epoch\n\
+             %e      leader epoch\n%x, %y  producer ID, producer epoch\n\
              %a{…}   attribute: compression, timestamp-type, txn or control\n\
-             %[      log start offset\n\
-             %|      last stable offset\n\
-             %]      high watermark\n\
-             %i      record number\n\
-             %%      percent sign\n\n\
-             Byte fields take the modifiers {hex}, {base64} and {json}, e.g. %v{hex}. Numbers take {hex}, {big8} to {big64} and \
-             {little8} to {little64}.",
+             %[      log start offset\n%|      last stable offset\n\
+             %]      high watermark\n%i      record number\n\
+             %%      percent sign\n\nByte fields take the modifiers {hex}, {base64} and {json}, \
+             e.g. %v{hex}. Numbers take {hex}, {big8} to {big64} and {little8} to {little64}.",
         )
         .examples(&[
-            ("klog consume orders -e -f '%p %o %k: %s\\n'", "Print all records with partition, offset and key, then exit"),
+            (
+                "klog consume orders -e -f '%p %o %k: %s\\n'",
+                "Print all records with partition, offset and key, then exit",
+            ),
             ("klog consume orders -o @-1h:end -J", "Print the last hour as JSON lines"),
-            ("klog consume orders --tail 10", "Print the ten newest records across all partitions, then wait for more"),
-            ("klog consume orders -e --jq 'select(.value.total > 10) | .value' --output csv", "Export large orders for a spreadsheet"),
-            ("klog consume orders -s auto --registry http://localhost:8081", "Print Avro, Protobuf and JSON Schema records as JSON"),
+            (
+                "klog consume orders --tail 10",
+                "Print the ten newest records across all partitions, then wait for more",
+            ),
+            (
+                "klog consume orders -e --jq 'select(.value.total > 10) | .value' --output csv",
+                "Export large orders for a spreadsheet",
+            ),
+            (
+                "klog consume orders -s auto --registry http://localhost:8081",
+                "Print Avro, Protobuf and JSON Schema records as JSON",
+            ),
             ("klog consume prices --last-per-key -K =", "Print the current value of each key"),
-            ("klog consume --backlog billing -c 10", "Print ten records that group 'billing' has not read yet"),
+            (
+                "klog consume --backlog billing -c 10",
+                "Print ten records that group 'billing' has not read yet",
+            ),
             ("klog consume __consumer_offsets -e", "Print decoded offset commits"),
-            ("klog consume orders -g billing -c 100", "Consume the next 100 records as group 'billing'"),
-            ("klog consume jobs --share workers --exec ./resize.sh -j 4", "Process a work queue with four commands at a time"),
+            (
+                "klog consume orders -g billing -c 100",
+                "Consume the next 100 records as group 'billing'",
+            ),
+            (
+                "klog consume jobs --share workers --exec ./resize.sh -j 4",
+                "Process a work queue with four commands at a time",
+            ),
         ])
         .acls(&[(Resource::Topic, "read"), (Resource::Group, "read")])
         .scope(Scope::Brokers)

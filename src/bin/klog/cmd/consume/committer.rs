@@ -1,16 +1,19 @@
 //! Commits a group member's offsets.
 //!
-//! - The committed offset is the one after the last record read from stdout. Before the first record, it is the start offset, so the next
-//!   member also resumes there in partitions that had no records.
+//! - The committed offset is the one after the last record read from stdout. Before the first
+//!   record, it is the start offset, so the next member also resumes there in partitions that had
+//!   no records.
 //! - An unchanged offset is not committed again.
-//! - A retriable error is not a failure, because the next commit repeats the offsets. Consumption does not wait for an unavailable
-//!   coordinator.
+//! - A retriable error is not a failure, because the next commit repeats the offsets. Consumption
+//!   does not wait for an unavailable coordinator.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use klog::client::{ClientError, CommitResults, CommittedOffset, Consumer, ConsumerConfig, ErrorCode};
+use klog::client::{
+    ClientError, CommitResults, CommittedOffset, Consumer, ConsumerConfig, ErrorCode,
+};
 use klog::types::{Offset, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -53,8 +56,16 @@ enum CommitFailure {
 
 impl Committer {
     pub fn new(config: &ConsumerConfig, out: Output) -> Committer {
-        let interval = (config.group_id.is_some() && config.auto_commit).then_some(config.auto_commit_interval);
-        Committer { interval, last_commit: Instant::now(), committed: Positions::new(), in_flight: None, was_evicted: false, out }
+        let interval = (config.group_id.is_some() && config.auto_commit)
+            .then_some(config.auto_commit_interval);
+        Committer {
+            interval,
+            last_commit: Instant::now(),
+            committed: Positions::new(),
+            in_flight: None,
+            was_evicted: false,
+            out,
+        }
     }
 
     pub fn is_due(&self) -> bool {
@@ -67,7 +78,8 @@ impl Committer {
         self.committed.insert(tp.clone(), offset);
     }
 
-    /// Forgets the committed offset of a partition that was revoked, recreated or truncated. A commit in flight cannot restore it.
+    /// Forgets the committed offset of a partition that was revoked, recreated or truncated. A
+    /// commit in flight cannot restore it.
     pub fn forget(&mut self, tp: &TopicPartition) {
         self.committed.remove(tp);
         if let Some(in_flight) = &mut self.in_flight {
@@ -75,8 +87,13 @@ impl Committer {
         }
     }
 
-    /// Handles the response to the previous commit and starts the next one. Call it when [`Committer::is_due`]. Fails on a fatal error.
-    pub fn commit_in_background(&mut self, consumer: &Consumer, positions: Positions) -> Result<(), ClientError> {
+    /// Handles the response to the previous commit and starts the next one. Call it when
+    /// [`Committer::is_due`]. Fails on a fatal error.
+    pub fn commit_in_background(
+        &mut self,
+        consumer: &Consumer,
+        positions: Positions,
+    ) -> Result<(), ClientError> {
         self.last_commit = Instant::now();
         if let Some(InFlightCommit { offsets, mut response, .. }) = self.in_flight.take()
             && let Ok(response) = response.try_recv()
@@ -85,21 +102,29 @@ impl Committer {
         }
         let changed = self.changed(consumer, positions);
         if !changed.is_empty() {
-            let ((sender, response), commit) = (oneshot::channel(), consumer.commit_each(&to_commit(consumer, &changed)));
-            let task = tokio::spawn(async move { drop(sender.send(commit.await)) }.boxed()).abort_handle();
+            let ((sender, response), commit) =
+                (oneshot::channel(), consumer.commit_each(&to_commit(consumer, &changed)));
+            let task =
+                tokio::spawn(async move { drop(sender.send(commit.await)) }.boxed()).abort_handle();
             self.in_flight = Some(InFlightCommit { offsets: changed, task, response });
         }
         Ok(())
     }
 
     /// Commits and waits for the response. Returns the retriable error, if there was one.
-    pub async fn commit_and_wait(&mut self, consumer: &Consumer, positions: Positions) -> Result<Option<ClientError>, ClientError> {
+    pub async fn commit_and_wait(
+        &mut self,
+        consumer: &Consumer,
+        positions: Positions,
+    ) -> Result<Option<ClientError>, ClientError> {
         // This commit supersedes the one in flight.
         if let Some(in_flight) = &mut self.in_flight {
             in_flight.task.abort();
-            // Race: an aborted task runs until its next await. It could send its older offsets after ours and move the group back.
+            // Race: an aborted task runs until its next await. It could send its older offsets
+            // after ours and move the group back.
             let _ = (&mut in_flight.response).await;
-            // Clear it only now. If a signal cancels the wait above, the final commit has to wait for the task again.
+            // Clear it only now. If a signal cancels the wait above, the final commit has to wait
+            // for the task again.
             self.in_flight = None;
         }
         let changed = self.changed(consumer, positions);
@@ -109,11 +134,12 @@ impl Committer {
 
     /// Returns whether commits are enabled and one of `positions` is not committed.
     pub fn has_uncommitted(&self, positions: &Positions) -> bool {
-        self.interval.is_some() && positions.iter().any(|(tp, offset)| self.committed.get(tp) != Some(offset))
+        self.interval.is_some()
+            && positions.iter().any(|(tp, offset)| self.committed.get(tp) != Some(offset))
     }
 
-    /// Returns and clears whether a commit showed that the group removed this member. A member that is blocked on stdout may rejoin before
-    /// it sees any other sign of that.
+    /// Returns and clears whether a commit showed that the group removed this member. A member that
+    /// is blocked on stdout may rejoin before it sees any other sign of that.
     pub fn take_evicted(&mut self) -> bool {
         std::mem::take(&mut self.was_evicted)
     }
@@ -124,7 +150,8 @@ impl Committer {
             return Positions::new();
         }
         let assigned = consumer.assignment();
-        positions.retain(|tp, offset| assigned.contains(tp) && self.committed.get(tp) != Some(offset));
+        positions
+            .retain(|tp, offset| assigned.contains(tp) && self.committed.get(tp) != Some(offset));
         positions
     }
 
@@ -153,14 +180,18 @@ impl Committer {
         if failure == CommitFailure::Fatal {
             return Err(error);
         }
-        self.was_evicted |= matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
+        self.was_evicted |=
+            matches!(error.code(), Some(ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch));
         self.out.debug(format!("offset commit failed: {error}"));
         Ok(Some(error).filter(|_| failure == CommitFailure::Retriable))
     }
 }
 
 fn to_commit(consumer: &Consumer, positions: &Positions) -> Vec<(TopicPartition, CommittedOffset)> {
-    let committed = |tp, offset| CommittedOffset { epoch: consumer.epoch_before(tp, offset), ..CommittedOffset::at(offset) };
+    let committed = |tp, offset| CommittedOffset {
+        epoch: consumer.epoch_before(tp, offset),
+        ..CommittedOffset::at(offset)
+    };
     positions.iter().map(|(tp, offset)| (tp.clone(), committed(tp, *offset))).collect()
 }
 
@@ -197,15 +228,24 @@ mod tests {
             (ErrorCode::GroupAuthorizationFailed, CommitFailure::Fatal),
             (ErrorCode::FencedInstanceId, CommitFailure::Fatal),
         ] {
-            assert_eq!(CommitFailure::of(&ClientError::broker("g", code, None)), expected, "{code}");
+            assert_eq!(
+                CommitFailure::of(&ClientError::broker("g", code, None)),
+                expected,
+                "{code}"
+            );
         }
-        assert_eq!(CommitFailure::of(&ClientError::NoBroker { tried: Vec::new() }), CommitFailure::Retriable);
+        assert_eq!(
+            CommitFailure::of(&ClientError::NoBroker { tried: Vec::new() }),
+            CommitFailure::Retriable
+        );
     }
 
     #[test]
     fn eviction_is_reported_once() {
         let mut committer = Committer::new(&ConsumerConfig::default(), Output::default());
-        for (code, was_evicted) in [(ErrorCode::IllegalGeneration, false), (ErrorCode::UnknownMemberId, true)] {
+        for (code, was_evicted) in
+            [(ErrorCode::IllegalGeneration, false), (ErrorCode::UnknownMemberId, true)]
+        {
             committer.handle_error(ClientError::broker("g", code, None)).unwrap();
             assert_eq!(committer.take_evicted(), was_evicted, "{code}");
         }
@@ -214,7 +254,11 @@ mod tests {
 
     #[test]
     fn commits_need_a_group_and_auto_commit() {
-        let mut config = ConsumerConfig { auto_commit: true, auto_commit_interval: Duration::ZERO, ..ConsumerConfig::default() };
+        let mut config = ConsumerConfig {
+            auto_commit: true,
+            auto_commit_interval: Duration::ZERO,
+            ..ConsumerConfig::default()
+        };
         assert!(!Committer::new(&config, Output::default()).is_due());
         config.group_id = Some("g".to_owned());
         assert!(Committer::new(&config, Output::default()).is_due());

@@ -25,11 +25,20 @@ pub(super) enum StopReason {
 
 impl Reader<'_> {
     /// Prints the records before the end of the range. Returns whether `-c` is reached.
-    pub(super) fn print(&mut self, fetched: &Fetched, count: Option<u64>, plan: &mut Plan) -> anyhow::Result<bool> {
+    pub(super) fn print(
+        &mut self,
+        fetched: &Fetched,
+        count: Option<u64>,
+        plan: &mut Plan,
+    ) -> anyhow::Result<bool> {
         let tp = fetched.tp();
         let end = plan.end(tp);
         let index = self.stdout.index(tp);
-        match self.print_batches(Printing { fetched, index, end, count }).break_value().transpose()? {
+        match self
+            .print_batches(Printing { fetched, index, end, count })
+            .break_value()
+            .transpose()?
+        {
             Some(StopReason::CountReached) => return Ok(true),
             Some(StopReason::Revoked) => return Ok(false),
             Some(StopReason::RangeEnd) | None => (),
@@ -42,7 +51,8 @@ impl Reader<'_> {
         Ok(false)
     }
 
-    /// Completes a record in the buffer and flushes if that is due. Returns the reason to stop after it, if any.
+    /// Completes a record in the buffer and flushes if that is due. Returns the reason to stop
+    /// after it, if any.
     #[inline(always)] // a call costs 10 % more CPU for plain output
     pub(super) fn finish_record(
         &mut self,
@@ -64,7 +74,8 @@ impl Reader<'_> {
         Ok((is_due && self.consumer.is_revocation_pending(tp)).then_some(StopReason::Revoked))
     }
 
-    /// Flushes stdout, and keeps committing while a slow reader catches up. A signal ends the wait with [`Interrupted`].
+    /// Flushes stdout, and keeps committing while a slow reader catches up. A signal ends the wait
+    /// with [`Interrupted`].
     pub(super) fn flush_stdout(&mut self, until: FlushUntil) -> anyhow::Result<()> {
         let started = Instant::now();
         let bytes_len = self.stdout.buffered_len();
@@ -85,7 +96,12 @@ impl Reader<'_> {
     }
 
     /// Adds the records before the end of the range to the merge. Returns whether `-c` is reached.
-    pub(super) fn buffer_for_merge(&mut self, fetched: &Fetched, count: Option<u64>, plan: &mut Plan) -> anyhow::Result<bool> {
+    pub(super) fn buffer_for_merge(
+        &mut self,
+        fetched: &Fetched,
+        count: Option<u64>,
+        plan: &mut Plan,
+    ) -> anyhow::Result<bool> {
         let tp = fetched.tp();
         let end = plan.end(tp);
         let Reader { printer, merge: Some(merge), in_group, .. } = self else { return Ok(false) };
@@ -110,23 +126,49 @@ impl Reader<'_> {
 
     /// Prints the merged records that are ready, and returns whether `-c` is reached.
     ///
-    /// A run with an end waits for all partitions. With `is_final`, the merge waits only for partitions that are known to have more
-    /// records.
-    pub(super) fn emit_merged(&mut self, count: Option<u64>, plan: &Plan, is_final: bool) -> anyhow::Result<bool> {
+    /// A run with an end waits for all partitions. With `is_final`, the merge waits only for
+    /// partitions that are known to have more records.
+    pub(super) fn emit_merged(
+        &mut self,
+        count: Option<u64>,
+        plan: &Plan,
+        is_final: bool,
+    ) -> anyhow::Result<bool> {
         let Some(mut merge) = self.merge.take() else { return Ok(false) };
         let count_reached = self.emit_round(&mut merge, count, plan, is_final);
         self.merge = Some(merge);
         count_reached
     }
 
-    fn emit_round(&mut self, merge: &mut Merge, count: Option<u64>, plan: &Plan, is_final: bool) -> anyhow::Result<bool> {
-        let wait_max = if is_final { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL_TIMEOUT) };
-        let has_more =
-            |tp| self.consumer.position(tp).zip(self.consumer.cached_end_offset(tp)).is_some_and(|(position, end)| position < end);
+    fn emit_round(
+        &mut self,
+        merge: &mut Merge,
+        count: Option<u64>,
+        plan: &Plan,
+        is_final: bool,
+    ) -> anyhow::Result<bool> {
+        let wait_max =
+            if is_final { Some(Duration::ZERO) } else { (!plan.has_end()).then_some(POLL_TIMEOUT) };
+        let has_more = |tp| {
+            self.consumer
+                .position(tp)
+                .zip(self.consumer.cached_end_offset(tp))
+                .is_some_and(|(position, end)| position < end)
+        };
         let behind: BTreeSet<_> = match is_final {
-            true => plan.open().iter().filter(|tp| has_more(tp)).chain(plan.existing_ends().map(|(tp, _)| tp)).collect(),
-            // An empty queue proves that a partition has no older record only once the consumer has caught up with its leader.
-            false => plan.open().iter().filter(|tp| !plan.has_end() && self.consumer.is_behind(tp)).collect(),
+            true => plan
+                .open()
+                .iter()
+                .filter(|tp| has_more(tp))
+                .chain(plan.existing_ends().map(|(tp, _)| tp))
+                .collect(),
+            // An empty queue proves that a partition has no older record only once the consumer has
+            // caught up with its leader.
+            false => plan
+                .open()
+                .iter()
+                .filter(|tp| !plan.has_end() && self.consumer.is_behind(tp))
+                .collect(),
         };
         let active_count = if plan.has_end() { plan.open().len() } else { behind.len() };
         for (tp, item) in merge.round(WaitPolicy { open: plan.open(), wait_max, behind }) {
@@ -134,7 +176,8 @@ impl Reader<'_> {
             match item {
                 Item::SkipTo(next) => self.stdout.skip_to(index, next),
                 Item::Record(record) => {
-                    record.with_view(tp, |view| self.printer.print_view(self.stdout.buffer(), view));
+                    record
+                        .with_view(tp, |view| self.printer.print_view(self.stdout.buffer(), view));
                     match self.finish_record(tp, index, record.offset.next(), count)? {
                         Some(StopReason::CountReached) => return Ok(true),
                         // The final round does not poll again, so it ignores the rebalance.
@@ -158,15 +201,30 @@ impl Reader<'_> {
         Ok(false)
     }
 
-    /// Handles an empty poll by printing and flushing what is ready. `has_waited` is false for a poll with a zero timeout.
-    pub(super) fn on_idle(&mut self, count: Option<u64>, plan: &mut Plan, has_waited: bool) -> anyhow::Result<bool> {
+    /// Handles an empty poll by printing and flushing what is ready. `has_waited` is false for a
+    /// poll with a zero timeout.
+    pub(super) fn on_idle(
+        &mut self,
+        count: Option<u64>,
+        plan: &mut Plan,
+        has_waited: bool,
+    ) -> anyhow::Result<bool> {
         if has_waited {
-            // Records before the end offset may have been deleted since it was resolved. Only the position then shows that the end is
-            // reached.
-            let positions: Vec<_> = plan.open().iter().filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?))).collect();
-            let committable = if self.in_group && self.merge.is_none() { self.stdout.positions() } else { BTreeMap::new() };
+            // Records before the end offset may have been deleted since it was resolved. Only the
+            // position then shows that the end is reached.
+            let positions: Vec<_> = plan
+                .open()
+                .iter()
+                .filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?)))
+                .collect();
+            let committable = if self.in_group && self.merge.is_none() {
+                self.stdout.positions()
+            } else {
+                BTreeMap::new()
+            };
             for (tp, next) in positions {
-                // The position can advance without a record. Commit it, or the next member would reset to a different offset.
+                // The position can advance without a record. Commit it, or the next member would
+                // reset to a different offset.
                 if committable.get(&tp).is_some_and(|committable| *committable < next) {
                     let index = self.stdout.index(&tp);
                     self.stdout.skip_to(index, next);
@@ -181,7 +239,8 @@ impl Reader<'_> {
     }
 }
 
-/// Returns the offset up to which a fetch counts as consumed. It stops at `end`, but an `end` before the fetch does not move it back.
+/// Returns the offset up to which a fetch counts as consumed. It stops at `end`, but an `end`
+/// before the fetch does not move it back.
 fn read_up_to(fetched: &Fetched, end: Option<Offset>) -> Offset {
     let next = fetched.next_offset();
     // After a truncation, `next` precedes the fetch offset.

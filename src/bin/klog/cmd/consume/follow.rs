@@ -1,4 +1,5 @@
-//! Handles changes in follow mode: new partitions, new topics that match a pattern, recreated topics and unresponsive leaders.
+//! Handles changes in follow mode: new partitions, new topics that match a pattern, recreated
+//! topics and unresponsive leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,15 +14,16 @@ use tokio::task::JoinHandle;
 use super::plan::Plan;
 use super::{NOTICE_AFTER, Reader};
 
-/// A partition that matched a pattern is forgotten after it is missing from this many metadata refreshes, which is one minute by default.
-/// If it reappears sooner, it resumes at its position.
+/// A partition that matched a pattern is forgotten after it is missing from this many metadata
+/// refreshes, which is one minute by default. If it reappears sooner, it resumes at its position.
 const MISSED_MAX: u32 = 12;
 
 /// The topics to consume.
 #[derive(Clone, Debug)]
 pub enum Subscription {
     Named(Vec<TopicName>),
-    /// The non-internal topics whose whole name matches one of these patterns. Each has its source text.
+    /// The non-internal topics whose whole name matches one of these patterns. Each has its source
+    /// text.
     Patterns(Vec<(String, Regex)>),
 }
 
@@ -42,10 +44,14 @@ impl Subscription {
     /// Returns the subscribed topics in `cluster`.
     pub fn select<'c>(&self, cluster: &'c Cluster) -> Vec<&'c TopicInfo> {
         match self {
-            Subscription::Named(names) => names.iter().filter_map(|name| cluster.topics.get(name)).collect(),
+            Subscription::Named(names) => {
+                names.iter().filter_map(|name| cluster.topics.get(name)).collect()
+            }
             Subscription::Patterns(patterns) => {
-                let is_match =
-                    |topic: &&TopicInfo| !topic.internal && patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str()));
+                let is_match = |topic: &&TopicInfo| {
+                    !topic.internal
+                        && patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str()))
+                };
                 cluster.topics.values().filter(is_match).collect()
             }
         }
@@ -53,9 +59,20 @@ impl Subscription {
 }
 
 impl PartitionWatcher {
-    pub fn new(client: &Client, subscription: Subscription, partitions: Option<BTreeSet<i32>>) -> PartitionWatcher {
+    pub fn new(
+        client: &Client,
+        subscription: Subscription,
+        partitions: Option<BTreeSet<i32>>,
+    ) -> PartitionWatcher {
         let next_check = Instant::now() + client.config().metadata_age_max;
-        PartitionWatcher { client: client.clone(), subscription, partitions, deleted: BTreeMap::new(), next_check, refresh: None }
+        PartitionWatcher {
+            client: client.clone(),
+            subscription,
+            partitions,
+            deleted: BTreeMap::new(),
+            next_check,
+            refresh: None,
+        }
     }
 
     /// Records that the topic of `tp` was deleted, so that `tp` counts as new when it reappears.
@@ -63,15 +80,22 @@ impl PartitionWatcher {
         self.deleted.insert(tp.clone(), 0);
     }
 
-    /// Removes and returns the partitions that have been missing for too long. Only patterns need this, because they can match an unlimited
-    /// number of topics over time.
+    /// Removes and returns the partitions that have been missing for too long. Only patterns need
+    /// this, because they can match an unlimited number of topics over time.
     fn take_expired(&mut self) -> BTreeSet<TopicPartition> {
         let is_unbounded = matches!(self.subscription, Subscription::Patterns(_));
-        self.deleted.extract_if(.., |_, missed| is_unbounded && *missed >= MISSED_MAX).map(|(tp, _)| tp).collect()
+        self.deleted
+            .extract_if(.., |_, missed| is_unbounded && *missed >= MISSED_MAX)
+            .map(|(tp, _)| tp)
+            .collect()
     }
 
-    /// Returns the new partitions if a refresh has completed, and starts a refresh if one is due. Never waits.
-    pub async fn poll(&mut self, assigned: impl FnOnce() -> BTreeSet<TopicPartition>) -> Option<Vec<TopicPartition>> {
+    /// Returns the new partitions if a refresh has completed, and starts a refresh if one is due.
+    /// Never waits.
+    pub async fn poll(
+        &mut self,
+        assigned: impl FnOnce() -> BTreeSet<TopicPartition>,
+    ) -> Option<Vec<TopicPartition>> {
         let Some(refresh) = self.refresh.take_if(|refresh| refresh.is_finished()) else {
             if self.refresh.is_none() && self.next_check <= Instant::now() {
                 let client = self.client.clone();
@@ -90,9 +114,16 @@ impl PartitionWatcher {
         let cluster = refresh.await.ok()?.ok()?;
         let assigned = assigned();
         self.deleted.values_mut().for_each(|missed| *missed = missed.saturating_add(1));
-        let tps =
-            self.subscription.select(&cluster).into_iter().flat_map(|topic| topic.partitions.iter().map(|partition| topic.tp(partition)));
-        let tps = tps.filter(|tp| self.partitions.as_ref().is_none_or(|partitions| partitions.contains(&tp.partition.get())));
+        let tps = self
+            .subscription
+            .select(&cluster)
+            .into_iter()
+            .flat_map(|topic| topic.partitions.iter().map(|partition| topic.tp(partition)));
+        let tps = tps.filter(|tp| {
+            self.partitions
+                .as_ref()
+                .is_none_or(|partitions| partitions.contains(&tp.partition.get()))
+        });
         Some(tps.filter(|tp| self.deleted.remove(tp).is_some() || !assigned.contains(tp)).collect())
     }
 }
@@ -112,11 +143,15 @@ impl StallDetector {
         StallDetector { next_check: Instant::now(), suspected: BTreeSet::new(), reported }
     }
 
-    /// Returns the unreported partitions that were also waiting at the previous check. One check is not enough, because a leader may just
-    /// have changed or received its request.
+    /// Returns the unreported partitions that were also waiting at the previous check. One check is
+    /// not enough, because a leader may just have changed or received its request.
     fn update(&mut self, waiting: BTreeSet<TopicPartition>) -> BTreeSet<TopicPartition> {
         let before = std::mem::replace(&mut self.suspected, waiting);
-        let stalled: BTreeSet<_> = before.intersection(&self.suspected).filter(|tp| !self.reported.contains(*tp)).cloned().collect();
+        let stalled: BTreeSet<_> = before
+            .intersection(&self.suspected)
+            .filter(|tp| !self.reported.contains(*tp))
+            .cloned()
+            .collect();
         self.reported.extend(stalled.iter().cloned());
         stalled
     }
@@ -138,11 +173,17 @@ impl Reader<'_> {
         self.consumer.unassign(&expired);
         self.first_ends.retain(|tp, _| !expired.contains(tp));
         for tp in found {
-            // A partition that was missing resumes at its position. The consumer restarts it if the topic was recreated.
+            // A partition that was missing resumes at its position. The consumer restarts it if the
+            // topic was recreated.
             let before = self.consumer.position(&tp).map_or(Position::Earliest, Position::At);
             if self.consumer.seek(&tp, before).is_ok() {
                 self.consumer.resume(&tp);
-            } else if self.consumer.assign_more(&[(tp.clone(), Position::Earliest)], &Cluster::default()).await.is_err() {
+            } else if self
+                .consumer
+                .assign_more(&[(tp.clone(), Position::Earliest)], &Cluster::default())
+                .await
+                .is_err()
+            {
                 // The partition was deleted again, which is not an error.
                 continue;
             }
@@ -151,16 +192,24 @@ impl Reader<'_> {
         }
     }
 
-    /// Resolves the start offsets of partitions whose leaders were unavailable at first and have now responded.
+    /// Resolves the start offsets of partitions whose leaders were unavailable at first and have
+    /// now responded.
     async fn resolve_starts(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
-        let starts: BTreeMap<TopicPartition, Offset> =
-            plan.unresolved().filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?))).collect_map();
+        let starts: BTreeMap<TopicPartition, Offset> = plan
+            .unresolved()
+            .filter_map(|tp| Some((tp.clone(), self.consumer.position(tp)?)))
+            .collect_map();
         if starts.is_empty() {
             return Ok(());
         }
         let client = self.consumer.client();
-        let request: Vec<(TopicPartition, OffsetSpec)> = starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
-        let response = client.admin().within(BEST_EFFORT_TIMEOUT).list_offsets(&request, client.config().consumer.isolation).await;
+        let request: Vec<(TopicPartition, OffsetSpec)> =
+            starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)).collect();
+        let response = client
+            .admin()
+            .within(BEST_EFFORT_TIMEOUT)
+            .list_offsets(&request, client.config().consumer.isolation)
+            .await;
         let mut ends = response.into_iter().flatten().collect_map();
         for (tp, start) in starts {
             let from = match ends.remove(&tp) {
@@ -171,7 +220,8 @@ impl Reader<'_> {
                 }
                 Some(Err(_)) | None => None,
             };
-            // If the leader is unavailable again, the partition stays paused and the consumer looks up its log start in the background.
+            // If the leader is unavailable again, the partition stays paused and the consumer looks
+            // up its log start in the background.
             self.consumer.seek(&tp, from.map_or(Position::Earliest, Position::At))?;
             if from.is_some() {
                 self.consumer.resume(&tp);
@@ -183,20 +233,30 @@ impl Reader<'_> {
     /// Warns about unresponsive leaders, because follow mode waits for them indefinitely.
     fn warn_stalled(&mut self, plan: &Plan) {
         // There is a separate warning if no broker is reachable.
-        if plan.has_end() || Instant::now() < self.stalls.next_check || self.consumer.unreachable().is_some() {
+        if plan.has_end()
+            || Instant::now() < self.stalls.next_check
+            || self.consumer.unreachable().is_some()
+        {
             return;
         }
         self.stalls.next_check = Instant::now() + NOTICE_AFTER;
-        let waiting = plan.open().iter().filter(|tp| self.consumer.waits_for_leader(tp)).cloned().collect();
+        let waiting =
+            plan.open().iter().filter(|tp| self.consumer.waits_for_leader(tp)).cloned().collect();
         let stalled = self.stalls.update(waiting);
-        stall_warnings(&self.consumer.client().cluster(), stalled.iter().map(|tp| (tp, self.consumer.fetch_error(tp))))
-            .iter()
-            .for_each(|line| self.out.warn(line));
+        stall_warnings(
+            &self.consumer.client().cluster(),
+            stalled.iter().map(|tp| (tp, self.consumer.fetch_error(tp))),
+        )
+        .iter()
+        .for_each(|line| self.out.warn(line));
     }
 }
 
 /// Returns one warning for each combination of leader and error.
-fn stall_warnings<'a>(cluster: &Cluster, waiting: impl Iterator<Item = (&'a TopicPartition, Option<ClientError>)>) -> Vec<String> {
+fn stall_warnings<'a>(
+    cluster: &Cluster,
+    waiting: impl Iterator<Item = (&'a TopicPartition, Option<ClientError>)>,
+) -> Vec<String> {
     let mut by_leader: BTreeMap<(Option<BrokerId>, String), Vec<String>> = BTreeMap::new();
     for (tp, error) in waiting {
         let leader = cluster.partition(tp).and_then(|partition| partition.leader);
@@ -211,7 +271,10 @@ fn stall_warnings<'a>(cluster: &Cluster, waiting: impl Iterator<Item = (&'a Topi
         let tps = tps.join(", ");
         let broker = leader.and_then(|leader| cluster.brokers.get(&leader));
         match broker {
-            Some(broker) => format!("cannot fetch {tps} from broker {} at {}{reason}; retrying", broker.id, broker.address),
+            Some(broker) => format!(
+                "cannot fetch {tps} from broker {} at {}{reason}; retrying",
+                broker.id, broker.address
+            ),
             None => format!("no leader for {tps}; waiting for one"),
         }
     };
@@ -230,7 +293,8 @@ mod tests {
     #[test]
     fn partition_is_reported_once_after_two_checks() {
         let mut stalls = StallDetector::new(BTreeSet::from([tp(0)]));
-        let checks: [(&[i32], &[i32]); 4] = [(&[0, 1, 2], &[]), (&[0, 1, 3], &[1]), (&[1, 3], &[3]), (&[1, 3], &[])];
+        let checks: [(&[i32], &[i32]); 4] =
+            [(&[0, 1, 2], &[]), (&[0, 1, 3], &[1]), (&[1, 3], &[3]), (&[1, 3], &[])];
         for (waiting, reported) in checks {
             let tps = |numbers: &[i32]| numbers.iter().copied().map(tp).collect::<BTreeSet<_>>();
             assert_eq!(stalls.update(tps(waiting)), tps(reported), "{waiting:?}");
@@ -251,19 +315,37 @@ mod tests {
             in_sync: Vec::new(),
             offline: Vec::new(),
         };
-        let info = TopicInfo { name: topic.clone(), id: None, internal: false, partitions: (0..3).map(partition).collect() };
+        let info = TopicInfo {
+            name: topic.clone(),
+            id: None,
+            internal: false,
+            partitions: (0..3).map(partition).collect(),
+        };
         let cluster = Cluster {
-            brokers: BTreeMap::from([(id, BrokerInfo { id, address: "h:1".to_owned(), rack: None })]),
+            brokers: BTreeMap::from([(
+                id,
+                BrokerInfo { id, address: "h:1".to_owned(), rack: None },
+            )]),
             topics: BTreeMap::from([(topic.clone(), info)]),
             ..Cluster::default()
         };
         let tps: Vec<TopicPartition> = (0..3).map(tp).collect();
-        let reported = ["no leader for t-2; waiting for one", "cannot fetch t-0, t-1 from broker 7 at h:1; retrying"];
+        let reported = [
+            "no leader for t-2; waiting for one",
+            "cannot fetch t-0, t-1 from broker 7 at h:1; retrying",
+        ];
         assert_eq!(stall_warnings(&cluster, tps.iter().map(|tp| (tp, None))), reported);
         let warnings = stall_warnings(
             &cluster,
-            [(&tps[0], Some(ClientError::broker("t-0", klog::client::ErrorCode::KafkaStorageError, None)))].into_iter(),
+            [(
+                &tps[0],
+                Some(ClientError::broker("t-0", klog::client::ErrorCode::KafkaStorageError, None)),
+            )]
+            .into_iter(),
         );
-        assert_eq!(warnings, ["cannot fetch t-0 from broker 7 at h:1 (KAFKA_STORAGE_ERROR); retrying"]);
+        assert_eq!(
+            warnings,
+            ["cannot fetch t-0 from broker 7 at h:1 (KAFKA_STORAGE_ERROR); retrying"]
+        );
     }
 }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use klog::client::{Client, ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics};
+use klog::client::{
+    Client, ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics,
+};
 use klog::types::{Offset, TopicName, TopicPartition};
 use regex::Regex;
 
@@ -19,20 +21,27 @@ use crate::output::Output;
 const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
 
 impl Reader<'_> {
-    pub(super) async fn subscribe(&mut self, options: &Options, topics: &[TopicName]) -> anyhow::Result<()> {
+    pub(super) async fn subscribe(
+        &mut self,
+        options: &Options,
+        topics: &[TopicName],
+    ) -> anyhow::Result<()> {
         if !options.regex {
             return Ok(self.consumer.subscribe(topics).await?);
         }
-        let alternatives: Vec<String> = options.topics.iter().map(|text| format!("(?:{text})")).collect();
+        let alternatives: Vec<String> =
+            options.topics.iter().map(|text| format!("(?:{text})")).collect();
         Ok(self.consumer.subscribe_pattern(Regex::new(&alternatives.join("|"))?).await?)
     }
 
-    /// Returns whether the member is waiting for an assignment, after joining or during a rebalance.
+    /// Returns whether the member is waiting for an assignment, after joining or during a
+    /// rebalance.
     pub(super) fn is_awaiting_assignment(&self, plan: &Plan) -> bool {
         self.in_group && !plan.has_assignment() && self.owned.is_empty()
     }
 
-    /// Returns the error if a run with an end has failed to join the group for `default.api.timeout.ms`.
+    /// Returns the error if a run with an end has failed to join the group for
+    /// `default.api.timeout.ms`.
     pub(super) fn join_error(&self, plan: &Plan) -> Option<ClientError> {
         let (duration, error) = self.consumer.coordinator_error().filter(|_| plan.has_end())?;
         (duration >= self.consumer.client().config().api_timeout).then_some(error)
@@ -58,7 +67,10 @@ impl Reader<'_> {
         if let Ok(committed) = tokio::time::timeout(NOTICE_AFTER, &mut request).await {
             return committed;
         }
-        self.out.info("waiting for the group's committed offsets: an open transaction may be blocking them (see 'klog txn list')");
+        self.out.info(
+            "waiting for the group's committed offsets: an open transaction may be blocking them \
+             (see 'klog txn list')",
+        );
         request.await
     }
 
@@ -70,8 +82,10 @@ impl Reader<'_> {
         retry_for: Duration,
     ) -> anyhow::Result<()> {
         let cluster = self.consumer.client().cluster();
-        let (recreated, tps): (Vec<_>, Vec<_>) =
-            partitions.iter().cloned().partition(|tp| plan.has_end() && plan.is_remade(&cluster, &tp.topic));
+        let (recreated, tps): (Vec<_>, Vec<_>) = partitions
+            .iter()
+            .cloned()
+            .partition(|tp| plan.has_end() && plan.is_remade(&cluster, &tp.topic));
         for tp in &recreated {
             self.consumer.pause(tp);
             if !plan.is_finished(tp) {
@@ -80,9 +94,16 @@ impl Reader<'_> {
         }
         let mut resume_notice = if tps.is_empty() { None } else { self.resume_notice.take() };
         // Skip the request if possible, because an unavailable coordinator would delay the records.
-        let committed = if tps.is_empty() { BTreeMap::new() } else { self.fetch_committed(&tps, retry_for).await? };
+        let committed = if tps.is_empty() {
+            BTreeMap::new()
+        } else {
+            self.fetch_committed(&tps, retry_for).await?
+        };
         self.find_out_of_range(&committed, plan).await?;
-        self.report_recreated(tps.iter().filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)));
+        self.report_recreated(
+            tps.iter()
+                .filter(|tp| !committed.contains_key(tp) && plan.is_remade(&cluster, &tp.topic)),
+        );
         for tp in &tps {
             if let Some(id) = self.consumer.topic_id(tp) {
                 plan.record_topic_id(&tp.topic, id);
@@ -90,9 +111,13 @@ impl Reader<'_> {
             let position = match committed.get(tp) {
                 Some(committed) => {
                     if let Some(group) = resume_notice.take() {
-                        let hint = format!("to reset them, run: klog group reset {} --to WHERE", shell_quote(&group));
+                        let hint = format!(
+                            "to reset them, run: klog group reset {} --to WHERE",
+                            shell_quote(&group)
+                        );
                         self.out.info(format!(
-                            "resuming group '{group}' from its committed offsets (-o applies only to partitions without one); {hint}"
+                            "resuming group '{group}' from its committed offsets (-o applies only \
+                             to partitions without one); {hint}"
                         ));
                     }
                     self.committer.set_committed(tp, committed.offset);
@@ -102,7 +127,8 @@ impl Reader<'_> {
                 None if plan.is_remade(&cluster, &tp.topic) => Position::Earliest,
                 None => plan.position(tp),
             };
-            // The partition may already be revoked again. It stays open until the next event reports that.
+            // The partition may already be revoked again. It stays open until the next event
+            // reports that.
             if self.consumer.seek(tp, position).is_err() {
                 plan.add(tp.clone());
                 continue;
@@ -112,23 +138,42 @@ impl Reader<'_> {
             }
         }
         self.owned.extend(tps.iter().cloned());
-        // With KIP-848 an assignment can arrive in parts, and a run with an end must wait for all of them.
-        if tps.is_empty() || !plan.has_end() || self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic {
+        // With KIP-848 an assignment can arrive in parts, and a run with an end must wait for all
+        // of them.
+        if tps.is_empty()
+            || !plan.has_end()
+            || self.consumer.client().config().consumer.group_protocol == GroupProtocol::Classic
+        {
             plan.mark_assigned();
         }
-        self.out.debug(format!("assigned {}", tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")));
+        self.out.debug(format!(
+            "assigned {}",
+            tps.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+        ));
         Ok(())
     }
 
-    /// Finds committed offsets past the log end. An offset past the planned end means either that another member consumed further, or that
-    /// the log lost records. In the second case, new records reuse those offsets.
-    async fn find_out_of_range(&self, committed: &BTreeMap<TopicPartition, CommittedOffset>, plan: &mut Plan) -> Result<(), ClientError> {
-        let past_end = committed.iter().filter(|(tp, at)| plan.end(tp).is_some_and(|end| end < at.offset));
+    /// Finds committed offsets past the log end. An offset past the planned end means either that
+    /// another member consumed further, or that the log lost records. In the second case, new
+    /// records reuse those offsets.
+    async fn find_out_of_range(
+        &self,
+        committed: &BTreeMap<TopicPartition, CommittedOffset>,
+        plan: &mut Plan,
+    ) -> Result<(), ClientError> {
+        let past_end =
+            committed.iter().filter(|(tp, at)| plan.end(tp).is_some_and(|end| end < at.offset));
         let request: Vec<_> = past_end.map(|(tp, _)| (tp.clone(), OffsetSpec::Latest)).collect();
         if request.is_empty() {
             return Ok(());
         }
-        for (tp, listed) in self.consumer.client().admin().list_offsets(&request, Isolation::ReadUncommitted).await? {
+        for (tp, listed) in self
+            .consumer
+            .client()
+            .admin()
+            .list_offsets(&request, Isolation::ReadUncommitted)
+            .await?
+        {
             if let Some((end, at)) = listed?.offset.zip(committed.get(&tp))
                 && end < at.offset
             {
@@ -138,8 +183,14 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Forgets revoked or lost partitions. With `awaits_assignment`, only the next assignment decides whether the run is done.
-    pub(super) fn drop_partitions(&mut self, partitions: &BTreeSet<TopicPartition>, plan: &mut Plan, awaits_assignment: bool) {
+    /// Forgets revoked or lost partitions. With `awaits_assignment`, only the next assignment
+    /// decides whether the run is done.
+    pub(super) fn drop_partitions(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        plan: &mut Plan,
+        awaits_assignment: bool,
+    ) {
         if awaits_assignment {
             plan.await_assignment();
         }
@@ -150,14 +201,18 @@ impl Reader<'_> {
         }
     }
 
-    /// Reports partitions that were revoked before their end because their topic was deleted or recreated. Another member finishes the
-    /// others.
+    /// Reports partitions that were revoked before their end because their topic was deleted or
+    /// recreated. Another member finishes the others.
     pub(super) async fn check_unfinished(&mut self, plan: &mut Plan) -> Result<(), ClientError> {
         let by_topic = plan.unfinished();
         if by_topic.is_empty() {
             return Ok(());
         }
-        let cluster = self.consumer.client().metadata(Topics::Named(&by_topic.keys().cloned().collect::<Vec<_>>())).await?;
+        let cluster = self
+            .consumer
+            .client()
+            .metadata(Topics::Named(&by_topic.keys().cloned().collect::<Vec<_>>()))
+            .await?;
         for (topic, tp) in by_topic {
             if !cluster.topics.contains_key(&topic) {
                 self.fail(&tp, ClientError::UnknownTopic { topic }, plan)?;
@@ -168,7 +223,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Returns the offsets that can be committed: the start offsets, advanced by what was read from stdout.
+    /// Returns the offsets that can be committed: the start offsets, advanced by what was read from
+    /// stdout.
     pub(super) fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         for tp in &self.owned {
             if let Some(at) = self.consumer.position(tp) {
@@ -189,16 +245,23 @@ impl Reader<'_> {
     /// Commits the final offsets, and retries retriable errors for a short time.
     pub(super) async fn commit_final(&mut self) -> anyhow::Result<()> {
         let deadline = Instant::now() + LAST_COMMIT_MAX;
-        // Check this before taking the positions. A record that is read in between then causes a needless warning instead of a missing one.
+        // Check this before taking the positions. A record that is read in between then causes a
+        // needless warning instead of a missing one.
         if self.in_group && self.stdout.has_unread() {
-            self.out.warn("records not yet read from stdout are not committed and will be redelivered");
+            self.out
+                .warn("records not yet read from stdout are not committed and will be redelivered");
         }
         let positions = self.positions();
-        while let Some(error) = self.committer.commit_and_wait(&self.consumer, positions.clone()).await? {
+        while let Some(error) =
+            self.committer.commit_and_wait(&self.consumer, positions.clone()).await?
+        {
             if Instant::now() > deadline {
                 let failure = error::from_client(
                     &error,
-                    format!("the final offset commit was not confirmed, so records may be redelivered: {error}"),
+                    format!(
+                        "the final offset commit was not confirmed, so records may be \
+                         redelivered: {error}"
+                    ),
                 );
                 return Err(Failure { code: "not_committed", ..failure }.into());
             }
@@ -206,7 +269,8 @@ impl Reader<'_> {
         }
         if self.printer.printed > 0 && self.committer.has_uncommitted(&positions) {
             self.out.warn(
-                "the final offset commit was rejected (no longer a group member, or the topic was deleted); records may be redelivered",
+                "the final offset commit was rejected (no longer a group member, or the topic was \
+                 deleted); records may be redelivered",
             );
         } else if self.committer.take_evicted() {
             self.warn_evicted();
@@ -216,21 +280,33 @@ impl Reader<'_> {
 
     pub(super) fn warn_evicted(&mut self) {
         self.committer.take_evicted();
-        let reason = "removed from the group (no heartbeat for session.timeout.ms, or stdout blocked for max.poll.interval.ms)";
-        self.out.warn(format!("{reason}: records printed since the last commit may be redelivered"));
+        let reason = "removed from the group (no heartbeat for session.timeout.ms, or stdout \
+             blocked for max.poll.interval.ms)";
+        self.out
+            .warn(format!("{reason}: records printed since the last commit may be redelivered"));
     }
 }
 
-/// Warns about revoked partitions whose topic was deleted. The group revokes them like any others, so the user would otherwise wait for
-/// records without an explanation.
-pub(super) async fn warn_deleted_topics(client: Client, revoked: BTreeSet<TopicPartition>, out: Output) {
+/// Warns about revoked partitions whose topic was deleted. The group revokes them like any others,
+/// so the user would otherwise wait for records without an explanation.
+pub(super) async fn warn_deleted_topics(
+    client: Client,
+    revoked: BTreeSet<TopicPartition>,
+    out: Output,
+) {
     let topics = Vec::from_iter(BTreeSet::from_iter(revoked.into_iter().map(|tp| tp.topic)));
     let Ok(cluster) = client.metadata(Topics::Named(&topics)).await else { return };
     for topic in &topics {
         // A topic is also missing from the metadata if the principal lost access to it.
-        if !cluster.topics.contains_key(topic) && matches!(client.refresh_topic(topic, false).await, Err(ClientError::UnknownTopic { .. }))
+        if !cluster.topics.contains_key(topic)
+            && matches!(
+                client.refresh_topic(topic, false).await,
+                Err(ClientError::UnknownTopic { .. })
+            )
         {
-            out.warn(format!("topic '{topic}' was deleted; reading will resume if it is recreated"));
+            out.warn(format!(
+                "topic '{topic}' was deleted; reading will resume if it is recreated"
+            ));
         }
     }
 }

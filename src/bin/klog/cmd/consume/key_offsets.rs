@@ -1,7 +1,7 @@
 //! A map from the keys of one partition to their last offsets.
 //!
-//! All keys share one buffer, and the table holds only indexes. A `HashMap` would allocate for each key and hash it again to grow, which
-//! takes several times as long as printing the record.
+//! All keys share one buffer, and the table holds only indexes. A `HashMap` would allocate for each
+//! key and hash it again to grow, which takes several times as long as printing the record.
 
 use klog::types::Offset;
 
@@ -28,7 +28,12 @@ struct Entry {
 
 impl KeyOffsets {
     pub fn new() -> KeyOffsets {
-        KeyOffsets { keys: Vec::new(), entries: Vec::new(), slots: vec![0; SLOTS_MIN], seed: fastrand::u64(..) | 1 }
+        KeyOffsets {
+            keys: Vec::new(),
+            entries: Vec::new(),
+            slots: vec![0; SLOTS_MIN],
+            seed: fastrand::u64(..) | 1,
+        }
     }
 
     /// Sets the key's last offset, or with `None` marks the key as deleted.
@@ -54,15 +59,18 @@ impl KeyOffsets {
 
     /// Returns the offsets of the keys that are not deleted, in ascending order.
     pub fn offsets(&self) -> Vec<Offset> {
-        let mut offsets: Vec<Offset> = self.entries.iter().filter_map(|entry| entry.offset).collect();
+        let mut offsets: Vec<Offset> =
+            self.entries.iter().filter_map(|entry| entry.offset).collect();
         offsets.sort_unstable();
         offsets
     }
 
-    /// Returns the number of keys that are in several of the maps, and are not deleted in all of them.
+    /// Returns the number of keys that are in several of the maps, and are not deleted in all of
+    /// them.
     pub fn count_shared(maps: &[&KeyOffsets]) -> usize {
         let [first, _, ..] = maps else { return 0 };
-        let mut all: Vec<(u64, &[u8], bool)> = Vec::with_capacity(maps.iter().map(|map| map.entries.len()).sum());
+        let mut all: Vec<(u64, &[u8], bool)> =
+            Vec::with_capacity(maps.iter().map(|map| map.entries.len()).sum());
         for map in maps {
             for entry in &map.entries {
                 let key = &map.keys[entry.key_start..entry.key_end];
@@ -72,7 +80,9 @@ impl KeyOffsets {
         }
         all.sort_unstable();
         let by_key = all.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1));
-        by_key.filter(|entries| entries.len() > 1 && entries.iter().any(|(_, _, is_live)| *is_live)).count()
+        by_key
+            .filter(|entries| entries.len() > 1 && entries.iter().any(|(_, _, is_live)| *is_live))
+            .count()
     }
 
     /// Returns the key's slot, or the free slot that it would take.
@@ -103,7 +113,8 @@ impl KeyOffsets {
         }
     }
 
-    /// Mixes in eight bytes at a time with a folded multiplication: the two halves of the 128-bit product are combined with XOR.
+    /// Mixes in eight bytes at a time with a folded multiplication: the two halves of the 128-bit
+    /// product are combined with XOR.
     fn hash(&self, mut key: &[u8]) -> u64 {
         let mix = |word: u64| {
             let product = u128::from(word) * u128::from(self.seed);

@@ -1,10 +1,12 @@
-//! `--last-per-key`: prints the current value of each key in two passes, so that no value has to stay in memory.
+//! `--last-per-key`: prints the current value of each key in two passes, so that no value has to
+//! stay in memory.
 //!
 //! The first pass finds each key's last offset, and the second prints the records at those offsets.
 //!
-//! Race: a producer overwrites a key past the end offset, and compaction removes the old record before a pass reaches it. A fixed end
-//! would then omit a live key. The new record precedes the end offset in any later fetch response, so a fetch with a gap in its offsets
-//! moves the end there. The second pass prints such a new record for each selected record that has vanished.
+//! Race: a producer overwrites a key past the end offset, and compaction removes the old record
+//! before a pass reaches it. A fixed end would then omit a live key. The new record precedes the
+//! end offset in any later fetch response, so a fetch with a gap in its offsets moves the end
+//! there. The second pass prints such a new record for each selected record that has vanished.
 
 use std::ops::ControlFlow;
 use std::time::Instant;
@@ -35,7 +37,8 @@ struct Partition {
     /// The current pass has read up to here.
     position: Offset,
     end: Offset,
-    /// Whether `end` may move. An explicit end asks for the state at that point, so later records do not count.
+    /// Whether `end` may move. An explicit end asks for the state at that point, so later records
+    /// do not count.
     follows_compaction: bool,
     keys: KeyOffsets,
     null_keys: u64,
@@ -44,7 +47,8 @@ struct Partition {
     /// The selected offsets, in ascending order, and how many of them the second pass has passed.
     selected: Vec<Offset>,
     passed: usize,
-    /// The passed offsets whose record had vanished, in ascending order, each with whether a newer record has replaced it.
+    /// The passed offsets whose record had vanished, in ascending order, each with whether a newer
+    /// record has replaced it.
     vanished: Vec<(Offset, bool)>,
     replaced: usize,
 }
@@ -60,7 +64,8 @@ impl Partition {
             }
             count += 1;
             match record.key {
-                _ if !self.follows_compaction && options.times.has_ended(record.timestamp.map_or(-1, |time| time.0)) => {}
+                _ if !self.follows_compaction
+                    && options.times.has_ended(record.timestamp.map_or(-1, |time| time.0)) => {}
                 Some(key) => self.keys.set(key, record.value.and(Some(record.offset))),
                 None => self.null_keys += 1,
             }
@@ -72,7 +77,11 @@ impl Partition {
 
     /// Returns the offset before which the records of a fetch count.
     fn limit(&self, fetched: &Fetched) -> Offset {
-        if self.follows_compaction { fetched.next_offset() } else { fetched.next_offset().min(self.end) }
+        if self.follows_compaction {
+            fetched.next_offset()
+        } else {
+            fetched.next_offset().min(self.end)
+        }
     }
 
     fn advance(&mut self, fetched: &Fetched, misses_records: bool) {
@@ -100,7 +109,10 @@ impl Partition {
             return false;
         }
         let old = record.key.and_then(|key| self.keys.get(key));
-        let Some(index) = old.and_then(|old| self.vanished.binary_search(&(old, false)).ok()) else { return false };
+        let Some(index) = old.and_then(|old| self.vanished.binary_search(&(old, false)).ok())
+        else {
+            return false;
+        };
         self.vanished[index].1 = true;
         self.replaced += 1;
         record.value.is_some()
@@ -118,7 +130,11 @@ impl Partition {
 }
 
 impl Reader<'_> {
-    pub(super) async fn last_per_key(&mut self, plan: &Plan, options: &Options) -> anyhow::Result<Outcome> {
+    pub(super) async fn last_per_key(
+        &mut self,
+        plan: &Plan,
+        options: &Options,
+    ) -> anyhow::Result<Outcome> {
         let partition = |(tp, start): (TopicPartition, Position)| Partition {
             position: start.offset().unwrap_or_default(),
             end: plan.end(&tp).unwrap_or_default(),
@@ -136,13 +152,19 @@ impl Reader<'_> {
         let _ = self.run_pass(Pass::Select, &mut partitions, plan, options).await?;
         self.warn_shared_keys(&partitions);
         partitions.iter_mut().for_each(Partition::start_printing);
-        let is_complete = self.run_pass(Pass::Print, &mut partitions, plan, options).await?.is_continue();
+        let is_complete =
+            self.run_pass(Pass::Print, &mut partitions, plan, options).await?.is_continue();
         self.flush_stdout(FlushUntil::Written)?;
-        for partition in partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction) {
+        for partition in
+            partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction)
+        {
             partition.pass_before(partition.end);
             if !partition.vanished.is_empty() {
                 let count = count_of(partition.vanished.len() as u64, "record");
-                self.out.warn(format!("{}: compaction or retention removed {count} of the result during the run", partition.tp));
+                self.out.warn(format!(
+                    "{}: compaction or retention removed {count} of the result during the run",
+                    partition.tp
+                ));
             }
         }
         let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
@@ -152,15 +174,18 @@ impl Reader<'_> {
         Ok(self.outcome())
     }
 
-    /// Offsets order the records only within a partition, so the last record of a key that is in several is unknown.
+    /// Offsets order the records only within a partition, so the last record of a key that is in
+    /// several is unknown.
     fn warn_shared_keys(&self, partitions: &[Partition]) {
         for partitions in partitions.chunk_by(|a, b| a.tp.topic == b.tp.topic) {
-            let maps: Vec<&KeyOffsets> = partitions.iter().map(|partition| &partition.keys).collect();
+            let maps: Vec<&KeyOffsets> =
+                partitions.iter().map(|partition| &partition.keys).collect();
             let count = KeyOffsets::count_shared(&maps);
             if count > 0 {
                 self.out.warn(format!(
-                    "topic '{}' has {} in several partitions, so stale or deleted values may be printed; the topic has gained partitions, \
-                     or its producers partition differently",
+                    "topic '{}' has {} in several partitions, so stale or deleted values may be \
+                     printed; the topic has gained partitions, or its producers partition \
+                     differently",
                     partitions[0].tp.topic,
                     count_of(count as u64, "key")
                 ));
@@ -177,16 +202,22 @@ impl Reader<'_> {
         options: &Options,
     ) -> anyhow::Result<ControlFlow<()>> {
         let truncated = |tp: &TopicPartition| {
-            Failure::failed("source_cut", format!("{tp} was truncated while it was read")).hint("run the command again")
+            Failure::failed("source_cut", format!("{tp} was truncated while it was read"))
+                .hint("run the command again")
         };
         // Each round reads up to the ends that the previous round left.
         loop {
             let open = partitions.iter().filter(|partition| partition.position < partition.end);
-            let ranges: Ranges = open.map(|partition| (partition.tp.clone(), partition.position..partition.end)).collect();
+            let ranges: Ranges = open
+                .map(|partition| (partition.tp.clone(), partition.position..partition.end))
+                .collect();
             if ranges.is_empty() {
                 return Ok(ControlFlow::Continue(()));
             }
-            if let Some(tp) = ranges.keys().find(|tp| plan.is_remade(&self.consumer.client().cluster(), &tp.topic)) {
+            if let Some(tp) = ranges
+                .keys()
+                .find(|tp| plan.is_remade(&self.consumer.client().cluster(), &tp.topic))
+            {
                 return Err(ClientError::Remade { tp: tp.clone() }.into());
             }
             let mut reader = RangeReader::start(&mut self.consumer, ranges.clone()).await?;
@@ -197,16 +228,29 @@ impl Reader<'_> {
                     () = self.shutdown.wait() => return Err(Interrupted.into()),
                 };
                 let fetched = match event {
-                    Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => return Err(truncated(fetched.tp()).into()),
+                    Some(RangeEvent::Records { fetched, .. }) if fetched.rewound().is_some() => {
+                        return Err(truncated(fetched.tp()).into());
+                    }
                     Some(RangeEvent::Records { fetched, .. }) => fetched,
                     Some(RangeEvent::Truncated { tp, .. }) => return Err(truncated(&tp).into()),
                     Some(RangeEvent::Failed { error, .. }) => return Err(error.into()),
-                    None if options.timeout.is_some_and(|timeout| last_fetch.elapsed() >= timeout) => {
-                        return Err(Failure::failed("timeout", "timed out before the end (--timeout)").into());
+                    None if options
+                        .timeout
+                        .is_some_and(|timeout| last_fetch.elapsed() >= timeout) =>
+                    {
+                        return Err(Failure::failed(
+                            "timeout",
+                            "timed out before the end (--timeout)",
+                        )
+                        .into());
                     }
                     None => continue,
                 };
-                let Ok(index) = partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp())) else { continue };
+                let Ok(index) =
+                    partitions.binary_search_by(|partition| partition.tp.cmp(fetched.tp()))
+                else {
+                    continue;
+                };
                 let partition = &mut partitions[index];
                 offsets::warn_discontinuity(&self.out, &fetched, Some(partition.end));
                 if pass == Pass::Select {
@@ -218,20 +262,30 @@ impl Reader<'_> {
             }
             // A range can also end without a fetch, after retention has moved the position.
             for partition in partitions.iter_mut() {
-                partition.position = partition.position.max(ranges.get(&partition.tp).map_or(Offset::ZERO, |range| range.end));
+                partition.position = partition
+                    .position
+                    .max(ranges.get(&partition.tp).map_or(Offset::ZERO, |range| range.end));
             }
         }
     }
 
     /// Runs the second pass over one fetch. Breaks if `-c` is reached.
-    fn print_selected(&mut self, partition: &mut Partition, fetched: &Fetched, count: Option<u64>) -> anyhow::Result<ControlFlow<()>> {
+    fn print_selected(
+        &mut self,
+        partition: &mut Partition,
+        fetched: &Fetched,
+        count: Option<u64>,
+    ) -> anyhow::Result<ControlFlow<()>> {
         let index = self.stdout.index(fetched.tp());
         let limit = partition.limit(fetched);
-        let is_wanted =
-            partition.replaced < partition.vanished.len() || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
+        let is_wanted = partition.replaced < partition.vanished.len()
+            || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
         if is_wanted {
             let flow = fetched.for_each(|record| {
-                if record.offset >= limit || !partition.takes(record) || !self.printer.print(self.stdout.buffer(), fetched, record) {
+                if record.offset >= limit
+                    || !partition.takes(record)
+                    || !self.printer.print(self.stdout.buffer(), fetched, record)
+                {
                     return ControlFlow::Continue(());
                 }
                 let stop = self.finish_record(fetched.tp(), index, record.offset.next(), count);

@@ -8,7 +8,8 @@ use klog::types::{Offset, TopicPartition};
 
 use super::owned_record::OwnedRecord;
 
-/// The buffer budget for all partitions together. A partition that exceeds its part of it is paused.
+/// The buffer budget for all partitions together. A partition that exceeds its part of it is
+/// paused.
 const BUFFER_BYTES_MAX: usize = 32 << 20;
 /// The limit including the fetches that were in flight when their partitions were paused.
 const BUFFER_WITH_OVERSHOOT_BYTES_MAX: usize = 3 * BUFFER_BYTES_MAX;
@@ -16,9 +17,11 @@ const BUFFER_WITH_OVERSHOOT_BYTES_MAX: usize = 3 * BUFFER_BYTES_MAX;
 const PARTITION_BYTES_MAX: usize = 4 << 20;
 /// The smallest budget of one partition. Below it, the overhead of each fetch dominates.
 const PARTITION_BYTES_MIN: usize = 32 << 10;
-/// While fetches keep arriving, a round visits at most this many partitions per update since the previous round.
+/// While fetches keep arriving, a round visits at most this many partitions per update since the
+/// previous round.
 const PARTITIONS_PER_UPDATE: usize = 8;
-/// How long the merge waits for a partition that has more records but delivers none. Its leader may be stalled.
+/// How long the merge waits for a partition that has more records but delivers none. Its leader may
+/// be stalled.
 const BEHIND_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// An entry in a partition's queue.
@@ -33,8 +36,8 @@ pub enum Item {
 #[derive(Debug, Default)]
 pub struct Merge {
     queues: BTreeMap<TopicPartition, Queue>,
-    /// The total time spent polling, which is the clock for the age of buffered records. It stops while stdout blocks, because no partition
-    /// can be called idle during that time.
+    /// The total time spent polling, which is the clock for the age of buffered records. It stops
+    /// while stdout blocks, because no partition can be called idle during that time.
     waited: Duration,
     /// The number of fetch results since the last round.
     updates_count: usize,
@@ -60,7 +63,9 @@ impl Merge {
             queue.bytes_len += record.bytes_len();
         }
         // Merge consecutive skips.
-        if let (Some((_, Item::SkipTo(before))), Item::SkipTo(next)) = (queue.items.back_mut(), &item) {
+        if let (Some((_, Item::SkipTo(before))), Item::SkipTo(next)) =
+            (queue.items.back_mut(), &item)
+        {
             *before = *next;
             return;
         }
@@ -84,7 +89,8 @@ impl Merge {
         self.waited += time;
     }
 
-    /// Returns whether enough fetches have arrived to justify a round, which visits every partition.
+    /// Returns whether enough fetches have arrived to justify a round, which visits every
+    /// partition.
     pub fn is_due(&self) -> bool {
         self.queues.len() <= self.updates_count * PARTITIONS_PER_UPDATE
     }
@@ -112,14 +118,18 @@ impl Merge {
         round
     }
 
-    /// Returns the buffer budget of each partition, in bytes, if `active_count` partitions have more records.
+    /// Returns the buffer budget of each partition, in bytes, if `active_count` partitions have
+    /// more records.
     pub fn budget(&self, active_count: usize) -> usize {
         let holding_count = self.queues.values().filter(|queue| queue.bytes_len > 0).count();
-        // Change the budget in powers of two, because each change makes the fetch session list every partition again.
-        (BUFFER_BYTES_MAX / holding_count.max(active_count).next_power_of_two()).clamp(PARTITION_BYTES_MIN, PARTITION_BYTES_MAX)
+        // Change the budget in powers of two, because each change makes the fetch session list
+        // every partition again.
+        (BUFFER_BYTES_MAX / holding_count.max(active_count).next_power_of_two())
+            .clamp(PARTITION_BYTES_MIN, PARTITION_BYTES_MAX)
     }
 
-    /// Returns the partitions to pause (true) because they exceed `budget`, and those to resume (false) because they fell to half of it.
+    /// Returns the partitions to pause (true) because they exceed `budget`, and those to resume
+    /// (false) because they fell to half of it.
     pub fn pause_changes(&mut self, budget: usize) -> Vec<(TopicPartition, bool)> {
         let mut pause_changes = Vec::new();
         for (tp, queue) in &mut self.queues {
@@ -132,11 +142,12 @@ impl Merge {
         pause_changes
     }
 
-    /// Returns the fetch size per partition. If most partitions are paused and memory allows, the others get more than `budget`, because
-    /// every fetch costs a round trip.
+    /// Returns the fetch size per partition. If most partitions are paused and memory allows, the
+    /// others get more than `budget`, because every fetch costs a round trip.
     pub fn fetch_bytes(&self, budget: usize, active_count: usize) -> usize {
         let buffered_bytes: usize = self.queues.values().map(|queue| queue.bytes_len).sum();
-        let fetched_count = active_count.saturating_sub(self.queues.values().filter(|queue| queue.paused).count());
+        let fetched_count =
+            active_count.saturating_sub(self.queues.values().filter(|queue| queue.paused).count());
         if buffered_bytes < BUFFER_WITH_OVERSHOOT_BYTES_MAX {
             budget.max(PARTITION_BYTES_MAX / fetched_count.next_power_of_two())
         } else {
@@ -150,17 +161,21 @@ impl Merge {
     }
 }
 
-/// The partitions whose next record may be the oldest. The merge waits while one of them has an empty queue.
+/// The partitions whose next record may be the oldest. The merge waits while one of them has an
+/// empty queue.
 #[derive(Debug)]
 pub struct WaitPolicy<'a> {
-    /// The merge waits for these until a buffered item is older than `wait_max`, or indefinitely if that is `None`.
+    /// The merge waits for these until a buffered item is older than `wait_max`, or indefinitely if
+    /// that is `None`.
     pub open: &'a BTreeSet<TopicPartition>,
     pub wait_max: Option<Duration>,
-    /// The partitions whose leaders have more records. The merge waits for these as long as they make progress.
+    /// The partitions whose leaders have more records. The merge waits for these as long as they
+    /// make progress.
     pub behind: BTreeSet<&'a TopicPartition>,
 }
 
-/// The iterator of [`Merge::round`]. It visits every partition once, and then only those that it takes items from.
+/// The iterator of [`Merge::round`]. It visits every partition once, and then only those that it
+/// takes items from.
 #[derive(Debug)]
 pub struct Round<'a> {
     policy: WaitPolicy<'a>,
@@ -181,8 +196,8 @@ impl Round<'_> {
         let Some((tp, queue)) = self.queues.get_mut(index) else { return };
         let Some((arrived, item)) = queue.items.front() else {
             self.has_empty_open = self.has_empty_open || self.policy.open.contains(tp);
-            self.has_empty_behind |=
-                self.policy.behind.contains(tp) && self.now < *queue.empty_since.get_or_insert(self.now) + BEHIND_WAIT_MAX;
+            self.has_empty_behind |= self.policy.behind.contains(tp)
+                && self.now < *queue.empty_since.get_or_insert(self.now) + BEHIND_WAIT_MAX;
             return;
         };
         let (arrived, time) = match item {
@@ -233,8 +248,16 @@ mod tests {
 
     const WAIT: Duration = Duration::from_millis(200);
 
-    fn merge_all(merge: &mut Merge, open: &[TopicPartition], wait_max: Option<Duration>) -> Vec<(i32, i64)> {
-        records_of(merge.round(WaitPolicy { open: &open.iter().cloned().collect(), wait_max, behind: BTreeSet::new() }))
+    fn merge_all(
+        merge: &mut Merge,
+        open: &[TopicPartition],
+        wait_max: Option<Duration>,
+    ) -> Vec<(i32, i64)> {
+        records_of(merge.round(WaitPolicy {
+            open: &open.iter().cloned().collect(),
+            wait_max,
+            behind: BTreeSet::new(),
+        }))
     }
 
     fn records_of(round: Round<'_>) -> Vec<(i32, i64)> {
@@ -250,13 +273,18 @@ mod tests {
     }
 
     fn take(merge: &mut Merge, count: usize) {
-        merge.round(WaitPolicy { open: &BTreeSet::new(), wait_max: None, behind: BTreeSet::new() }).take(count).for_each(drop);
+        merge
+            .round(WaitPolicy { open: &BTreeSet::new(), wait_max: None, behind: BTreeSet::new() })
+            .take(count)
+            .for_each(drop);
     }
 
     #[test]
     fn merges_by_timestamp_and_keeps_offset_order() {
         let mut merge = Merge::default();
-        for (partition, offset, timestamp) in [(0, 0, 10), (0, 1, 5), (0, 2, 30), (1, 0, 7), (1, 1, 20)] {
+        for (partition, offset, timestamp) in
+            [(0, 0, 10), (0, 1, 5), (0, 2, 30), (1, 0, 7), (1, 1, 20)]
+        {
             merge.push(&tp(partition), record(offset, timestamp));
         }
         assert_eq!(merge_all(&mut merge, &[], None), [(1, 0), (0, 0), (0, 1), (1, 1), (0, 2)]);
@@ -268,7 +296,11 @@ mod tests {
         merge.push(&tp(0), record(0, 10));
         assert_eq!(merge_all(&mut merge, &[tp(0), tp(1)], Some(WAIT)), []);
         merge.push(&tp(1), record(0, 5));
-        assert_eq!(merge_all(&mut merge, &[tp(0), tp(1)], Some(WAIT)), [(1, 0)], "partition 1 may have more records older than 10");
+        assert_eq!(
+            merge_all(&mut merge, &[tp(0), tp(1)], Some(WAIT)),
+            [(1, 0)],
+            "partition 1 may have more records older than 10"
+        );
         assert_eq!(merge_all(&mut merge, &[tp(0), tp(1)], Some(Duration::ZERO)), [(0, 0)]);
     }
 
@@ -283,14 +315,22 @@ mod tests {
         }
         assert_eq!(seen, [vec![], vec![(0, 0)], vec![(0, 1)], vec![(0, 2)], vec![(0, 3)]]);
         merge.add_wait_time(WAIT * 100);
-        assert_eq!(merge_all(&mut merge, &[tp(0), tp(1)], None), [], "with an end, the merge waits for all partitions");
+        assert_eq!(
+            merge_all(&mut merge, &[tp(0), tp(1)], None),
+            [],
+            "with an end, the merge waits for all partitions"
+        );
     }
 
     #[test]
     fn waits_for_a_lagging_partition_while_it_progresses() {
         let mut merge = Merge::default();
         let both = BTreeSet::from([tp(0), tp(1)]);
-        let policy = || WaitPolicy { open: &both, wait_max: Some(Duration::ZERO), behind: both.iter().collect() };
+        let policy = || WaitPolicy {
+            open: &both,
+            wait_max: Some(Duration::ZERO),
+            behind: both.iter().collect(),
+        };
         (0..2).for_each(|offset| merge.push(&tp(0), record(offset, 10)));
         for _ in 0..3 {
             merge.record_progress(&tp(1));
@@ -301,7 +341,11 @@ mod tests {
         merge.record_progress(&tp(1));
         merge.push(&tp(0), record(2, 20));
         merge.push(&tp(1), record(0, 15));
-        assert_eq!(records_of(merge.round(policy())), [(1, 0)], "partition 1 ran out of records during the round");
+        assert_eq!(
+            records_of(merge.round(policy())),
+            [(1, 0)],
+            "partition 1 ran out of records during the round"
+        );
     }
 
     #[test]
@@ -327,10 +371,16 @@ mod tests {
     #[test]
     fn only_active_partitions_share_the_budget() {
         let mut merge = Merge::default();
-        assert_eq!([1, 256, 100_000].map(|active_count| merge.budget(active_count)), [4 << 20, 128 << 10, 32 << 10]);
+        assert_eq!(
+            [1, 256, 100_000].map(|active_count| merge.budget(active_count)),
+            [4 << 20, 128 << 10, 32 << 10]
+        );
         (0..256).for_each(|partition| merge.push(&tp(partition), large(0, 128 << 10)));
         assert_eq!(merge.pause_changes(merge.budget(0)).len(), 256);
-        assert_eq!([512, 257].map(|active_count| merge.fetch_bytes(64 << 10, active_count)), [64 << 10, 4 << 20]);
+        assert_eq!(
+            [512, 257].map(|active_count| merge.fetch_bytes(64 << 10, active_count)),
+            [64 << 10, 4 << 20]
+        );
         take(&mut merge, 255);
         assert_eq!(merge.budget(0), 4 << 20);
     }

@@ -78,16 +78,27 @@ pub enum Layout {
 
 impl Options {
     pub fn new(args: &ConsumeArgs, ctx: &Context) -> anyhow::Result<Options> {
-        let topics: Vec<String> = unique(&[&args.from[..], &args.topic].concat()).into_iter().map(str::to_owned).collect();
+        let topics: Vec<String> = unique(&[&args.from[..], &args.topic].concat())
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
         if topics.is_empty() && (args.backlog.is_none() || args.regex) {
-            return Err(Failure::usage("no topic was given").hint("usage: klog consume TOPIC").into());
+            return Err(Failure::usage("no topic was given")
+                .hint("usage: klog consume TOPIC")
+                .into());
         }
         let range = range(args)?;
         check_conflicts(args)?;
         let subscription = if args.regex {
             Subscription::Patterns(patterns(&topics)?)
         } else {
-            Subscription::Named(topics.iter().map(|topic| TopicName::new(topic)).collect::<Result<_, _>>().map_err(ClientError::from)?)
+            Subscription::Named(
+                topics
+                    .iter()
+                    .map(|topic| TopicName::new(topic))
+                    .collect::<Result<_, _>>()
+                    .map_err(ClientError::from)?,
+            )
         };
         let embeds_value = args.value.map_or(args.jq.is_some(), |value| value == ValueType::Json);
         Ok(Options {
@@ -106,7 +117,11 @@ impl Options {
             rendering: rendering(),
             embed: if embeds_value { Embed::Value } else { Embed::Nothing },
             jq: args.jq.as_deref().map(JqFilter::parse).transpose()?,
-            grep: args.grep.iter().map(|filter| RecordFilter::parse(filter)).collect::<Result<_, _>>()?,
+            grep: args
+                .grep
+                .iter()
+                .map(|filter| RecordFilter::parse(filter))
+                .collect::<Result<_, _>>()?,
             timeout: args.timeout,
             tail: args.tail,
             merges_by_time: args.order == Some(Order::Time),
@@ -125,25 +140,35 @@ fn exits(args: &ConsumeArgs) -> bool {
 
 /// Combines `-o` and `-e`. kcat spells a time range as two flags: `-o s@START -o e@END`.
 fn range(args: &ConsumeArgs) -> Result<OffsetRange, Failure> {
-    let (ends, starts): (Vec<&str>, Vec<&str>) = args.offset.iter().map(String::as_str).partition(|text| text.starts_with("e@"));
+    let (ends, starts): (Vec<&str>, Vec<&str>) =
+        args.offset.iter().map(String::as_str).partition(|text| text.starts_with("e@"));
     let range = match (&starts[..], &ends[..]) {
         ([], []) => OffsetRange { from: None, to: None },
         ([start], []) => parse_offset(start)?,
         ([] | [_], [end]) => parse_offset(&format!("{}:{}", starts.concat(), &end[1..]))?,
-        _ => return Err(Failure::usage("the offset is given more than once").hint("write a range as -o FROM:TO")),
+        _ => {
+            return Err(Failure::usage("the offset is given more than once")
+                .hint("write a range as -o FROM:TO"));
+        }
     };
     if args.group.is_none() && range.from == Some(OffsetExpr::Stored) {
-        return Err(Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP"));
+        return Err(
+            Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP")
+        );
     }
     if !exits(args) && matches!(range.to, Some(OffsetExpr::Time(to)) if to > now_ms()) {
-        return Err(Failure::usage("the end of the range is in the future").hint("add -e to read up to the current end of the log"));
+        return Err(Failure::usage("the end of the range is in the future")
+            .hint("add -e to read up to the current end of the log"));
     }
     Ok(OffsetRange { to: range.to.or(exits(args).then_some(OffsetExpr::End)), ..range })
 }
 
 /// Parses a position or range, and accepts kcat's `s@TIME` for `@TIME`.
 pub fn parse_offset(text: &str) -> Result<OffsetRange, Failure> {
-    Ok(parse_range(text.strip_prefix('s').filter(|rest| rest.starts_with('@')).unwrap_or(text), now_ms())?)
+    Ok(parse_range(
+        text.strip_prefix('s').filter(|rest| rest.starts_with('@')).unwrap_or(text),
+        now_ms(),
+    )?)
 }
 
 fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
@@ -151,27 +176,48 @@ fn check_conflicts(args: &ConsumeArgs) -> Result<(), Failure> {
         return Err(Failure::usage("cannot use -p with -g: the group assigns the partitions"));
     }
     let joins = first_given(&[("-g", args.group.is_some()), ("--share", args.share.is_some())]);
-    let reorders = first_given(&[("--tail", args.tail.is_some()), ("--order", args.order.is_some()), ("--control", args.control)]);
+    let reorders = first_given(&[
+        ("--tail", args.tail.is_some()),
+        ("--order", args.order.is_some()),
+        ("--control", args.control),
+    ]);
     let starts = first_given(&[("-o", !args.offset.is_empty()), ("--tail", args.tail.is_some())]);
     let conflicts = [
         ("--backlog", args.backlog.as_ref().and(joins), "it reads without joining a group"),
         ("--backlog", args.backlog.as_ref().and(starts), "both set the start offset"),
-        ("--last-per-key", joins.filter(|_| args.last_per_key), "it must read all records of a partition, and commits nothing"),
-        ("--last-per-key", reorders.filter(|_| args.last_per_key), "it prints one record per key, in offset order"),
+        (
+            "--last-per-key",
+            joins.filter(|_| args.last_per_key),
+            "it must read all records of a partition, and commits nothing",
+        ),
+        (
+            "--last-per-key",
+            reorders.filter(|_| args.last_per_key),
+            "it prints one record per key, in offset order",
+        ),
     ];
-    if let Some((flag, other, reason)) = conflicts.into_iter().find_map(|(flag, other, reason)| Some((flag, other?, reason))) {
+    if let Some((flag, other, reason)) =
+        conflicts.into_iter().find_map(|(flag, other, reason)| Some((flag, other?, reason)))
+    {
         return Err(Failure::usage(format!("cannot use {flag} with {other}: {reason}")));
     }
-    let group_flag = first_given(&[("--instance-id", args.instance_id.is_some()), ("--protocol", args.protocol.is_some())]);
+    let group_flag = first_given(&[
+        ("--instance-id", args.instance_id.is_some()),
+        ("--protocol", args.protocol.is_some()),
+    ]);
     if let (Some(flag), None) = (group_flag, &args.group) {
-        return Err(Failure::usage(format!("{flag} requires a consumer group")).hint("set one with -g GROUP"));
+        return Err(Failure::usage(format!("{flag} requires a consumer group"))
+            .hint("set one with -g GROUP"));
     }
-    match (args.tail, first_given(&[("-o", !args.offset.is_empty()), ("-g", args.group.is_some())])) {
-        (Some(tail), _) if tail > TAIL_MAX => {
-            Err(Failure::usage(format!("--tail is limited to {TAIL_MAX} records because it buffers them in memory"))
-                .hint("use -o -N to read the last N offsets of each partition"))
+    match (args.tail, first_given(&[("-o", !args.offset.is_empty()), ("-g", args.group.is_some())]))
+    {
+        (Some(tail), _) if tail > TAIL_MAX => Err(Failure::usage(format!(
+            "--tail is limited to {TAIL_MAX} records because it buffers them in memory"
+        ))
+        .hint("use -o -N to read the last N offsets of each partition")),
+        (Some(_), Some(flag)) => {
+            Err(Failure::usage(format!("cannot use --tail with {flag}: both set the start offset")))
         }
-        (Some(_), Some(flag)) => Err(Failure::usage(format!("cannot use --tail with {flag}: both set the start offset"))),
         _ => Ok(()),
     }
 }
@@ -180,24 +226,38 @@ fn rendering() -> Rendering {
     let variable = |name| std::env::var_os(name).unwrap_or_default();
     match std::io::stdout().is_terminal() {
         false => Rendering::Raw,
-        true if variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" => Rendering::Coloured,
+        true if variable("NO_COLOR").is_empty() && variable("TERM") != "dumb" => {
+            Rendering::Coloured
+        }
         true => Rendering::Escaped,
     }
 }
 
 fn layout(args: &ConsumeArgs, json: bool) -> Result<Layout, Failure> {
     let null: &[u8] = if args.null { b"NULL" } else { b"" };
-    let json = first_given(&[("-J", args.json_lines), ("--json", json), ("--output json", args.output == Some(OutputType::Json))]);
+    let json = first_given(&[
+        ("-J", args.json_lines),
+        ("--json", json),
+        ("--output json", args.output == Some(OutputType::Json)),
+    ]);
     let csv = (args.output == Some(OutputType::Csv)).then_some("--output csv");
     let not_json = csv.or((args.output == Some(OutputType::Text)).then_some("--output text"));
     let format = args.format.is_some().then_some("-f");
     let jq = args.jq.is_some().then_some("--jq");
     let key = args.key_delimiter.is_some().then_some("-K");
-    if let Some((flag, other)) = format.zip(json.or(csv).or(jq)).or(not_json.zip(json)).or(key.zip(jq)) {
-        return Err(Failure::usage(format!("cannot use {flag} with {other}: both set the output format")));
+    if let Some((flag, other)) =
+        format.zip(json.or(csv).or(jq)).or(not_json.zip(json)).or(key.zip(jq))
+    {
+        return Err(Failure::usage(format!(
+            "cannot use {flag} with {other}: both set the output format"
+        )));
     }
-    if let Some((flag, other)) = key.or(args.delimiter.is_some().then_some("-D")).zip(json.or(csv).or(format)) {
-        return Err(Failure::usage(format!("cannot use {flag} with {other}: {flag} applies only to plain output")));
+    if let Some((flag, other)) =
+        key.or(args.delimiter.is_some().then_some("-D")).zip(json.or(csv).or(format))
+    {
+        return Err(Failure::usage(format!(
+            "cannot use {flag} with {other}: {flag} applies only to plain output"
+        )));
     }
     if args.value == Some(ValueType::Json) && json.or(jq).is_none() {
         return Err(Failure::usage("--value json requires JSON output").hint("add -J"));
@@ -209,9 +269,15 @@ fn layout(args: &ConsumeArgs, json: bool) -> Result<Layout, Failure> {
         return Ok(Layout::Csv);
     }
     if let Some(format) = &args.format {
-        return Ok(Layout::Format(Box::new(OutputFormat::parse(format, null)?.with_rendering(rendering()))));
+        return Ok(Layout::Format(Box::new(
+            OutputFormat::parse(format, null)?.with_rendering(rendering()),
+        )));
     }
-    Ok(Layout::Plain { key: args.key_delimiter.clone(), end: args.delimiter.clone().unwrap_or_else(|| b"\n".to_vec()), null })
+    Ok(Layout::Plain {
+        key: args.key_delimiter.clone(),
+        end: args.delimiter.clone().unwrap_or_else(|| b"\n".to_vec()),
+        null,
+    })
 }
 
 fn properties(args: &ConsumeArgs) -> Vec<(&'static str, String)> {

@@ -1,4 +1,5 @@
-//! The records that `--order time` and `--tail` buffer. There can be millions, so each takes one allocation and few bytes of its own.
+//! The records that `--order time` and `--tail` buffer. There can be millions, so each takes one
+//! allocation and few bytes of its own.
 
 use std::sync::Arc;
 
@@ -28,25 +29,48 @@ struct Origin {
 
 impl OwnedRecord {
     /// Copies a record. It shares its metadata with `previous` if that is equal.
-    pub fn copy(fetched: &Fetched, record: &ConsumerRecord<'_>, previous: Option<&OwnedRecord>) -> OwnedRecord {
-        let origin = Origin { batch: BatchMetadata::of(record), log_offsets: LogOffsets::of(fetched) };
+    pub fn copy(
+        fetched: &Fetched,
+        record: &ConsumerRecord<'_>,
+        previous: Option<&OwnedRecord>,
+    ) -> OwnedRecord {
+        let origin =
+            Origin { batch: BatchMetadata::of(record), log_offsets: LogOffsets::of(fetched) };
         let origin = match previous {
             Some(previous) if *previous.origin == origin => Arc::clone(&previous.origin),
             Some(_) | None => Arc::new(origin),
         };
-        let fields = || [record.key, record.value].into_iter().chain(record.headers.flat_map(|header| [Some(header.key), header.value]));
-        let mut packed = Vec::with_capacity(fields().map(|field| size_of::<u32>() + field.map_or(0, <[u8]>::len)).sum());
+        let fields = || {
+            [record.key, record.value]
+                .into_iter()
+                .chain(record.headers.flat_map(|header| [Some(header.key), header.value]))
+        };
+        let mut packed = Vec::with_capacity(
+            fields().map(|field| size_of::<u32>() + field.map_or(0, <[u8]>::len)).sum(),
+        );
         for field in fields() {
-            packed.extend_from_slice(&field.map_or(NULL_LEN, |bytes| bytes.len() as u32).to_ne_bytes());
+            packed.extend_from_slice(
+                &field.map_or(NULL_LEN, |bytes| bytes.len() as u32).to_ne_bytes(),
+            );
             packed.extend_from_slice(field.unwrap_or_default());
         }
-        OwnedRecord { offset: record.offset, timestamp: record.timestamp.map_or(-1, |time| time.0), origin, fields: packed.into() }
+        OwnedRecord {
+            offset: record.offset,
+            timestamp: record.timestamp.map_or(-1, |time| time.0),
+            origin,
+            fields: packed.into(),
+        }
     }
 
     /// Returns a record whose contents take `bytes_len` bytes.
     #[cfg(test)]
     pub fn sample(offset: i64, timestamp: i64, bytes_len: usize) -> OwnedRecord {
-        OwnedRecord { offset: super::sample::offset(offset), timestamp, origin: Arc::default(), fields: vec![0; bytes_len].into() }
+        OwnedRecord {
+            offset: super::sample::offset(offset),
+            timestamp,
+            origin: Arc::default(),
+            fields: vec![0; bytes_len].into(),
+        }
     }
 
     /// Calls `f` with a borrowed view of the record.

@@ -14,7 +14,8 @@ use crate::process::parallel::{in_order, threads_count};
 
 /// A smaller fetch is not worth starting threads for.
 const FETCH_BYTES_MIN: usize = 64 << 10;
-/// Decompressed batches are collected until they have this many bytes, and are then formatted together.
+/// Decompressed batches are collected until they have this many bytes, and are then formatted
+/// together.
 const GROUP_BYTES: usize = 2 << 20;
 /// The maximum number of records that are formatted together.
 const GROUP_RECORDS: usize = 16 << 10;
@@ -55,8 +56,14 @@ impl Reader<'_> {
     /// Prints the records of a fetch.
     pub(super) fn print_batches(&mut self, printing: Printing<'_>) -> Flow {
         // With a small `-c`, most of the work would be wasted.
-        let needs_few = printing.count.is_some_and(|count| count.saturating_sub(self.printer.printed) < GROUP_RECORDS as u64);
-        let threads_count = if needs_few || printing.fetched.bytes_len() < FETCH_BYTES_MIN { 1 } else { threads_count() };
+        let needs_few = printing
+            .count
+            .is_some_and(|count| count.saturating_sub(self.printer.printed) < GROUP_RECORDS as u64);
+        let threads_count = if needs_few || printing.fetched.bytes_len() < FETCH_BYTES_MIN {
+            1
+        } else {
+            threads_count()
+        };
         let formats_in_parallel = threads_count > 1 && self.printer.can_format_in_parallel();
         let mut group = Vec::new();
         let mut group_bytes = 0;
@@ -70,16 +77,29 @@ impl Reader<'_> {
                 group_bytes = 0;
                 self.print_group(printing, &std::mem::take(&mut group))
             }
-            Ok(batch) => batch.for_each(&mut |record| self.print_record(printing, record)).unwrap_or_else(fail),
+            Ok(batch) => batch
+                .for_each(&mut |record| self.print_record(printing, record))
+                .unwrap_or_else(fail),
             Err(error) => {
                 self.print_group(printing, &group)?;
                 fail(error)
             }
         };
         let batches = || printing.fetched.stored_batches();
-        if threads_count > 1 && batches().next().is_some_and(|batch| batch.is_ok_and(|batch| batch.is_worth_a_thread())) {
-            let decompress = |(): &mut (), batch: Result<_, _>| batch.and_then(StoredBatch::decompress);
-            in_order(&mut vec![(); threads_count], batches().collect(), BATCHES_AHEAD, &decompress, &mut take)?;
+        if threads_count > 1
+            && batches()
+                .next()
+                .is_some_and(|batch| batch.is_ok_and(|batch| batch.is_worth_a_thread()))
+        {
+            let decompress =
+                |(): &mut (), batch: Result<_, _>| batch.and_then(StoredBatch::decompress);
+            in_order(
+                &mut vec![(); threads_count],
+                batches().collect(),
+                BATCHES_AHEAD,
+                &decompress,
+                &mut take,
+            )?;
         } else {
             printing.fetched.batches().try_for_each(take)?;
         }
@@ -99,7 +119,12 @@ impl Reader<'_> {
 
     #[inline(always)]
     fn after_record(&mut self, printing: Printing<'_>, record: &ConsumerRecord<'_>) -> Flow {
-        let stop = self.finish_record(printing.fetched.tp(), printing.index, record.offset.next(), printing.count);
+        let stop = self.finish_record(
+            printing.fetched.tp(),
+            printing.index,
+            record.offset.next(),
+            printing.count,
+        );
         stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
     }
 
@@ -108,7 +133,10 @@ impl Reader<'_> {
         let mut collect = || {
             for batch in batches {
                 for record in batch.records() {
-                    let record = record.map_or_else(|error| ControlFlow::Break(Err(error.into())), ControlFlow::Continue)?;
+                    let record = record.map_or_else(
+                        |error| ControlFlow::Break(Err(error.into())),
+                        ControlFlow::Continue,
+                    )?;
                     if printing.end.is_some_and(|end| record.offset >= end) {
                         return ControlFlow::Break(Ok(StopReason::RangeEnd));
                     }
@@ -134,16 +162,25 @@ impl Reader<'_> {
         }
         let mut formatters = std::mem::take(&mut self.formatters);
         formatters.resize_with(threads_count(), || self.printer.for_another_thread());
-        let format = |printer: &mut Printer<'_>, piece| Formatted::new(printer, printing.fetched, piece);
+        let format =
+            |printer: &mut Printer<'_>, piece| Formatted::new(printer, printing.fetched, piece);
         let pieces = records.chunks(PIECE_RECORDS).collect();
-        let flow = in_order(&mut formatters, pieces, PIECES_AHEAD, &format, &mut |formatted| self.print_formatted(printing, formatted));
+        let flow = in_order(&mut formatters, pieces, PIECES_AHEAD, &format, &mut |formatted| {
+            self.print_formatted(printing, formatted)
+        });
         self.formatters = formatters;
         flow
     }
 
-    fn print_formatted(&mut self, printing: Printing<'_>, Formatted { records, text, ends, error }: Formatted<'_, '_>) -> Flow {
+    fn print_formatted(
+        &mut self,
+        printing: Printing<'_>,
+        Formatted { records, text, ends, error }: Formatted<'_, '_>,
+    ) -> Flow {
         let mut start = 0;
-        for (record, end) in records.iter().zip(&ends).filter_map(|(record, end)| Some((record, (*end)?))) {
+        for (record, end) in
+            records.iter().zip(&ends).filter_map(|(record, end)| Some((record, (*end)?)))
+        {
             self.stdout.buffer().extend_from_slice(&text[start..end]);
             self.printer.printed += 1;
             start = end;
@@ -151,17 +188,24 @@ impl Reader<'_> {
         }
         match error {
             Some(failure) => ControlFlow::Break(Err(failure.into())),
-            None => records[ends.len()..].iter().try_for_each(|record| self.print_record(printing, record)),
+            None => records[ends.len()..]
+                .iter()
+                .try_for_each(|record| self.print_record(printing, record)),
         }
     }
 }
 
 impl<'p, 'r> Formatted<'p, 'r> {
-    fn new(printer: &mut Printer<'_>, fetched: &Fetched, records: &'p [ConsumerRecord<'r>]) -> Formatted<'p, 'r> {
+    fn new(
+        printer: &mut Printer<'_>,
+        fetched: &Fetched,
+        records: &'p [ConsumerRecord<'r>],
+    ) -> Formatted<'p, 'r> {
         let mut text = Vec::new();
         let mut ends = Vec::with_capacity(records.len());
         for record in records {
-            let is_printed = printer.print_view(&mut text, &RecordView::of(fetched, record, &HeaderView::all(record)));
+            let is_printed = printer
+                .print_view(&mut text, &RecordView::of(fetched, record, &HeaderView::all(record)));
             if printer.error.is_some() {
                 break;
             }

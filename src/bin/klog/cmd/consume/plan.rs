@@ -1,7 +1,8 @@
 //! Decides the offset range of each partition and tracks which partitions are finished.
 //!
-//! End offsets are resolved once, before the first record is fetched. Consumption therefore finishes while producers continue, and also if
-//! the range ends in a transaction marker or a compacted gap.
+//! End offsets are resolved once, before the first record is fetched. Consumption therefore
+//! finishes while producers continue, and also if the range ends in a transaction marker or a
+//! compacted gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -27,9 +28,11 @@ pub struct Plan {
     default_start: Option<Position>,
     /// The exclusive end offsets. `None` in follow mode.
     to: Option<BTreeMap<TopicPartition, Offset>>,
-    /// The metadata that the offsets belong to. They are invalid for a recreated topic of the same name.
+    /// The metadata that the offsets belong to. They are invalid for a recreated topic of the same
+    /// name.
     pub metadata: Arc<Cluster>,
-    /// The id that each topic had when the group first assigned it. Used for topics that are not in `metadata`.
+    /// The id that each topic had when the group first assigned it. Used for topics that are not in
+    /// `metadata`.
     assigned_topic_ids: BTreeMap<TopicName, TopicId>,
     /// Whether the end offsets may lie past the log end, so that the consumer waits for them.
     awaits_ends: bool,
@@ -41,7 +44,8 @@ pub struct Plan {
     unfinished: BTreeSet<TopicPartition>,
     /// Open partitions whose start depends on watermarks that their leader has not returned yet.
     unresolved: BTreeMap<TopicPartition, OffsetExpr>,
-    /// Committed offsets past the log end. They do not finish a partition, because the consumer is about to reset its position.
+    /// Committed offsets past the log end. They do not finish a partition, because the consumer is
+    /// about to reset its position.
     out_of_range: BTreeMap<TopicPartition, Offset>,
     /// Always true without a group. In a group, false until an assignment arrives.
     has_assignment: bool,
@@ -53,7 +57,13 @@ pub struct Plan {
 
 impl Plan {
     /// Fetches the watermarks that the flags require and resolves the range of each partition.
-    pub fn new(session: &Session, options: &Options, topics: &[TopicName], backlog: Option<&Backlog>, out: Output) -> anyhow::Result<Plan> {
+    pub fn new(
+        session: &Session,
+        options: &Options,
+        topics: &[TopicName],
+        backlog: Option<&Backlog>,
+        out: Output,
+    ) -> anyhow::Result<Plan> {
         let tps = partitions(session, options, topics)?;
         let in_group = options.group.is_some();
         let config = &session.client.config().consumer;
@@ -61,25 +71,37 @@ impl Plan {
         let isolation: Isolation = config.isolation;
         let mut unresolved = BTreeMap::new();
         let mut log_ends = Watermarks::default();
-        // Records behind an open transaction would be missing from a fixed range, and would leave stale values in a table.
+        // Records behind an open transaction would be missing from a fixed range, and would leave
+        // stale values in a table.
         let warns_if_cut_short = options.last_per_key || options.range.to.is_some_and(is_fixed);
         let ends = match (options.range.to, from) {
-            (None, OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_) | OffsetExpr::Stored) => None,
-            (Some(_), _) | (None, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_)) => {
+            (
+                None,
+                OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_) | OffsetExpr::Stored,
+            ) => None,
+            (Some(_), _)
+            | (None, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_)) => {
                 let mut ends;
                 if isolation == Isolation::ReadCommitted && (is_fixed(from) || warns_if_cut_short) {
-                    // Fetch the high watermarks first, so that they exceed the last stable offsets only by open transactions. The second
-                    // request skips leaders that did not respond.
+                    // Fetch the high watermarks first, so that they exceed the last stable offsets
+                    // only by open transactions. The second request skips leaders that did not
+                    // respond.
                     log_ends = session.watermarks(&tps)?;
-                    ends = session.watermarks_at(&log_ends.partitions().cloned().collect::<Vec<_>>(), isolation)?;
+                    ends = session.watermarks_at(
+                        &log_ends.partitions().cloned().collect::<Vec<_>>(),
+                        isolation,
+                    )?;
                     ends.failed.append(&mut log_ends.failed);
                 } else {
                     ends = session.watermarks_at(&tps, isolation)?;
                 }
                 match options.range.to {
                     // In follow mode, these partitions are resolved later.
-                    None if !in_group => unresolved.extend(ends.failed.drain(..).map(|(tp, _)| (tp, from))),
-                    // An absolute offset needs no watermarks, and the group may have a committed offset anyway.
+                    None if !in_group => {
+                        unresolved.extend(ends.failed.drain(..).map(|(tp, _)| (tp, from)))
+                    }
+                    // An absolute offset needs no watermarks, and the group may have a committed
+                    // offset anyway.
                     None if matches!(from, OffsetExpr::At(_)) => ends.failed.clear(),
                     None | Some(_) => {}
                 }
@@ -91,18 +113,36 @@ impl Plan {
                 Some(ends)
             }
         };
-        // With an end and no partitions, there is nothing to consume, so do not wait for an assignment.
+        // With an end and no partitions, there is nothing to consume, so do not wait for an
+        // assignment.
         let has_assignment = !in_group || (tps.is_empty() && options.range.to.is_some());
-        let mut plan = Plan { has_assignment, in_group, default_start: Some(default_start(from)), unresolved, ..Plan::default() };
+        let mut plan = Plan {
+            has_assignment,
+            in_group,
+            default_start: Some(default_start(from)),
+            unresolved,
+            ..Plan::default()
+        };
         for tp in &tps {
-            let last = log_ends.of(tp).filter(|_| is_fixed(from)).map_or(Offset::ZERO, |(_, last)| last);
-            let position = match (from, ends.as_ref().and_then(|ends| ends.of(tp)).map(|(start, end)| (start, end.max(last)))) {
+            let last =
+                log_ends.of(tp).filter(|_| is_fixed(from)).map_or(Offset::ZERO, |(_, last)| last);
+            let position = match (
+                from,
+                ends.as_ref()
+                    .and_then(|ends| ends.of(tp))
+                    .map(|(start, end)| (start, end.max(last))),
+            ) {
                 _ if plan.unresolved.contains_key(tp) => None,
-                (OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_), Some((start, end))) => {
-                    clamp_to_log(from, start, end).map(Position::At)
-                }
-                // An empty partition finishes before the consumer resolves its position, but a group needs a start offset to commit.
-                (OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_), Some((_, Offset::ZERO))) => Some(Position::At(Offset::ZERO)),
+                (
+                    OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_),
+                    Some((start, end)),
+                ) => clamp_to_log(from, start, end).map(Position::At),
+                // An empty partition finishes before the consumer resolves its position, but a
+                // group needs a start offset to commit.
+                (
+                    OffsetExpr::Start | OffsetExpr::End | OffsetExpr::Time(_),
+                    Some((_, Offset::ZERO)),
+                ) => Some(Position::At(Offset::ZERO)),
                 _ => to_position(from),
             };
             let position = position.unwrap_or(Position::Earliest);
@@ -116,11 +156,17 @@ impl Plan {
             if let Some(to) = options.range.to {
                 plan.resolve_ends(session, options, from..to, &ends, backlog, out)?;
                 if warns_if_cut_short && !plan.awaits_ends && ends.holds_back(&log_ends) {
-                    // If the time resolves to a marker, the records behind the open transaction may still be in the range.
-                    let wanted =
-                        session.resolve_offsets(to, &log_ends)?.into_iter().zip(log_ends.end_offsets()).map(|((tp, at), (_, last))| {
+                    // If the time resolves to a marker, the records behind the open transaction may
+                    // still be in the range.
+                    let wanted = session
+                        .resolve_offsets(to, &log_ends)?
+                        .into_iter()
+                        .zip(log_ends.end_offsets())
+                        .map(|((tp, at), (_, last))| {
                             let is_cut_short = matches!(to, OffsetExpr::Time(_))
-                                && ends.of(&tp).is_some_and(|(_, end)| at < end && plan.end(&tp) == Some(end));
+                                && ends
+                                    .of(&tp)
+                                    .is_some_and(|(_, end)| at < end && plan.end(&tp) == Some(end));
                             (tp, if is_cut_short { last } else { at })
                         });
                     ends.warn_open_transactions(wanted, "read", &out);
@@ -137,10 +183,17 @@ impl Plan {
     /// Returns a plan that starts at `ends` and has no end.
     pub fn following(ends: &BTreeMap<TopicPartition, Offset>, metadata: Arc<Cluster>) -> Plan {
         let from = ends.iter().map(|(tp, end)| (tp.clone(), Position::At(*end))).collect_map();
-        Plan { from, open: ends.keys().cloned().collect(), has_assignment: true, metadata, ..Plan::default() }
+        Plan {
+            from,
+            open: ends.keys().cloned().collect(),
+            has_assignment: true,
+            metadata,
+            ..Plan::default()
+        }
     }
 
-    /// Resolves the end offsets. An absolute offset past the log end is waited for, except with `-e`.
+    /// Resolves the end offsets. An absolute offset past the log end is waited for, except with
+    /// `-e`.
     fn resolve_ends(
         &mut self,
         session: &Session,
@@ -157,8 +210,11 @@ impl Plan {
         if let OffsetExpr::At(_) = to
             && !options.exit
         {
-            let exact = |tp: &TopicPartition| ends.of(tp).and_then(|(start, end)| offsets::resolve_within(to, start, end));
-            end_offsets = ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect_map();
+            let exact = |tp: &TopicPartition| {
+                ends.of(tp).and_then(|(start, end)| offsets::resolve_within(to, start, end))
+            };
+            end_offsets =
+                ends.partitions().filter_map(|tp| Some((tp.clone(), exact(tp)?))).collect_map();
             self.awaits_ends = true;
         }
         if self.has_assignment {
@@ -174,7 +230,8 @@ impl Plan {
                     self.from.remove(tp);
                 } else {
                     total += (*end - start).get().unsigned_abs();
-                    // Start at the resolved offset, because a time or a relative offset could resolve differently a moment later.
+                    // Start at the resolved offset, because a time or a relative offset could
+                    // resolve differently a moment later.
                     self.from.insert(tp.clone(), Position::At(start));
                 }
             }
@@ -184,7 +241,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Finds the ends of a time range. A group stops at the first newer record, because it would commit that record without printing it.
+    /// Finds the ends of a time range. A group stops at the first newer record, because it would
+    /// commit that record without printing it.
     fn time_ends(
         &self,
         session: &Session,
@@ -193,14 +251,19 @@ impl Plan {
         out: Output,
     ) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
         let found = session.block_on(time_range::find_ends(&session.client, end_ms, ends, &out))?;
-        for (tp, range) in found.iter().filter(|(_, range)| self.in_group && range.first_newer < range.end) {
+        for (tp, range) in
+            found.iter().filter(|(_, range)| self.in_group && range.first_newer < range.end)
+        {
             out.warn(format!(
-                "{tp}: the group stops at offset {}, the first record after the range, although older records follow it; omit -g to \
-                 print those too",
+                "{tp}: the group stops at offset {}, the first record after the range, although \
+                 older records follow it; omit -g to print those too",
                 range.first_newer
             ));
         }
-        Ok(found.into_iter().map(|(tp, range)| (tp, if self.in_group { range.first_newer } else { range.end })).collect_map())
+        Ok(found
+            .into_iter()
+            .map(|(tp, range)| (tp, if self.in_group { range.first_newer } else { range.end }))
+            .collect_map())
     }
 
     /// Returns the assignment for a consumer without a group.
@@ -218,7 +281,8 @@ impl Plan {
         self.total
     }
 
-    /// Returns the exclusive end offset. It is zero for a partition that was created after the plan.
+    /// Returns the exclusive end offset. It is zero for a partition that was created after the
+    /// plan.
     pub fn end(&self, tp: &TopicPartition) -> Option<Offset> {
         self.to.as_ref().map(|to| to.get(tp).copied().unwrap_or_default())
     }
@@ -240,9 +304,13 @@ impl Plan {
         self.assigned_topic_ids.entry(topic.clone()).or_insert(id);
     }
 
-    /// Returns whether the topic was recreated since the plan was made, or since it was first assigned.
+    /// Returns whether the topic was recreated since the plan was made, or since it was first
+    /// assigned.
     pub fn is_remade(&self, cluster: &Cluster, topic: &TopicName) -> bool {
-        cluster.is_recreated(topic, self.metadata.topic_id(topic).or_else(|| self.assigned_topic_ids.get(topic).copied()))
+        cluster.is_recreated(
+            topic,
+            self.metadata.topic_id(topic).or_else(|| self.assigned_topic_ids.get(topic).copied()),
+        )
     }
 
     pub fn is_finished(&self, tp: &TopicPartition) -> bool {
@@ -254,7 +322,8 @@ impl Plan {
         self.open.extend(self.finished.take(tp));
     }
 
-    /// Handles a revocation. A member that is evicted during a rebalance sees the same partition revoked twice.
+    /// Handles a revocation. A member that is evicted during a rebalance sees the same partition
+    /// revoked twice.
     pub fn revoked(&mut self, tp: &TopicPartition) {
         let was_open = self.has_end() && (self.open.contains(tp) || self.unfinished.contains(tp));
         self.remove(tp);
@@ -291,7 +360,12 @@ impl Plan {
     }
 
     /// Resolves the start offset of such a partition from its watermarks.
-    pub fn resolve_start(&mut self, tp: &TopicPartition, start: Offset, end: Offset) -> Option<Offset> {
+    pub fn resolve_start(
+        &mut self,
+        tp: &TopicPartition,
+        start: Offset,
+        end: Offset,
+    ) -> Option<Offset> {
         clamp_to_log(self.unresolved.remove(tp)?, start, end.max(start))
     }
 
@@ -343,13 +417,15 @@ impl Plan {
         self.to.is_some()
     }
 
-    /// Returns whether nothing is left to consume. A group member without an end is never done, because it may be assigned more.
+    /// Returns whether nothing is left to consume. A group member without an end is never done,
+    /// because it may be assigned more.
     pub fn is_done(&self) -> bool {
         self.has_assignment && self.open.is_empty() && (self.to.is_some() || !self.in_group)
     }
 }
 
-/// Returns whether `expr` is independent of the end that the consumer sees. Such an offset may lie past the last stable offset.
+/// Returns whether `expr` is independent of the end that the consumer sees. Such an offset may lie
+/// past the last stable offset.
 fn is_fixed(expr: OffsetExpr) -> bool {
     matches!(expr, OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::Time(_))
 }
@@ -363,21 +439,26 @@ fn to_position(expr: OffsetExpr) -> Option<Position> {
     match expr {
         OffsetExpr::Start => Some(Position::Earliest),
         OffsetExpr::End => Some(Position::Latest),
-        OffsetExpr::At(offset) => i64::try_from(offset).ok().and_then(Offset::new).map(Position::At),
+        OffsetExpr::At(offset) => {
+            i64::try_from(offset).ok().and_then(Offset::new).map(Position::At)
+        }
         OffsetExpr::Time(ms) => Some(Position::AtTime(WallMs(ms))),
         OffsetExpr::Stored => Some(Position::Committed),
         OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_) => None,
     }
 }
 
-/// Returns the start of a partition that is created later. All of its records are newer than any start offset.
+/// Returns the start of a partition that is created later. All of its records are newer than any
+/// start offset.
 fn default_start(from: OffsetExpr) -> Position {
     match from {
         OffsetExpr::Time(ms) => Position::AtTime(WallMs(ms)),
         OffsetExpr::Stored => Position::Committed,
-        OffsetExpr::Start | OffsetExpr::End | OffsetExpr::At(_) | OffsetExpr::AfterStart(_) | OffsetExpr::BeforeEnd(_) => {
-            Position::Earliest
-        }
+        OffsetExpr::Start
+        | OffsetExpr::End
+        | OffsetExpr::At(_)
+        | OffsetExpr::AfterStart(_)
+        | OffsetExpr::BeforeEnd(_) => Position::Earliest,
     }
 }
 
@@ -394,7 +475,12 @@ mod tests {
         assert!(!plan.assigned(&tp(0), Position::Earliest));
         // Partition 1 comes from another member, and partition 2 was created after the plan.
         assert!(!plan.assigned(&tp(1), Position::At(offset(4))));
-        for position in [Position::At(Offset::ZERO), Position::At(offset(9)), Position::Earliest, Position::AtTime(WallMs(1))] {
+        for position in [
+            Position::At(Offset::ZERO),
+            Position::At(offset(9)),
+            Position::Earliest,
+            Position::AtTime(WallMs(1)),
+        ] {
             assert!(plan.assigned(&tp(2), position), "{position:?}");
         }
         plan.mark_assigned();
@@ -405,7 +491,11 @@ mod tests {
 
     #[test]
     fn partition_revoked_twice_stays_unfinished() {
-        let mut plan = Plan { to: Some(BTreeMap::from([(tp(0), offset(5))])), in_group: true, ..Plan::default() };
+        let mut plan = Plan {
+            to: Some(BTreeMap::from([(tp(0), offset(5))])),
+            in_group: true,
+            ..Plan::default()
+        };
         plan.assigned(&tp(0), Position::Earliest);
         (0..2).for_each(|_| plan.revoked(&tp(0)));
         assert_eq!(plan.unfinished().len(), 1);
@@ -413,11 +503,18 @@ mod tests {
 
     #[test]
     fn start_is_resolved_once_watermarks_arrive() {
-        for (expr, expected) in
-            [(OffsetExpr::BeforeEnd(3), 17), (OffsetExpr::BeforeEnd(30), 10), (OffsetExpr::AfterStart(3), 13), (OffsetExpr::At(99), 20)]
-        {
+        for (expr, expected) in [
+            (OffsetExpr::BeforeEnd(3), 17),
+            (OffsetExpr::BeforeEnd(30), 10),
+            (OffsetExpr::AfterStart(3), 13),
+            (OffsetExpr::At(99), 20),
+        ] {
             let mut plan = Plan { unresolved: BTreeMap::from([(tp(0), expr)]), ..Plan::default() };
-            assert_eq!(plan.resolve_start(&tp(0), offset(10), offset(20)), Some(offset(expected)), "{expr:?}");
+            assert_eq!(
+                plan.resolve_start(&tp(0), offset(10), offset(20)),
+                Some(offset(expected)),
+                "{expr:?}"
+            );
             assert_eq!(plan.unresolved().count(), 0);
         }
     }

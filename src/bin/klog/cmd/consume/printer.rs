@@ -25,10 +25,12 @@ pub struct Printer<'a> {
     is_direct: bool,
     decoder: Option<Box<RecordDecoder<'a>>>,
     csv: CsvWriter,
-    /// The start of an offset range. The fetch starts earlier if the log has not reached that offset yet.
+    /// The start of an offset range. The fetch starts earlier if the log has not reached that
+    /// offset yet.
     first_offset: u64,
     times: TimeFilter,
-    /// The partitions that resume from a committed offset, to which the start of the range does not apply.
+    /// The partitions that resume from a committed offset, to which the start of the range does not
+    /// apply.
     resumed: BTreeSet<TopicPartition>,
     /// The number of records printed.
     pub printed: u64,
@@ -43,7 +45,8 @@ impl<'a> Printer<'a> {
             _ => 0,
         };
         let has_filter = !options.grep.is_empty() || options.jq.is_some();
-        let decoder = options.decoding.as_ref().map(|decoding| Box::new(RecordDecoder::new(decoding)));
+        let decoder =
+            options.decoding.as_ref().map(|decoding| Box::new(RecordDecoder::new(decoding)));
         let is_direct = !has_filter && decoder.is_none();
         Printer {
             options,
@@ -85,16 +88,33 @@ impl<'a> Printer<'a> {
     pub fn is_in_range(&self, fetched: &Fetched, record: &ConsumerRecord<'_>) -> bool {
         let ms = record.timestamp.map_or(-1, |time| time.0);
         record.offset.get().unsigned_abs() >= self.first_offset
-            && (self.times.contains(ms) || (!self.times.has_ended(ms) && self.resumed.contains(fetched.tp())))
+            && (self.times.contains(ms)
+                || (!self.times.has_ended(ms) && self.resumed.contains(fetched.tp())))
     }
 
-    /// Appends the record unless a filter drops it. Returns true if it was appended, or if formatting failed and set [`Printer::error`].
+    /// Appends the record unless a filter drops it. Returns true if it was appended, or if
+    /// formatting failed and set [`Printer::error`].
     #[inline]
-    pub fn print(&mut self, buffer: &mut Vec<u8>, fetched: &Fetched, record: &ConsumerRecord<'_>) -> bool {
+    pub fn print(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        fetched: &Fetched,
+        record: &ConsumerRecord<'_>,
+    ) -> bool {
         match &self.options.layout {
             _ if !self.is_in_range(fetched, record) => false,
-            Layout::Plain { key, end, null } if self.is_direct && !self.decodes_internal(fetched.tp(), record.batch.control) => {
-                write_plain(buffer, self.options.rendering, record.key, record.value, key.as_deref(), end, null);
+            Layout::Plain { key, end, null }
+                if self.is_direct && !self.decodes_internal(fetched.tp(), record.batch.control) =>
+            {
+                write_plain(
+                    buffer,
+                    self.options.rendering,
+                    record.key,
+                    record.value,
+                    key.as_deref(),
+                    end,
+                    null,
+                );
                 self.printed += 1;
                 true
             }
@@ -106,15 +126,18 @@ impl<'a> Printer<'a> {
 
     /// Returns whether the record passes all filters.
     pub fn matches(&mut self, fetched: &Fetched, record: &ConsumerRecord<'_>) -> bool {
-        // A record on which decoding or the expression fails is kept, so that printing it reports the error.
+        // A record on which decoding or the expression fails is kept, so that printing it reports
+        // the error.
         let passes = |printer: &mut Printer<'_>, view: &RecordView<'_>| {
             let passes = printer.with_decoded(view, |printer, view, embed, _| {
-                let is_dropped = |jq: &JqFilter| jq.run(view, embed).is_ok_and(|results| results.is_empty());
+                let is_dropped =
+                    |jq: &JqFilter| jq.run(view, embed).is_ok_and(|results| results.is_empty());
                 printer.passes_grep(view) && !printer.options.jq.as_ref().is_some_and(is_dropped)
             });
             passes.unwrap_or(true)
         };
-        self.is_in_range(fetched, record) && (!self.has_filter || self.with_view(fetched, record, passes))
+        self.is_in_range(fetched, record)
+            && (!self.has_filter || self.with_view(fetched, record, passes))
     }
 
     /// Like [`Printer::print`], for a record that is known to be in range.
@@ -145,14 +168,26 @@ impl<'a> Printer<'a> {
         let start = buffer.len();
         let rendering = self.options.rendering;
         if let Some(jq) = &self.options.jq {
-            return self.write_results(buffer, view, jq, embed).inspect_err(|_| buffer.truncate(start));
+            return self
+                .write_results(buffer, view, jq, embed)
+                .inspect_err(|_| buffer.truncate(start));
         }
         match (&self.options.layout, decoded) {
-            (Layout::Plain { end, null, .. }, Some(decoded)) => {
-                write_plain(buffer, rendering, None, Some(decoded.line().as_bytes()), None, end, null)
+            (Layout::Plain { end, null, .. }, Some(decoded)) => write_plain(
+                buffer,
+                rendering,
+                None,
+                Some(decoded.line().as_bytes()),
+                None,
+                end,
+                null,
+            ),
+            (Layout::Plain { key, end, null }, None) => {
+                write_plain(buffer, rendering, view.key, view.value, key.as_deref(), end, null)
             }
-            (Layout::Plain { key, end, null }, None) => write_plain(buffer, rendering, view.key, view.value, key.as_deref(), end, null),
-            (Layout::Format(format), _) => format.check_sizes(view).map(|()| format.write(buffer, view))?,
+            (Layout::Format(format), _) => {
+                format.check_sizes(view).map(|()| format.write(buffer, view))?
+            }
             (Layout::Json, _) => {
                 jsonl::write(buffer, view, embed);
                 rendering.rewrite(buffer, start);
@@ -162,16 +197,32 @@ impl<'a> Printer<'a> {
         Ok(true)
     }
 
-    fn write_results(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>, jq: &JqFilter, embed: Embed) -> Result<bool, Failure> {
+    fn write_results(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        view: &RecordView<'_>,
+        jq: &JqFilter,
+        embed: Embed,
+    ) -> Result<bool, Failure> {
         let failed = |reason| {
-            Failure::failed("jq_failed", format!("--jq failed at {}-{}, offset {}: {reason}", view.topic, view.partition, view.offset))
+            Failure::failed(
+                "jq_failed",
+                format!(
+                    "--jq failed at {}-{}, offset {}: {reason}",
+                    view.topic, view.partition, view.offset
+                ),
+            )
         };
-        let results = jq.run(view, embed).map_err(|reason| failed(reason).hint("to skip such records, use --jq 'try (EXPR)'"))?;
+        let results = jq
+            .run(view, embed)
+            .map_err(|reason| failed(reason).hint("to skip such records, use --jq 'try (EXPR)'"))?;
         for result in &results {
             match &self.options.layout {
                 Layout::Csv => {
                     let hint = "name the columns, as in --jq '.value | {id, total}'";
-                    self.csv.write_json(buffer, result.json()).map_err(|reason| failed(reason).hint(hint))?;
+                    self.csv
+                        .write_json(buffer, result.json())
+                        .map_err(|reason| failed(reason).hint(hint))?;
                 }
                 Layout::Plain { end, .. } => {
                     self.options.rendering.write(buffer, &result.text());
@@ -186,7 +237,8 @@ impl<'a> Printer<'a> {
         Ok(!results.is_empty())
     }
 
-    /// Calls `f` with the decoded record and the parts of it that are nested as JSON. Fails if a deserializer does.
+    /// Calls `f` with the decoded record and the parts of it that are nested as JSON. Fails if a
+    /// deserializer does.
     fn with_decoded<T>(
         &mut self,
         view: &RecordView<'_>,
@@ -197,11 +249,17 @@ impl<'a> Printer<'a> {
         match if internal { DecodedRecord::of(&view) } else { None } {
             Some(decoded) => {
                 let value = decoded.value.as_ref().map(String::as_bytes);
-                Ok(f(self, &RecordView { key: Some(decoded.key.as_bytes()), value, ..view }, Embed::Both, Some(&decoded)))
+                Ok(f(
+                    self,
+                    &RecordView { key: Some(decoded.key.as_bytes()), value, ..view },
+                    Embed::Both,
+                    Some(&decoded),
+                ))
             }
             None => {
                 let embed = self.options.embed;
-                let Some(mut decoder) = self.decoder.take_if(|_| !internal && !view.batch.control) else {
+                let Some(mut decoder) = self.decoder.take_if(|_| !internal && !view.batch.control)
+                else {
                     return Ok(f(self, &view, embed, None));
                 };
                 let result = decoder.decode(&view, embed, |view, embed| f(self, view, embed, None));
@@ -215,7 +273,12 @@ impl<'a> Printer<'a> {
         !self.options.raw && (control || is_internal(tp.topic.as_str()))
     }
 
-    fn with_view<T>(&mut self, fetched: &Fetched, record: &ConsumerRecord<'_>, f: impl FnOnce(&mut Self, &RecordView<'_>) -> T) -> T {
+    fn with_view<T>(
+        &mut self,
+        fetched: &Fetched,
+        record: &ConsumerRecord<'_>,
+        f: impl FnOnce(&mut Self, &RecordView<'_>) -> T,
+    ) -> T {
         f(self, &RecordView::of(fetched, record, &HeaderView::all(record)))
     }
 }

@@ -1,19 +1,23 @@
-//! Tracks which records the process on the other end of stdout has read, so that a group commits only those.
+//! Tracks which records the process on the other end of stdout has read, so that a group commits
+//! only those.
 //!
 //! ```text
 //! record → buffer → write(2) → pipe → reader
 //!                            └ written └ read
 //! ```
 //!
-//! The kernel reports how many bytes are still in the pipe. The first records go through the pipe one at a time, each after the previous
-//! one was read, so `| head -2` consumes two records instead of a full pipe. After that, the amount per flush (the step) grows while the
-//! reader keeps up. It stays small for a slow reader, because a rebalance has to wait for the data in flight. A fast reader that slows
-//! down has at most one large step and one full pipe ahead of it.
+//! The kernel reports how many bytes are still in the pipe. The first records go through the pipe
+//! one at a time, each after the previous one was read, so `| head -2` consumes two records instead
+//! of a full pipe. After that, the amount per flush (the step) grows while the reader keeps up. It
+//! stays small for a slow reader, because a rebalance has to wait for the data in flight. A fast
+//! reader that slows down has at most one large step and one full pipe ahead of it.
 //!
-//! Some parents, such as Node.js, connect stdout to a socket. The kernel discards a socket's data when its reader closes it, so an empty
-//! socket proves a read only while the reader is still connected.
+//! Some parents, such as Node.js, connect stdout to a socket. The kernel discards a socket's data
+//! when its reader closes it, so an empty socket proves a read only while the reader is still
+//! connected.
 //!
-//! macOS cannot measure sockets and named pipes. A record then counts as read only once more than a full pipe was written after it.
+//! macOS cannot measure sockets and named pipes. A record then counts as read only once more than a
+//! full pipe was written after it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -33,19 +37,23 @@ use crate::output::{is_peer_closed, stdout_error};
 const FLUSH_BYTES: usize = 256 << 10;
 /// How many records go through a pipe one at a time.
 const SINGLE_STEP_RECORDS: u64 = 1000;
-/// How long to spin before sleeping. A waiting reader reads within this time, which is shorter than the shortest sleep.
+/// How long to spin before sleeping. A waiting reader reads within this time, which is shorter than
+/// the shortest sleep.
 const SPIN_TIME: Duration = Duration::from_micros(50);
 /// A step that is read within this time doubles the next one.
 const FAST_STEP: Duration = Duration::from_millis(20);
-/// After a step that takes longer than this, the next one shrinks to what the reader can read in this time.
+/// After a step that takes longer than this, the next one shrinks to what the reader can read in
+/// this time.
 const SLOW_STEP: Duration = Duration::from_millis(200);
-/// The largest pipe capacity (Linux's `fs.pipe-max-size`), which also exceeds a socket's. Anything written earlier has been read.
+/// The largest pipe capacity (Linux's `fs.pipe-max-size`), which also exceeds a socket's. Anything
+/// written earlier has been read.
 const PIPE_BYTES_MAX: usize = 1 << 20;
 /// How long [`TrackedStdout::close`] waits for the reader.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why records count as read late, and how to avoid it.
-pub const UNMEASURABLE: &str = "this system cannot tell how much of a socket or named pipe was read; pipe the output through 'cat'";
+pub const UNMEASURABLE: &str = "this system cannot tell how much of a socket or named pipe was \
+     read; pipe the output through 'cat'";
 
 /// The position in the byte stream where a record ends, and the offset after that record.
 #[derive(Debug)]
@@ -64,7 +72,8 @@ enum FileKind {
 }
 
 impl FileKind {
-    /// Returns the number of unread bytes, or `None` if the system cannot tell. For a socket, only zero or non-zero is meaningful.
+    /// Returns the number of unread bytes, or `None` if the system cannot tell. For a socket, only
+    /// zero or non-zero is meaningful.
     fn unread(self, file: &File) -> Option<u64> {
         match self {
             FileKind::Pipe => sys::unread_pipe_bytes(file),
@@ -108,7 +117,8 @@ pub struct TrackedStdout {
     has_nowait: bool,
     /// The total bytes written.
     written: u64,
-    /// How many of those are known to be read. Other processes may write to the same pipe, so it can hold more than the difference.
+    /// How many of those are known to be read. Other processes may write to the same pipe, so it
+    /// can hold more than the difference.
     read_len: u64,
     records: u64,
     /// True only in a group.
@@ -131,7 +141,12 @@ impl TrackedStdout {
         Ok(TrackedStdout::new(file, kind, tracks_offsets, FileKind::unread))
     }
 
-    fn new(file: File, kind: FileKind, tracks_offsets: bool, measure: fn(FileKind, &File) -> Option<u64>) -> TrackedStdout {
+    fn new(
+        file: File,
+        kind: FileKind,
+        tracks_offsets: bool,
+        measure: fn(FileKind, &File) -> Option<u64>,
+    ) -> TrackedStdout {
         let is_measurable = measure(kind, &file).is_some() || is_peer_closed(&file);
         TrackedStdout {
             file,
@@ -140,7 +155,11 @@ impl TrackedStdout {
             is_measurable,
             buffer: Vec::with_capacity(FLUSH_BYTES * 2),
             buffer_written: 0,
-            step_bytes: if tracks_offsets && is_measurable && kind != FileKind::Other { 1 } else { FLUSH_BYTES },
+            step_bytes: if tracks_offsets && is_measurable && kind != FileKind::Other {
+                1
+            } else {
+                FLUSH_BYTES
+            },
             has_nowait: kind != FileKind::Other,
             written: 0,
             read_len: 0,
@@ -157,13 +176,18 @@ impl TrackedStdout {
         self.is_measurable
     }
 
-    /// Returns the index that identifies `tp` in [`TrackedStdout::end_record`] and [`TrackedStdout::skip_to`].
+    /// Returns the index that identifies `tp` in [`TrackedStdout::end_record`] and
+    /// [`TrackedStdout::skip_to`].
     pub fn index(&mut self, tp: &TopicPartition) -> usize {
         let next = self.partitions.len();
-        self.partitions.get(tp).copied().unwrap_or_else(|| *self.partitions.entry(tp.clone()).or_insert(next))
+        self.partitions
+            .get(tp)
+            .copied()
+            .unwrap_or_else(|| *self.partitions.entry(tp.clone()).or_insert(next))
     }
 
-    /// Sets the offset where consumption of `tp` started, unless `tp` already has a position. That offset can be committed at once.
+    /// Sets the offset where consumption of `tp` started, unless `tp` already has a position. That
+    /// offset can be committed at once.
     pub fn set_start(&mut self, tp: &TopicPartition, at: Offset) {
         if self.tracks_offsets {
             let index = self.index(tp);
@@ -177,7 +201,8 @@ impl TrackedStdout {
         &mut self.buffer
     }
 
-    /// Marks the end of a record in the buffer. `next` is the offset after it. Returns whether a flush is due.
+    /// Marks the end of a record in the buffer. `next` is the offset after it. Returns whether a
+    /// flush is due.
     #[inline]
     pub fn end_record(&mut self, tp: usize, next: Offset) -> bool {
         self.records += 1;
@@ -187,17 +212,25 @@ impl TrackedStdout {
         self.buffer.len() >= self.step_bytes
     }
 
-    /// Advances a partition to `next` without output. The skipped offsets count as read once the previous record is.
+    /// Advances a partition to `next` without output. The skipped offsets count as read once the
+    /// previous record is.
     pub fn skip_to(&mut self, tp: usize, next: Offset) {
         if self.tracks_offsets {
             self.add_boundary(tp, next);
         }
     }
 
-    /// Boundaries of one partition at the same byte position are merged, so skipped records use no memory.
+    /// Boundaries of one partition at the same byte position are merged, so skipped records use no
+    /// memory.
     fn add_boundary(&mut self, tp: usize, next: Offset) {
         let end = self.written + self.buffered_len() as u64;
-        match self.boundaries.iter_mut().rev().take_while(|boundary| boundary.end == end).find(|boundary| boundary.tp == tp) {
+        match self
+            .boundaries
+            .iter_mut()
+            .rev()
+            .take_while(|boundary| boundary.end == end)
+            .find(|boundary| boundary.tp == tp)
+        {
             Some(boundary) => boundary.next = next,
             None => self.boundaries.push_back(Boundary { end, tp, next }),
         }
@@ -208,31 +241,43 @@ impl TrackedStdout {
         self.buffer.len() - self.buffer_written
     }
 
-    /// Writes the buffer and waits up to `wait` for the reader. Fails with `BrokenPipe` if the reader has exited.
+    /// Writes the buffer and waits up to `wait` for the reader. Fails with `BrokenPipe` if the
+    /// reader has exited.
     pub fn flush(&mut self, until: FlushUntil, wait: Duration) -> io::Result<FlushProgress> {
         let deadline = Instant::now() + wait;
         self.update_read();
         let before = (self.written, self.unread());
-        let waits_for_read = self.tracks_offsets && self.is_measurable && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
+        let waits_for_read = self.tracks_offsets
+            && self.is_measurable
+            && (until == FlushUntil::Read || self.step_bytes < FLUSH_BYTES);
         if self.write_until(deadline)? && (!waits_for_read || self.wait_until_read(deadline)?) {
             return Ok(FlushProgress::Complete);
         }
-        Ok(if before == (self.written, self.unread()) { FlushProgress::Stalled } else { FlushProgress::Partial })
+        Ok(if before == (self.written, self.unread()) {
+            FlushProgress::Stalled
+        } else {
+            FlushProgress::Partial
+        })
     }
 
     /// Adapts the step to the time that the last flush of `bytes_len` bytes took.
     pub fn adjust_step(&mut self, bytes_len: usize, elapsed: Duration) {
-        if !self.tracks_offsets || self.kind == FileKind::Other || self.records < SINGLE_STEP_RECORDS {
+        if !self.tracks_offsets
+            || self.kind == FileKind::Other
+            || self.records < SINGLE_STEP_RECORDS
+        {
             return;
         }
         if elapsed > SLOW_STEP {
-            self.step_bytes = ((bytes_len as f64 * SLOW_STEP.div_duration_f64(elapsed)) as usize).clamp(1, self.step_bytes);
+            self.step_bytes = ((bytes_len as f64 * SLOW_STEP.div_duration_f64(elapsed)) as usize)
+                .clamp(1, self.step_bytes);
         } else if elapsed < FAST_STEP && self.step_bytes <= bytes_len {
             self.step_bytes = (bytes_len * 2).min(FLUSH_BYTES);
         }
     }
 
-    /// Flushes the rest with a short timeout. Fails if some of it could not be written, which may truncate a record.
+    /// Flushes the rest with a short timeout. Fails if some of it could not be written, which may
+    /// truncate a record.
     pub fn close(&mut self) -> io::Result<()> {
         if self.buffered_len() > 0 && self.kind == FileKind::Pipe {
             // If the pipe cannot grow, the reader may still drain it in time.
@@ -248,7 +293,8 @@ impl TrackedStdout {
         }
     }
 
-    /// Returns whether a live reader may still read records that [`TrackedStdout::positions`] does not include.
+    /// Returns whether a live reader may still read records that [`TrackedStdout::positions`] does
+    /// not include.
     pub fn has_unread(&mut self) -> bool {
         !self.update_read() && !self.is_reader_closed()
     }
@@ -263,15 +309,23 @@ impl TrackedStdout {
             };
             match written {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => (self.buffer_written, self.written) = (self.buffer_written + count, self.written + count as u64),
+                Ok(count) => {
+                    (self.buffer_written, self.written) =
+                        (self.buffer_written + count, self.written + count as u64)
+                }
                 Err(Errno::OPNOTSUPP | Errno::NOSYS) if self.has_nowait => self.has_nowait = false,
                 Err(Errno::AGAIN | Errno::INTR) => (),
                 Err(error) => return Err(stdout_error(error.into())),
             }
             if self.buffered_len() > 0 {
-                let Some(remaining) = deadline.checked_duration_since(Instant::now()) else { return Ok(false) };
+                let Some(remaining) = deadline.checked_duration_since(Instant::now()) else {
+                    return Ok(false);
+                };
                 // The next write reports any error.
-                let _ = poll(&mut [PollFd::new(&self.file, PollFlags::OUT)], Timespec::try_from(remaining).ok().as_ref());
+                let _ = poll(
+                    &mut [PollFd::new(&self.file, PollFlags::OUT)],
+                    Timespec::try_from(remaining).ok().as_ref(),
+                );
             }
         }
         self.buffer.clear();
@@ -281,7 +335,8 @@ impl TrackedStdout {
 
     /// Marks the records that end within the first `bytes` bytes as read.
     fn advance(&mut self, bytes: u64) {
-        while let Some(boundary) = self.boundaries.front().filter(|boundary| boundary.end <= bytes) {
+        while let Some(boundary) = self.boundaries.front().filter(|boundary| boundary.end <= bytes)
+        {
             self.read_offsets.insert(boundary.tp, boundary.next);
             self.boundaries.pop_front();
         }
@@ -290,13 +345,21 @@ impl TrackedStdout {
     /// Returns the offsets that can be committed now.
     pub fn positions(&mut self) -> BTreeMap<TopicPartition, Offset> {
         self.update_read();
-        self.partitions.iter().filter_map(|(tp, index)| Some((tp.clone(), *self.read_offsets.get(index)?))).collect_map()
+        self.partitions
+            .iter()
+            .filter_map(|(tp, index)| Some((tp.clone(), *self.read_offsets.get(index)?)))
+            .collect_map()
     }
 
-    /// Handles a log truncation at `end`. Records in flight past it must not count for the new records that reuse their offsets.
+    /// Handles a log truncation at `end`. Records in flight past it must not count for the new
+    /// records that reuse their offsets.
     pub fn rewind(&mut self, tp: &TopicPartition, end: Offset) {
         let index = self.index(tp);
-        let boundaries = self.boundaries.iter_mut().filter(|boundary| boundary.tp == index).map(|boundary| &mut boundary.next);
+        let boundaries = self
+            .boundaries
+            .iter_mut()
+            .filter(|boundary| boundary.tp == index)
+            .map(|boundary| &mut boundary.next);
         boundaries.chain(self.read_offsets.get_mut(&index)).for_each(|next| *next = end.min(*next));
     }
 
@@ -319,9 +382,13 @@ impl TrackedStdout {
     /// Advances the read position. Returns whether everything written has been read.
     fn update_read(&mut self) -> bool {
         let unread = self.unread();
-        // Race: closing a socket also empties it, so check that the reader is still connected after the socket was seen empty.
-        let exact = unread.filter(|unread| self.kind != FileKind::Socket || *unread == 0 && !self.is_reader_closed());
-        self.read_len = self.read_len.max(self.written.saturating_sub(exact.unwrap_or(PIPE_BYTES_MAX as u64)));
+        // Race: closing a socket also empties it, so check that the reader is still connected after
+        // the socket was seen empty.
+        let exact = unread.filter(|unread| {
+            self.kind != FileKind::Socket || *unread == 0 && !self.is_reader_closed()
+        });
+        self.read_len =
+            self.read_len.max(self.written.saturating_sub(exact.unwrap_or(PIPE_BYTES_MAX as u64)));
         self.advance(self.read_len);
         unread == Some(0) || self.read_len == self.written
     }
@@ -360,7 +427,10 @@ mod tests {
 
     fn pipe() -> (File, TrackedStdout) {
         let (reader, writer) = rustix::pipe::pipe().unwrap();
-        (File::from(reader), TrackedStdout::new(File::from(writer), FileKind::Pipe, true, FileKind::unread))
+        (
+            File::from(reader),
+            TrackedStdout::new(File::from(writer), FileKind::Pipe, true, FileKind::unread),
+        )
     }
 
     impl TrackedStdout {
@@ -376,7 +446,10 @@ mod tests {
         stdout.buffer().extend_from_slice(b"a\n");
         stdout.end_record(one, offset(5));
         assert!(stdout.positions().is_empty());
-        assert_eq!([stdout.try_flush().unwrap(), stdout.try_flush().unwrap()], [FlushProgress::Partial, FlushProgress::Stalled]);
+        assert_eq!(
+            [stdout.try_flush().unwrap(), stdout.try_flush().unwrap()],
+            [FlushProgress::Partial, FlushProgress::Stalled]
+        );
         assert!(stdout.positions().is_empty());
         reader.read_exact(&mut [0; 2]).unwrap();
         assert_eq!(stdout.positions(), BTreeMap::from([(tp(1), offset(5))]));
@@ -431,7 +504,12 @@ mod tests {
     #[test]
     fn records_left_in_a_closed_socket_are_not_committable() {
         let (mut reader, writer) = std::os::unix::net::UnixStream::pair().unwrap();
-        let mut stdout = TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Socket, true, FileKind::unread);
+        let mut stdout = TrackedStdout::new(
+            File::from(OwnedFd::from(writer)),
+            FileKind::Socket,
+            true,
+            FileKind::unread,
+        );
         let zero = stdout.index(&tp(0));
         let mut write = |next: i64| {
             stdout.buffer().extend_from_slice(b"ab\n");
@@ -467,14 +545,20 @@ mod tests {
         reader.read_exact(&mut [0; 2]).unwrap();
         assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1))]));
         drop(reader);
-        assert_eq!(stdout.flush(FlushUntil::Read, LONG).unwrap_err().kind(), io::ErrorKind::BrokenPipe);
+        assert_eq!(
+            stdout.flush(FlushUntil::Read, LONG).unwrap_err().kind(),
+            io::ErrorKind::BrokenPipe
+        );
         assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1))]));
     }
 
     #[test]
     fn unmeasurable_pipe_commits_late_and_does_not_wait() {
         let (mut reader, writer) = io::pipe().unwrap();
-        let mut stdout = TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Pipe, true, |_, _| None);
+        let mut stdout =
+            TrackedStdout::new(File::from(OwnedFd::from(writer)), FileKind::Pipe, true, |_, _| {
+                None
+            });
         let reading = std::thread::spawn(move || io::copy(&mut reader, &mut io::sink()).unwrap());
         let zero = stdout.index(&tp(0));
         let mut write = |bytes_len, next| {
@@ -505,7 +589,10 @@ mod tests {
         assert_eq!(stdout.boundaries.len(), 2);
         stdout.try_flush().unwrap();
         reader.read_exact(&mut [0; 2]).unwrap();
-        assert_eq!(stdout.positions(), BTreeMap::from([(tp(0), offset(1_000_000)), (tp(1), offset(1_000_000))]));
+        assert_eq!(
+            stdout.positions(),
+            BTreeMap::from([(tp(0), offset(1_000_000)), (tp(1), offset(1_000_000))])
+        );
     }
 
     #[test]
@@ -522,9 +609,14 @@ mod tests {
         stdout.adjust_step(10, Duration::ZERO);
         assert_eq!(stdout.step_bytes, 1, "not yet");
         stdout.records = SINGLE_STEP_RECORDS;
-        for (bytes_len, elapsed_ms, step_bytes) in
-            [(10, 100, 1), (10, 1, 20), (5, 1, 20), (200_000, 1, FLUSH_BYTES), (400_000, 800, 100_000), (10, 60_000, 1)]
-        {
+        for (bytes_len, elapsed_ms, step_bytes) in [
+            (10, 100, 1),
+            (10, 1, 20),
+            (5, 1, 20),
+            (200_000, 1, FLUSH_BYTES),
+            (400_000, 800, 100_000),
+            (10, 60_000, 1),
+        ] {
             stdout.adjust_step(bytes_len, Duration::from_millis(elapsed_ms));
             assert_eq!(stdout.step_bytes, step_bytes, "{bytes_len} bytes in {elapsed_ms} ms");
         }

@@ -1,7 +1,8 @@
 //! `--tail N`: finds the N newest records across all partitions.
 //!
-//! Each partition is read backwards in windows of offsets, for as long as it may hold one of those records. A window can yield fewer
-//! records than offsets because of transaction markers, compaction and filters.
+//! Each partition is read backwards in windows of offsets, for as long as it may hold one of those
+//! records. A window can yield fewer records than offsets because of transaction markers,
+//! compaction and filters.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -21,8 +22,9 @@ use super::{Interrupted, Reader, partitions};
 use crate::error::Failure;
 use crate::session::Session;
 
-/// The first round reads this many offsets across all partitions, or 2N if that is more. With few partitions, each then contributes N
-/// records, which tolerates skewed timestamps. With thousands of partitions, N each would be gigabytes.
+/// The first round reads this many offsets across all partitions, or 2N if that is more. With few
+/// partitions, each then contributes N records, which tolerates skewed timestamps. With thousands
+/// of partitions, N each would be gigabytes.
 const FIRST_ROUND_RECORDS: usize = 10_000;
 
 /// The state of the backward search.
@@ -51,10 +53,19 @@ struct Window {
 
 impl Window {
     fn new(log_start: Offset, end: Offset) -> Window {
-        Window { log_start, end, start: end, from: end, newest: VecDeque::new(), pending: VecDeque::new(), earliest_window_max: None }
+        Window {
+            log_start,
+            end,
+            start: end,
+            from: end,
+            newest: VecDeque::new(),
+            pending: VecDeque::new(),
+            earliest_window_max: None,
+        }
     }
 
-    /// Returns whether no earlier record can be among the newest `count`, whatever the other partitions hold.
+    /// Returns whether no earlier record can be among the newest `count`, whatever the other
+    /// partitions hold.
     fn is_complete(&self, count: usize) -> bool {
         self.newest.len() >= count || self.start <= self.log_start
     }
@@ -62,7 +73,12 @@ impl Window {
 
 impl TailSearch {
     /// Fetches the end offsets.
-    pub fn new(session: &Session, options: &Options, topics: &[TopicName], count: usize) -> anyhow::Result<TailSearch> {
+    pub fn new(
+        session: &Session,
+        options: &Options,
+        topics: &[TopicName],
+        count: usize,
+    ) -> anyhow::Result<TailSearch> {
         let isolation: Isolation = session.client.config().consumer.isolation;
         let tps = partitions(session, options, topics)?;
         let ends = session.watermarks_at(&tps, isolation)?.require_all()?;
@@ -70,7 +86,11 @@ impl TailSearch {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), Window::new(log_start, end)))
         };
-        Ok(TailSearch { count, partitions: tps.iter().filter_map(window).collect_map(), metadata: session.client.cluster() })
+        Ok(TailSearch {
+            count,
+            partitions: tps.iter().filter_map(window).collect_map(),
+            metadata: session.client.cluster(),
+        })
     }
 
     /// Returns the next window of each partition that has to be read further back.
@@ -79,30 +99,40 @@ impl TailSearch {
             return Ranges::new();
         }
         let cutoff = self.cutoff().map(|(time, tp, offset)| (time, tp.clone(), offset));
-        let first = FIRST_ROUND_RECORDS.max(self.count.saturating_mul(2)).div_ceil(self.partitions.len().max(1)).min(self.count);
+        let first = FIRST_ROUND_RECORDS
+            .max(self.count.saturating_mul(2))
+            .div_ceil(self.partitions.len().max(1))
+            .min(self.count);
         let mut ranges = BTreeMap::new();
         for (tp, window) in &mut self.partitions {
             if window.is_complete(self.count) {
                 continue;
             }
-            // Stop once a whole window is older than the cutoff. A few old records are not enough, because one producer's clock may be
-            // behind.
+            // Stop once a whole window is older than the cutoff. A few old records are not enough,
+            // because one producer's clock may be behind.
             let own = window.earliest_window_max.map(|(time, offset)| (time, tp, offset));
-            if own.zip(cutoff.as_ref()).is_some_and(|(own, (time, tp, offset))| own < (*time, tp, *offset)) {
+            if own
+                .zip(cutoff.as_ref())
+                .is_some_and(|(own, (time, tp, offset))| own < (*time, tp, *offset))
+            {
                 continue;
             }
-            let len = first.max(usize::try_from((window.end - window.start).get()).unwrap_or(usize::MAX));
-            let before = (window.start - window.log_start).get().min(i64::try_from(len).unwrap_or(i64::MAX));
+            let len =
+                first.max(usize::try_from((window.end - window.start).get()).unwrap_or(usize::MAX));
+            let before =
+                (window.start - window.log_start).get().min(i64::try_from(len).unwrap_or(i64::MAX));
             window.from = window.start + RecordCount::new(-before);
             ranges.insert(tp.clone(), window.from..window.start);
         }
         ranges
     }
 
-    /// Returns the sort key of the Nth newest record, if there are N. With equal timestamps, the later partition counts as newer.
+    /// Returns the sort key of the Nth newest record, if there are N. With equal timestamps, the
+    /// later partition counts as newer.
     fn cutoff(&self) -> Option<(i64, &TopicPartition, Offset)> {
-        let all =
-            self.partitions.iter().flat_map(|(tp, window)| window.newest.iter().map(move |record| (record.timestamp, tp, record.offset)));
+        let all = self.partitions.iter().flat_map(|(tp, window)| {
+            window.newest.iter().map(move |record| (record.timestamp, tp, record.offset))
+        });
         let mut all: Vec<_> = all.collect();
         let index = all.len().checked_sub(self.count.max(1))?;
         Some(*all.select_nth_unstable(index).1)
@@ -113,7 +143,8 @@ impl TailSearch {
         let count = self.count;
         let Some(window) = self.partitions.get_mut(tp) else { return };
         window.start = window.from;
-        let window_max = window.pending.iter().map(|record| (record.timestamp, record.offset)).max();
+        let window_max =
+            window.pending.iter().map(|record| (record.timestamp, record.offset)).max();
         window.earliest_window_max = window_max.or(window.earliest_window_max);
         let wanted = count.saturating_sub(window.newest.len()).min(window.pending.len());
         window.pending.drain(..window.pending.len() - wanted);
@@ -123,7 +154,8 @@ impl TailSearch {
         window.newest.shrink_to_fit();
     }
 
-    /// Restarts a partition whose log was truncated to `end`, because the records read so far may be gone.
+    /// Restarts a partition whose log was truncated to `end`, because the records read so far may
+    /// be gone.
     fn restart(&mut self, tp: &TopicPartition, end: Offset) {
         if let Some(window) = self.partitions.get_mut(tp) {
             *window = Window::new(window.log_start, end.min(window.end));
@@ -132,24 +164,31 @@ impl TailSearch {
 
     /// Returns the N newest records in timestamp order, and the plan that continues after them.
     fn finish(self) -> (impl Iterator<Item = (TopicPartition, OwnedRecord)>, Plan) {
-        let ends = self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect_map();
+        let ends =
+            self.partitions.iter().map(|(tp, window)| (tp.clone(), window.end)).collect_map();
         let total: usize = self.partitions.values().map(|window| window.newest.len()).sum();
-        let all = ByTime::new(self.partitions.into_iter().map(|(tp, window)| (tp, window.newest)).collect());
+        let all = ByTime::new(
+            self.partitions.into_iter().map(|(tp, window)| (tp, window.newest)).collect(),
+        );
         (all.skip(total.saturating_sub(self.count)), Plan::following(&ends, self.metadata))
     }
 }
 
-/// Merges partitions by the running maximum of their timestamps. That keeps the offset order within a partition, even if its timestamps are
-/// out of order.
+/// Merges partitions by the running maximum of their timestamps. That keeps the offset order within
+/// a partition, even if its timestamps are out of order.
 struct ByTime {
     partitions: Vec<(TopicPartition, VecDeque<OwnedRecord>)>,
-    /// The running maximum at the first record of each non-empty partition, and that partition's index.
+    /// The running maximum at the first record of each non-empty partition, and that partition's
+    /// index.
     heads: BinaryHeap<Reverse<(i64, usize)>>,
 }
 
 impl ByTime {
     fn new(partitions: Vec<(TopicPartition, VecDeque<OwnedRecord>)>) -> ByTime {
-        let heads = partitions.iter().enumerate().filter_map(|(index, (_, records))| Some(Reverse((records.front()?.timestamp, index))));
+        let heads = partitions
+            .iter()
+            .enumerate()
+            .filter_map(|(index, (_, records))| Some(Reverse((records.front()?.timestamp, index))));
         ByTime { heads: heads.collect(), partitions }
     }
 }
@@ -169,8 +208,13 @@ impl Iterator for ByTime {
 }
 
 impl Reader<'_> {
-    /// Prints the newest records. Returns the plan for follow mode, or `None` if the run is complete.
-    pub async fn tail(&mut self, mut search: TailSearch, options: &Options) -> anyhow::Result<Option<Plan>> {
+    /// Prints the newest records. Returns the plan for follow mode, or `None` if the run is
+    /// complete.
+    pub async fn tail(
+        &mut self,
+        mut search: TailSearch,
+        options: &Options,
+    ) -> anyhow::Result<Option<Plan>> {
         while let Some(ranges) = Some(search.next_ranges()).filter(|ranges| !ranges.is_empty()) {
             self.read_windows(&mut search, ranges, options).await?;
         }
@@ -188,7 +232,12 @@ impl Reader<'_> {
     }
 
     /// Reads one window of each partition in `ranges`.
-    async fn read_windows(&mut self, search: &mut TailSearch, ranges: Ranges, options: &Options) -> anyhow::Result<()> {
+    async fn read_windows(
+        &mut self,
+        search: &mut TailSearch,
+        ranges: Ranges,
+        options: &Options,
+    ) -> anyhow::Result<()> {
         let mut requested: BTreeSet<_> = ranges.keys().cloned().collect();
         let mut reader = RangeReader::start(&mut self.consumer, ranges).await?;
         let mut last_event = Instant::now();
@@ -198,25 +247,34 @@ impl Reader<'_> {
                 () = self.shutdown.wait() => return Err(Interrupted.into()),
             };
             let Some(event) = event else {
-                if !reader.is_done() && options.timeout.is_some_and(|timeout| last_event.elapsed() >= timeout) {
+                if !reader.is_done()
+                    && options.timeout.is_some_and(|timeout| last_event.elapsed() >= timeout)
+                {
                     // The newest records are unknown until every window is complete.
-                    return Err(Failure::failed("timeout", "timed out fetching the last records (--timeout)").into());
+                    return Err(Failure::failed(
+                        "timeout",
+                        "timed out fetching the last records (--timeout)",
+                    )
+                    .into());
                 }
                 continue;
             };
             last_event = Instant::now();
             let (tp, log_end) = match event {
-                RangeEvent::Records { fetched, end } => match fetched.rewound().and(fetched.end()) {
-                    Some(log_end) => (fetched.tp().clone(), log_end),
-                    None => {
-                        self.collect_records(search, &fetched, end)?;
-                        continue;
+                RangeEvent::Records { fetched, end } => {
+                    match fetched.rewound().and(fetched.end()) {
+                        Some(log_end) => (fetched.tp().clone(), log_end),
+                        None => {
+                            self.collect_records(search, &fetched, end)?;
+                            continue;
+                        }
                     }
-                },
+                }
                 RangeEvent::Truncated { tp, end } => (tp, end),
                 RangeEvent::Failed { tp, error, was_finished } => {
                     if let Some(window) = search.partitions.get_mut(&tp) {
-                        // No earlier window is read. An incomplete window lacks its newest records, so it is discarded.
+                        // No earlier window is read. An incomplete window lacks its newest records,
+                        // so it is discarded.
                         window.log_start = window.from;
                         if !was_finished {
                             window.pending.clear();
@@ -236,7 +294,12 @@ impl Reader<'_> {
     }
 
     /// Adds the matching records before `end` to their partition's current window.
-    fn collect_records(&mut self, search: &mut TailSearch, fetched: &Fetched, end: Offset) -> anyhow::Result<()> {
+    fn collect_records(
+        &mut self,
+        search: &mut TailSearch,
+        fetched: &Fetched,
+        end: Offset,
+    ) -> anyhow::Result<()> {
         let Some(window) = search.partitions.get_mut(fetched.tp()) else { return Ok(()) };
         let _ = fetched.for_each(|record| {
             if record.offset >= end {
@@ -261,7 +324,8 @@ mod tests {
     use super::super::sample::tp;
     use super::*;
 
-    /// Searches 500 partitions of 2,000 records for the newest 1,000. Checks the result and returns how many records were read.
+    /// Searches 500 partitions of 2,000 records for the newest 1,000. Checks the result and returns
+    /// how many records were read.
     fn records_read(time_of: fn(i32, i64) -> i64) -> usize {
         let end = Offset::new(2_000).unwrap();
         let window = || Window::new(Offset::ZERO, end);
@@ -273,18 +337,28 @@ mod tests {
         let mut read_count = 0;
         while let Some(ranges) = Some(search.next_ranges()).filter(|ranges| !ranges.is_empty()) {
             for (tp, range) in ranges {
-                let records =
-                    (range.start.get()..range.end.get()).map(|offset| OwnedRecord::sample(offset, time_of(tp.partition.get(), offset), 0));
-                search.partitions.get_mut(&tp).unwrap().pending.extend(records.inspect(|_| read_count += 1));
+                let records = (range.start.get()..range.end.get()).map(|offset| {
+                    OwnedRecord::sample(offset, time_of(tp.partition.get(), offset), 0)
+                });
+                search
+                    .partitions
+                    .get_mut(&tp)
+                    .unwrap()
+                    .pending
+                    .extend(records.inspect(|_| read_count += 1));
                 search.finish_window(&tp);
             }
         }
         // Sort by the running maximum, as `finish` does.
-        let sort_key = move |partition, offset| (time_of(partition, offset).max(time_of(partition, offset - 1)), partition, offset);
-        let all = (0..500).flat_map(|partition| (0..2_000).map(move |offset| sort_key(partition, offset)));
+        let sort_key = move |partition, offset| {
+            (time_of(partition, offset).max(time_of(partition, offset - 1)), partition, offset)
+        };
+        let all = (0..500)
+            .flat_map(|partition| (0..2_000).map(move |offset| sort_key(partition, offset)));
         let mut all: Vec<_> = all.collect();
         all.sort_unstable();
-        let found = search.finish().0.map(|(tp, record)| sort_key(tp.partition.get(), record.offset.get()));
+        let found =
+            search.finish().0.map(|(tp, record)| sort_key(tp.partition.get(), record.offset.get()));
         assert_eq!(found.collect::<Vec<_>>(), all.split_off(all.len() - 1_000));
         read_count
     }
@@ -298,7 +372,13 @@ mod tests {
             "one partition has all the newest records"
         );
         assert!(records_read(|_, _| 1) < 30_000, "equal timestamps");
-        let skewed = |partition, offset| if partition == 7 && (offset % 10 != 0 || offset == 1_000) { 5_000 + offset } else { offset };
+        let skewed = |partition, offset| {
+            if partition == 7 && (offset % 10 != 0 || offset == 1_000) {
+                5_000 + offset
+            } else {
+                offset
+            }
+        };
         assert!(records_read(skewed) < 30_000, "one producer's clock is behind");
     }
 }

@@ -51,7 +51,10 @@ struct UnsetArgs {
 pub fn command() -> Subcommand {
     Subcommand::group("config", "Show and change group configs")
         .details("Configs can be set before the group exists, and remain after it is deleted.")
-        .examples(&[("klog group config set workers share.isolation.level=read_committed", "Hide aborted records from a share group")])
+        .examples(&[(
+            "klog group config set workers share.isolation.level=read_committed",
+            "Hide aborted records from a share group",
+        )])
         .acls(&[(Resource::Group, "alter-configs")])
         .subcommands([get_command(), set_command(), unset_command()])
 }
@@ -64,14 +67,22 @@ fn get_command() -> Subcommand {
 
 fn set_command() -> Subcommand {
     Subcommand::new("set", "Set group configs", set).examples(&[
-        ("klog group config set workers share.delivery.count.limit=10", "Deliver each record up to ten times"),
-        ("klog group config set workers errors.deadletterqueue.topic.name=dlq.jobs", "Write failed records to a dead-letter topic"),
+        (
+            "klog group config set workers share.delivery.count.limit=10",
+            "Deliver each record up to ten times",
+        ),
+        (
+            "klog group config set workers errors.deadletterqueue.topic.name=dlq.jobs",
+            "Write failed records to a dead-letter topic",
+        ),
     ])
 }
 
 fn unset_command() -> Subcommand {
-    Subcommand::new("unset", "Reset group configs to their defaults", unset)
-        .examples(&[("klog group config unset workers share.delivery.count.limit", "Use the broker's delivery limit")])
+    Subcommand::new("unset", "Reset group configs to their defaults", unset).examples(&[(
+        "klog group config unset workers share.delivery.count.limit",
+        "Use the broker's delivery limit",
+    )])
 }
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -81,50 +92,93 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let entries = session.block_on(session.client.admin().group_configs(group))?;
     let mut report = Report::new(out, "configs", &["setting", "value", "source"]);
-    for entry in entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str())) {
-        report.add(vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()], config_json(entry));
+    for entry in
+        entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
+    {
+        report.add(
+            vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()],
+            config_json(entry),
+        );
     }
     for key in keys.into_iter().filter(|key| entries.iter().all(|entry| entry.name != *key)) {
         let failure = Failure::failed("unknown_setting", format!("unknown group config '{key}'"));
-        report.fail(json!({ "name": key }), failure.hint(format!("to list configs, run: klog group config get {}", shell_quote(group))));
+        report.fail(
+            json!({ "name": key }),
+            failure.hint(format!(
+                "to list configs, run: klog group config get {}",
+                shell_quote(group)
+            )),
+        );
     }
     report.finish()
 }
 
 fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
-    alter(ctx, &args.group, args.value.iter().map(|(key, value)| (key.as_str(), Some(value.as_str()))).collect(), args.dry_run)
+    alter(
+        ctx,
+        &args.group,
+        args.value.iter().map(|(key, value)| (key.as_str(), Some(value.as_str()))).collect(),
+        args.dry_run,
+    )
 }
 
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
-    alter(ctx, &args.group, args::unique(&args.key).into_iter().map(|key| (key, None)).collect(), args.dry_run)
+    alter(
+        ctx,
+        &args.group,
+        args::unique(&args.key).into_iter().map(|key| (key, None)).collect(),
+        args.dry_run,
+    )
 }
 
-fn alter(ctx: &Context, group: &str, values: Vec<(&str, Option<&str>)>, dry_run: bool) -> anyhow::Result<()> {
+fn alter(
+    ctx: &Context,
+    group: &str,
+    values: Vec<(&str, Option<&str>)>,
+    dry_run: bool,
+) -> anyhow::Result<()> {
     let mut changes = Vec::new();
     let mut report = Report::new(ctx.out, "configs", &["setting", "value"]);
-    let topic = values.iter().find(|(key, _)| *key == DEAD_LETTER_TOPIC).and_then(|(_, value)| value.map(str::trim));
+    let topic = values
+        .iter()
+        .find(|(key, _)| *key == DEAD_LETTER_TOPIC)
+        .and_then(|(_, value)| value.map(str::trim));
     for (key, value) in values {
-        changes.push(AlterConfig { name: key.to_owned(), op: value.map_or(AlterOp::Delete, |value| AlterOp::Set(value.to_owned())) });
+        changes.push(AlterConfig {
+            name: key.to_owned(),
+            op: value.map_or(AlterOp::Delete, |value| AlterOp::Set(value.to_owned())),
+        });
         report.add(vec![key.to_owned(), or_dash(value)], json!({ "name": key, "value": value }));
     }
     let session = Session::open(ctx)?;
     session
         .block_on(session.client.admin().alter_group_configs(group, &changes, dry_run))
         .map_err(|error| error::from_config_request(error, None, assigned_values(&changes)))?;
-    if let Some(problem) = topic.filter(|topic| !topic.is_empty()).and_then(|topic| dead_letter_problem(&session, topic)) {
+    if let Some(problem) = topic
+        .filter(|topic| !topic.is_empty())
+        .and_then(|topic| dead_letter_problem(&session, topic))
+    {
         ctx.out.warn(format!("the group cannot write dead letters: {problem}"));
     }
     report.finish()
 }
 
-/// Explains why brokers will not write dead letters to `topic`. They accept the config regardless, and only log the problem.
-/// Errors are ignored, because a user may be allowed to alter the group but not to describe the topic or the brokers.
+/// Explains why brokers will not write dead letters to `topic`. They accept the config regardless,
+/// and only log the problem. Errors are ignored, because a user may be allowed to alter the group
+/// but not to describe the topic or the brokers.
 fn dead_letter_problem(session: &Session, topic: &str) -> Option<String> {
     let admin = session.client.admin();
-    let value = |entries: &[ConfigEntry], name: &str| entries.iter().find(|entry| entry.name == name)?.value.clone();
-    let broker = *session.block_on(admin.live_metadata(Topics::None)).ok()?.brokers.keys().next()?;
-    let broker_configs = session.block_on(admin.try_configs_of(ConfigResource::broker(broker), false)).unwrap_or_default();
-    if let Some(prefix) = value(&broker_configs, DEAD_LETTER_PREFIX).filter(|prefix| !topic.starts_with(prefix)) {
+    let value = |entries: &[ConfigEntry], name: &str| {
+        entries.iter().find(|entry| entry.name == name)?.value.clone()
+    };
+    let broker =
+        *session.block_on(admin.live_metadata(Topics::None)).ok()?.brokers.keys().next()?;
+    let broker_configs = session
+        .block_on(admin.try_configs_of(ConfigResource::broker(broker), false))
+        .unwrap_or_default();
+    if let Some(prefix) =
+        value(&broker_configs, DEAD_LETTER_PREFIX).filter(|prefix| !topic.starts_with(prefix))
+    {
         return Some(format!("the topic's name must start with '{prefix}' ({DEAD_LETTER_PREFIX})"));
     }
     let fix = match session.block_on(admin.topic_configs(topic)) {
@@ -133,7 +187,8 @@ fn dead_letter_problem(session: &Session, topic: &str) -> Option<String> {
         }
         Err(error)
             if error.code() == Some(ErrorCode::UnknownTopicOrPartition)
-                && value(&broker_configs, "errors.deadletterqueue.auto.create.topics.enable")? == "false" =>
+                && value(&broker_configs, "errors.deadletterqueue.auto.create.topics.enable")?
+                    == "false" =>
         {
             format!("does not exist; run: klog topic create {} -c", shell_quote(topic))
         }

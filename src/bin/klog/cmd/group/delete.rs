@@ -28,7 +28,10 @@ struct DeleteArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("delete", "Delete empty groups and their committed offsets", run)
-        .examples(&[("klog group delete -r 'test-.*' --dry-run", "Show which groups would be deleted")])
+        .examples(&[(
+            "klog group delete -r 'test-.*' --dry-run",
+            "Show which groups would be deleted",
+        )])
         .acls(&[(Resource::Topic, "read"), (Resource::Group, "delete")])
 }
 
@@ -43,10 +46,14 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
             let object = json!({ "group": group });
             match info {
                 Ok(info) if info.state == DEAD => report.fail(object, unknown(&group)),
-                Ok(info) if info.members_count() != Some(0) => {
-                    report.fail(object, ClientError::broker(format!("group '{group}'"), ErrorCode::NonEmptyGroup, None))
-                }
-                Ok(_) => report.add(vec![group.clone(), "would be deleted".into()], json!({ "group": group, "deleted": false })),
+                Ok(info) if info.members_count() != Some(0) => report.fail(
+                    object,
+                    ClientError::broker(format!("group '{group}'"), ErrorCode::NonEmptyGroup, None),
+                ),
+                Ok(_) => report.add(
+                    vec![group.clone(), "would be deleted".into()],
+                    json!({ "group": group, "deleted": false }),
+                ),
                 Err(error) => report.fail(object, error),
             }
         }
@@ -54,17 +61,26 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         let yes = args.confirm.yes;
         let admin = session.client.admin();
         let watched = if yes { &[] } else { &groups[..] };
-        let committed_offsets =
-            || session.block_on(concurrently(watched.iter().map(async |group| fetch_offsets(&admin, group).await.ok())));
+        let committed_offsets = || {
+            session.block_on(concurrently(
+                watched.iter().map(async |group| fetch_offsets(&admin, group).await.ok()),
+            ))
+        };
         let before = committed_offsets();
-        session.confirm(&format!("Delete {} and all committed offsets?", groups.join(", ")), yes)?;
+        session
+            .confirm(&format!("Delete {} and all committed offsets?", groups.join(", ")), yes)?;
         let mut both = before.into_iter().zip(committed_offsets()).zip(watched);
-        if let Some((_, group)) = both.find(|((before, now), _)| before.is_some() && now.is_some() && before != now) {
+        if let Some((_, group)) =
+            both.find(|((before, now), _)| before.is_some() && now.is_some() && before != now)
+        {
             return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
         }
         for (group, outcome) in session.block_on(session.client.admin().delete_groups(&groups))? {
             match outcome {
-                Ok(()) => report.add(vec![group.clone(), "deleted".into()], json!({ "group": group, "deleted": true })),
+                Ok(()) => report.add(
+                    vec![group.clone(), "deleted".into()],
+                    json!({ "group": group, "deleted": true }),
+                ),
                 Err(error) => report.fail(json!({ "group": group }), error),
             }
         }

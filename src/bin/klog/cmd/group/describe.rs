@@ -37,10 +37,12 @@ struct DescribeArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("describe", "Show members, assignments, committed offsets and lag", run)
         .details(
-            "Lag is the last stable offset minus the committed offset. It includes transaction markers, aborted records and records \
-             removed by compaction. Unknown lag is shown as '-', as for an offset past the end of the log. On a terminal, a \
-             last table sums the lag by topic and by group; --json has these sums as 'topics' and 'lag'.\n\n\
-             For a share group, COMMITTED is the start offset, and lag counts the offsets that are not yet accepted or archived.",
+            "Lag is the last stable offset minus the committed offset. It includes transaction \
+             markers, aborted records and records removed by compaction. Unknown lag is shown as \
+             '-', as for an offset past the end of the log. On a terminal, a last table sums the \
+             lag by topic and by group; --json has these sums as 'topics' and 'lag'.\n\n\
+             For a share group, COMMITTED is the start offset, and lag counts the offsets that \
+             are not yet accepted or archived.",
         )
         .examples(&[("klog group describe billing --watch", "Watch the lag")])
         .acls(&[(Resource::Topic, "describe"), (Resource::Group, "describe")])
@@ -54,7 +56,8 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         return show(&session, &selector, out);
     }
     loop {
-        let result = if output::clear_screen(out)? { show(&session, &selector, out) } else { Ok(()) };
+        let result =
+            if output::clear_screen(out)? { show(&session, &selector, out) } else { Ok(()) };
         // Keep watching after an error, because the group may appear later.
         match result {
             Ok(()) => {}
@@ -70,7 +73,8 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Result<()> {
     let (groups, missing) = selector.find(session)?;
-    const HEADERS: &[&str] = &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
+    const HEADERS: &[&str] =
+        &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
     let mut report = Report::new(out, "groups", HEADERS);
     let mut found = Vec::new();
     let mut failed = Vec::new();
@@ -151,9 +155,12 @@ fn add_rows(report: &mut Report, group: &GroupState, lags: &LagSnapshot, json: b
 fn show_totals(groups: &[GroupState], lags: &LagSnapshot, out: Output) -> io::Result<()> {
     let mut rows = Vec::new();
     for group in groups {
-        let topics = group.topic_lags(lags).into_iter().map(|(topic, lag)| (topic.to_string(), lag));
+        let topics =
+            group.topic_lags(lags).into_iter().map(|(topic, lag)| (topic.to_string(), lag));
         let sums = topics.chain([("(total)".to_owned(), group.total_lag(lags))]);
-        rows.extend(sums.map(|(name, lag)| vec![group.info.group.clone(), name, or_dash(lag.value())]));
+        rows.extend(
+            sums.map(|(name, lag)| vec![group.info.group.clone(), name, or_dash(lag.value())]),
+        );
     }
     if rows.is_empty() {
         return Ok(());
@@ -173,17 +180,31 @@ fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {
                 or_dash(member.instance_id.as_ref()),
                 member.client_id.clone(),
                 member.host.clone(),
-                or_dash((info.is_of_consumers() || info.kind == GroupKind::Share).then_some(member.assigned.len())),
+                or_dash(
+                    (info.is_of_consumers() || info.kind == GroupKind::Share)
+                        .then_some(member.assigned.len()),
+                ),
             ]);
         }
         if info.members.is_empty() {
             let dash = || "-".to_owned();
-            rows.push(vec![info.group.clone(), info.state.clone(), dash(), dash(), dash(), dash(), or_dash(info.members_count())]);
+            rows.push(vec![
+                info.group.clone(),
+                info.state.clone(),
+                dash(),
+                dash(),
+                dash(),
+                dash(),
+                or_dash(info.members_count()),
+            ]);
         }
     }
     if !rows.is_empty() {
         out.line("")?;
-        out.table(&["group", "state", "member", "instance", "client", "host", "partitions"], &rows)?;
+        out.table(
+            &["group", "state", "member", "instance", "client", "host", "partitions"],
+            &rows,
+        )?;
     }
     Ok(())
 }

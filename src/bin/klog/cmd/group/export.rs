@@ -1,4 +1,5 @@
-//! `klog group export`: prints committed offsets as the CSV that `klog group reset --to file:` and Kafka's tool read.
+//! `klog group export`: prints committed offsets as the CSV that `klog group reset --to file:` and
+//! Kafka's tool read.
 
 use klog::toolkit::groups::fetch_offsets;
 use serde_json::json;
@@ -29,9 +30,15 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let committed = session.block_on(fetch_offsets(&session.client.admin(), group))?;
     if committed.is_empty() {
-        let failure = Failure::failed("nothing_committed", format!("group '{group}' has no committed offsets"));
+        let failure = Failure::failed(
+            "nothing_committed",
+            format!("group '{group}' has no committed offsets"),
+        );
         return Err(failure
-            .hint("list groups with 'klog group list'; offsets are hidden for topics that you are not authorized to describe")
+            .hint(
+                "list groups with 'klog group list'; offsets are hidden for topics that you are \
+                 not authorized to describe",
+            )
             .into());
     }
     if out.json {
@@ -41,7 +48,9 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
                 "metadata": committed.metadata,
             })
         });
-        return Ok(out.print_json(&json!({ "group": group, "offsets": offsets.collect::<Vec<_>>() }))?);
+        return Ok(
+            out.print_json(&json!({ "group": group, "offsets": offsets.collect::<Vec<_>>() }))?
+        );
     }
     for (tp, committed) in &committed {
         out.line(format!("{},{},{}", tp.topic, tp.partition, committed.offset))?;

@@ -1,4 +1,5 @@
-//! `klog group forget`: deletes a group's committed offsets for some topics, which may no longer exist.
+//! `klog group forget`: deletes a group's committed offsets for some topics, which may no longer
+//! exist.
 
 use klog::client::{ClientError, ErrorCode, GroupInfo, GroupKind, GroupMember};
 use klog::toolkit::groups::GroupState;
@@ -25,7 +26,10 @@ struct ForgetArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("forget", "Delete committed offsets for topics a group no longer consumes", run)
-        .examples(&[("klog group forget billing old-orders -y", "Delete the group's offsets for 'old-orders'")])
+        .examples(&[(
+            "klog group forget billing old-orders -y",
+            "Delete the group's offsets for 'old-orders'",
+        )])
         .acls(&[(Resource::Topic, "read"), (Resource::Group, "delete")])
 }
 
@@ -35,25 +39,40 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
     let topics = args::unique(&args.topic);
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
-    let info = session.block_on(admin.describe_groups(&[group.to_owned()]))?.pop().map(|(_, info)| info).transpose();
+    let info = session
+        .block_on(admin.describe_groups(&[group.to_owned()]))?
+        .pop()
+        .map(|(_, info)| info)
+        .transpose();
     let share = info.iter().flatten().find(|info| info.kind == GroupKind::Share).cloned();
     let is_share = share.is_some();
     let mut tps = match share {
-        Some(info) => Vec::from_iter(session.block_on(GroupState::with_offsets(&admin, info))?.partitions()),
+        Some(info) => {
+            Vec::from_iter(session.block_on(GroupState::with_offsets(&admin, info))?.partitions())
+        }
         None => session.block_on(admin.group_offsets(group, None))?.into_keys().collect(),
     };
     tps.retain(|tp| topics.contains(&tp.topic.as_str()));
     let mut report = Report::new(out, "partitions", &["group", "topic", "partition", "result"]);
-    let row = |tp: &TopicPartition, result: &str| vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()];
+    let row = |tp: &TopicPartition, result: &str| {
+        vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()]
+    };
     let object = |tp: &TopicPartition| json!({ "group": group, "topic": tp.topic.as_str(), "partition": tp.partition.get() });
     for topic in topics.iter().filter(|topic| !tps.iter().any(|tp| tp.topic.as_str() == **topic)) {
         let object = json!({ "group": group, "topic": topic });
         // Brokers omit the offsets of topics that the user is not authorized to describe.
-        match TopicName::new(topic).map(|name| session.block_on(session.client.refresh_topic(&name, false))) {
-            Ok(Err(error)) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => report.fail(object, error),
+        match TopicName::new(topic)
+            .map(|name| session.block_on(session.client.refresh_topic(&name, false)))
+        {
+            Ok(Err(error)) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                report.fail(object, error)
+            }
             Ok(_) | Err(_) => report.fail(
                 object,
-                Failure::failed("nothing_committed", format!("group '{group}' has no committed offsets for topic '{topic}'")),
+                Failure::failed(
+                    "nothing_committed",
+                    format!("group '{group}' has no committed offsets for topic '{topic}'"),
+                ),
             ),
         }
     }
@@ -61,13 +80,18 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
         let info = info?;
         for tp in &tps {
             match info.as_ref().and_then(|info| forget_error(info, &tp.topic)) {
-                Some(code) => report.fail(object(tp), ClientError::broker(tp.to_string(), code, None)),
+                Some(code) => {
+                    report.fail(object(tp), ClientError::broker(tp.to_string(), code, None))
+                }
                 None => report.add(row(tp, "would be forgotten"), object(tp)),
             }
         }
     } else if !tps.is_empty() {
         session.confirm(
-            &format!("Delete the committed offsets of group '{group}' for {}?", count_of(tps.len() as u64, "partition")),
+            &format!(
+                "Delete the committed offsets of group '{group}' for {}?",
+                count_of(tps.len() as u64, "partition")
+            ),
             args.confirm.yes,
         )?;
         let outcomes = match is_share {
@@ -90,8 +114,10 @@ fn forget_error(info: &GroupInfo, topic: &TopicName) -> Option<ErrorCode> {
         return (info.members_count() != Some(0)).then_some(ErrorCode::NonEmptyGroup);
     }
     let reads = |member: &GroupMember| {
-        member.topics.iter().any(|name| name == topic.as_str()) || member.assigned.iter().any(|tp| tp.topic == *topic)
+        member.topics.iter().any(|name| name == topic.as_str())
+            || member.assigned.iter().any(|tp| tp.topic == *topic)
     };
     // Unknown members may read any topic.
-    (info.members_count().is_none() || info.members.iter().any(reads)).then_some(ErrorCode::GroupSubscribedToTopic)
+    (info.members_count().is_none() || info.members.iter().any(reads))
+        .then_some(ErrorCode::GroupSubscribedToTopic)
 }

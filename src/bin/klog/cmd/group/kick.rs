@@ -48,30 +48,49 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
         if info.state == DEAD {
             return Err(unknown(group).into());
         }
-        if info.members_count().is_none() || (info.kind == GroupKind::Share && !info.members.is_empty()) {
-            let message = format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
-            return Err(Failure::failed("group_type", message).hint("stop the application instead").into());
+        if info.members_count().is_none()
+            || (info.kind == GroupKind::Share && !info.members.is_empty())
+        {
+            let message =
+                format!("cannot remove members: group '{group}' is a {} group", info.kind.as_str());
+            return Err(Failure::failed("group_type", message)
+                .hint("stop the application instead")
+                .into());
         }
         members.extend(info.members);
     }
-    let has_name =
-        |member: &GroupMember, name: &str| member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name);
+    let has_name = |member: &GroupMember, name: &str| {
+        member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name)
+    };
     let mut report = Report::new(out, "members", &["group", "member", "client", "result"]);
     for name in names.iter().filter(|name| !members.iter().any(|member| has_name(member, name))) {
-        let failure = Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));
+        let failure =
+            Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));
         report.fail(
             json!({ "group": group, "member": name }),
-            failure.hint(format!("to list members, run: klog group describe {}", shell_quote(group))),
+            failure
+                .hint(format!("to list members, run: klog group describe {}", shell_quote(group))),
         );
     }
     members.retain(|member| names.is_empty() || names.iter().any(|name| has_name(member, name)));
-    let row = |member: &GroupMember, result: &str| vec![group.to_owned(), member.id.clone(), member.client_id.clone(), result.to_owned()];
+    let row = |member: &GroupMember, result: &str| {
+        vec![group.to_owned(), member.id.clone(), member.client_id.clone(), result.to_owned()]
+    };
     let object = |member: &GroupMember| json!({ "group": group, "member": member.id, "client_id": member.client_id });
     if args.confirm.dry_run {
-        members.iter().for_each(|member| report.add(row(member, "would be put out"), object(member)));
+        members
+            .iter()
+            .for_each(|member| report.add(row(member, "would be put out"), object(member)));
     } else if !members.is_empty() {
-        session.confirm(&format!("Remove {} from group '{group}'?", count_of(members.len() as u64, "member")), args.confirm.yes)?;
-        let outcomes = session.block_on(admin.remove_members(group, &members, "removed by klog group kick"))?;
+        session.confirm(
+            &format!("Remove {} from group '{group}'?", count_of(members.len() as u64, "member")),
+            args.confirm.yes,
+        )?;
+        let outcomes = session.block_on(admin.remove_members(
+            group,
+            &members,
+            "removed by klog group kick",
+        ))?;
         for (member, (_, outcome)) in members.iter().zip(outcomes) {
             match outcome {
                 Ok(()) => report.add(row(member, "put out"), object(member)),

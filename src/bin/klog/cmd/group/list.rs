@@ -39,12 +39,17 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     // Explicit names must still be described, because they may not exist.
     if names_only && !selector.is_by_name() {
         let mut report = Report::new(out, "groups", &["group"]);
-        groups.into_iter().for_each(|group| report.add(vec![group.clone()], json!({ "group": group })));
-        missing.into_iter().for_each(|missing| report.fail(json!({ "group": missing.name }), missing.failure));
+        groups
+            .into_iter()
+            .for_each(|group| report.add(vec![group.clone()], json!({ "group": group })));
+        missing
+            .into_iter()
+            .for_each(|missing| report.fail(json!({ "group": missing.name }), missing.failure));
         return report.finish();
     }
     let described = selector.describe(&session, &groups);
-    let with_lag = described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
+    let with_lag =
+        described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
     let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(with_lag), &out))?;
     let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
     let mut report = Report::new(out, "groups", if names_only { &headers[..1] } else { headers });
@@ -64,8 +69,11 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
         let lag = group.total_lag(&lags);
         let kind = info.kind.as_str();
         let protocol = Some(info.protocol.clone()).filter(|protocol| !protocol.is_empty());
-        let protocol_prefix =
-            if info.is_of_consumers() || info.kind == GroupKind::Share { String::new() } else { format!("{}/", info.protocol_type) };
+        let protocol_prefix = if info.is_of_consumers() || info.kind == GroupKind::Share {
+            String::new()
+        } else {
+            format!("{}/", info.protocol_type)
+        };
         let row = vec![
             name.clone(),
             info.state.clone(),

@@ -44,7 +44,8 @@ pub fn command() -> Subcommand {
 }
 
 pub fn unknown(group: &str) -> Failure {
-    Failure::failed(UNKNOWN, format!("group '{group}' does not exist")).hint("list groups with 'klog group list'")
+    Failure::failed(UNKNOWN, format!("group '{group}' does not exist"))
+        .hint("list groups with 'klog group list'")
 }
 
 /// The groups that a command line selects.
@@ -68,7 +69,8 @@ impl GroupSelector {
         matches!(self, GroupSelector::Names(_))
     }
 
-    /// Returns the ids of the selected groups. Explicit names are returned without checking that they exist.
+    /// Returns the ids of the selected groups. Explicit names are returned without checking that
+    /// they exist.
     fn find(&self, session: &Session) -> anyhow::Result<(Vec<String>, Vec<Missing>)> {
         let patterns = match self {
             GroupSelector::Names(names) => return Ok((names.clone(), Vec::new())),
@@ -76,21 +78,39 @@ impl GroupSelector {
         };
         let (all, errors) = session.block_on(session.client.admin().list_groups())?;
         let mut missing = Missing::from_broker_errors(errors, "groups", all.is_empty())?;
-        let is_match = |group: &String| patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(group));
-        let found: Vec<String> = all.into_iter().map(|listing| listing.group).filter(is_match).collect();
-        let unmatched = patterns.iter().filter(|(_, pattern)| !found.iter().any(|group| pattern.is_match(group)));
-        missing.extend(unmatched.map(|(text, _)| Missing {
-            name: text.clone(),
-            failure: Failure::failed(UNKNOWN, format!("no group matches '{text}'")).hint("list groups with 'klog group list'"),
+        let is_match = |group: &String| {
+            patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(group))
+        };
+        let found: Vec<String> =
+            all.into_iter().map(|listing| listing.group).filter(is_match).collect();
+        let unmatched = patterns
+            .iter()
+            .filter(|(_, pattern)| !found.iter().any(|group| pattern.is_match(group)));
+        missing.extend(unmatched.map(|(text, _)| {
+            Missing {
+                name: text.clone(),
+                failure: Failure::failed(UNKNOWN, format!("no group matches '{text}'"))
+                    .hint("list groups with 'klog group list'"),
+            }
         }));
         Ok((found, missing))
     }
 
     /// Describes groups. Omits those that were deleted after they were listed.
-    fn describe(&self, session: &Session, names: &[String]) -> Vec<(String, anyhow::Result<GroupState>)> {
-        let existing = |group: GroupState| if group.exists() { Ok(group) } else { Err(unknown(&group.info.group).into()) };
-        let is_gone = |error: &anyhow::Error| [UNKNOWN, ErrorCode::GroupIdNotFound.name()].contains(&crate::error::classify(error).code);
-        let results = session.block_on(groups::describe(&session.client.admin(), names)).into_iter();
+    fn describe(
+        &self,
+        session: &Session,
+        names: &[String],
+    ) -> Vec<(String, anyhow::Result<GroupState>)> {
+        let existing = |group: GroupState| {
+            if group.exists() { Ok(group) } else { Err(unknown(&group.info.group).into()) }
+        };
+        let is_gone = |error: &anyhow::Error| {
+            [UNKNOWN, ErrorCode::GroupIdNotFound.name()]
+                .contains(&crate::error::classify(error).code)
+        };
+        let results =
+            session.block_on(groups::describe(&session.client.admin(), names)).into_iter();
         results
             .map(|(name, group)| (name, group.map_err(anyhow::Error::from).and_then(existing)))
             .filter(|(_, group)| self.is_by_name() || !group.as_ref().is_err_and(is_gone))

@@ -35,28 +35,30 @@ struct ResetArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("reset", "Reset a group's committed offsets", run)
         .details(
-            "Shows the plan and asks for confirmation. The group must have no active members, because they would overwrite the new \
-             offsets.\n\n\
-             Targets (--to):\n\
-             earliest     the log start offset\n\
+            "Shows the plan and asks for confirmation. The group must have no active members, \
+             because they would overwrite the new offsets.\n\n\
+             Targets (--to):\nearliest     the log start offset\n\
              latest       the end of the partition\n\
              current      the committed offset, clamped to the available range\n\
-             N            offset N\n\
-             +N, -N       the committed offset shifted by N\n\
+             N            offset N\n+N, -N       the committed offset shifted by N\n\
              @TIME        the first offset with a timestamp at or after TIME\n\
              file:FILE    the offsets in a CSV file\n\
              group:OTHER  the committed offsets of another group\n\n\
-             TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as -1h. Without a UTC offset it is local \
-             time (TZ). A time more than a day in the future is rejected.\n\n\
-             FILE has [group,]topic,partition,offset lines, as written by 'klog group export'. With a header row, columns may be in any \
-             order and others are ignored. If there is a group column, only the rows for GROUP are used.\n\n\
-             Without -t, the targets earliest, latest, N and @TIME apply to every partition of the topics in which the group has \
-             committed offsets. For a group used by 'klog mirror' or 'klog topic copy', they apply only to partitions with a committed \
-             offset.",
+             TIME is RFC 3339, a date, epoch seconds or milliseconds, or a relative time such as \
+             -1h. Without a UTC offset it is local time (TZ). A time more than a day in the \
+             future is rejected.\n\nFILE has [group,]topic,partition,offset lines, as written by \
+             'klog group export'. With a header row, columns may be in any order and others are \
+             ignored. If there is a group column, only the rows for GROUP are used.\n\n\
+             Without -t, the targets earliest, latest, N and @TIME apply to every partition of \
+             the topics in which the group has committed offsets. For a group used by 'klog \
+             mirror' or 'klog topic copy', they apply only to partitions with a committed offset.",
         )
         .examples(&[
             ("klog group reset billing --to earliest --dry-run", "Preview a reset to the start"),
-            ("klog group reset billing --to earliest -t orders:0,1 -y", "Rewind partitions 0 and 1 of 'orders' to the start"),
+            (
+                "klog group reset billing --to earliest -t orders:0,1 -y",
+                "Rewind partitions 0 and 1 of 'orders' to the start",
+            ),
         ])
         .acls(&[(Resource::Topic, "read"), (Resource::Group, "read")])
         .complete("topic", Names::Topics)
@@ -71,10 +73,19 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
     session.prefer_current();
     let plan = session.block_on(ResetPlan::new(&session.client, group, &target, topics, &out))?;
     if plan.creates_group() {
-        out.warn(format!("group '{group}' does not exist, so this reset creates a new group; 'klog group list' shows the existing ones"));
+        out.warn(format!(
+            "group '{group}' does not exist, so this reset creates a new group; 'klog group list' \
+             shows the existing ones"
+        ));
     }
     let row = |tp: &TopicPartition, to: Offset| {
-        vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), or_dash(plan.previous(tp)), to.to_string()]
+        vec![
+            group.to_owned(),
+            tp.topic.to_string(),
+            tp.partition.to_string(),
+            or_dash(plan.previous(tp)),
+            to.to_string(),
+        ]
     };
     let object = |tp: &TopicPartition, to: Offset| {
         json!({
@@ -93,8 +104,15 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
         let rows: Vec<Vec<String>> = plan.offsets.iter().map(|(tp, to)| row(tp, *to)).collect();
         out.table(HEADERS, &rows)?;
     }
-    let question = format!("Reset the offsets of group '{group}' for {}?", count_of(plan.offsets.len() as u64, "partition"));
-    session.confirm_for_topics(&question, yes, &plan.offsets.keys().map(|tp| tp.topic.as_str()).collect())?;
+    let question = format!(
+        "Reset the offsets of group '{group}' for {}?",
+        count_of(plan.offsets.len() as u64, "partition")
+    );
+    session.confirm_for_topics(
+        &question,
+        yes,
+        &plan.offsets.keys().map(|tp| tp.topic.as_str()).collect(),
+    )?;
     let admin = session.client.admin();
     if !yes && !session.block_on(plan.is_current(&admin))? {
         return Err(Failure::outdated(&format!("group '{group}' committed offsets")).into());
@@ -109,7 +127,12 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn parse_target(text: &str, group: &str) -> anyhow::Result<ResetTarget> {
-    let Some(path) = text.strip_prefix("file:") else { return Ok(ResetTarget::parse(text, now_ms())?) };
+    let Some(path) = text.strip_prefix("file:") else {
+        return Ok(ResetTarget::parse(text, now_ms())?);
+    };
     let csv = klog::config::text::read(path).with_context(|| path.to_owned())?;
-    Ok(ResetTarget::File { name: path.to_owned(), offsets: offsets_csv::parse(&csv, group).map_err(|error| error.context(path))? })
+    Ok(ResetTarget::File {
+        name: path.to_owned(),
+        offsets: offsets_csv::parse(&csv, group).map_err(|error| error.context(path))?,
+    })
 }

@@ -56,8 +56,9 @@ pub struct ProduceArgs {
     pub compression: Option<String>,
     /// Required acks: 0, 1 or all [default: all]
     ///
-    /// With 0, a broker rejects a record by closing the connection, which can lose later ones. With 1, retries can duplicate or reorder
-    /// records; -X max.in.flight.requests.per.connection=1 preserves the order.
+    /// With 0, a broker rejects a record by closing the connection, which can lose later ones. With
+    /// 1, retries can duplicate or reorder records; -X max.in.flight.requests.per.connection=1
+    /// preserves the order.
     #[arg(long, value_parser = ["0", "1", "all"])]
     pub acks: Option<String>,
     /// Read from these files (- for stdin)
@@ -75,8 +76,9 @@ pub struct ProduceArgs {
     pub json_lines: bool,
     /// Read values from json, csv or tsv
     ///
-    /// Each JSON document, or element of a top-level array, becomes one compact value. Each row becomes a JSON object of strings, named by
-    /// the header. A document or row is limited to 64 MiB and 512 levels of nesting.
+    /// Each JSON document, or element of a top-level array, becomes one compact value. Each row
+    /// becomes a JSON object of strings, named by the header. A document or row is limited to 64
+    /// MiB and 512 levels of nesting.
     #[arg(long, value_name = "TYPE")]
     pub input: Option<InputType>,
     /// With --input, take the key from this field
@@ -94,8 +96,9 @@ pub struct ProduceArgs {
     pub header_field: Vec<String>,
     /// Encode values: FILE, SUBJECT[:VERSION] or id:N
     ///
-    /// The input is JSON or CSV. FILE is an .avsc, .proto or .json schema, which is registered under TOPIC-value. Without a registry, or
-    /// with bare:FILE, records get no schema id. Append #MESSAGE for a Protobuf message other than the first. SCHEMA can also be int16,
+    /// The input is JSON or CSV. FILE is an .avsc, .proto or .json schema, which is registered
+    /// under TOPIC-value. Without a registry, or with bare:FILE, records get no schema id.
+    /// Append #MESSAGE for a Protobuf message other than the first. SCHEMA can also be int16,
     /// int32, int64, float, double, uuid or a pack string such as '>q'.
     #[arg(long, value_name = "SCHEMA")]
     pub value_schema: Option<String>,
@@ -121,8 +124,9 @@ pub struct ProduceArgs {
     pub time_zone: Option<String>,
     /// Schema registry
     ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file, KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's
-    /// registry. KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
+    /// Defaults to the first of: schema.registry.url in -X or the -F file,
+    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
+    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
     pub registry: Option<String>,
     /// Parse the input with a format string
@@ -130,7 +134,8 @@ pub struct ProduceArgs {
     pub format: Option<String>,
     /// Timestamp for every record
     ///
-    /// Accepts RFC 3339, a local date, epoch seconds or milliseconds, or a relative time such as -1h.
+    /// Accepts RFC 3339, a local date, epoch seconds or milliseconds, or a relative time such as
+    /// -1h.
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     pub timestamp: Option<WallMs>,
     /// Send at most N records per second
@@ -138,9 +143,10 @@ pub struct ProduceArgs {
     pub rate: Option<u32>,
     /// Send all input in one transaction
     ///
-    /// ID is the transactional ID. Consumers that use read_committed, as 'klog consume' does, see all of the records or none. A failed
-    /// record, invalid input or a signal aborts the transaction. A new producer with the same ID fences the previous one and aborts its
-    /// open transaction.
+    /// ID is the transactional ID. Consumers that use read_committed, as 'klog consume' does, see
+    /// all of the records or none. A failed record, invalid input or a signal aborts the
+    /// transaction. A new producer with the same ID fences the previous one and aborts its open
+    /// transaction.
     #[arg(long, value_name = "ID", value_parser = args::transactional_id)]
     pub txn: Option<String>,
     /// With --txn, commit after every N records
@@ -148,18 +154,20 @@ pub struct ProduceArgs {
     pub txn_every: Option<u64>,
     /// Create missing topics
     ///
-    /// P is the partition count and RF the replication factor. Also applies to topics named in the input.
+    /// P is the partition count and RF the replication factor. Also applies to topics named in the
+    /// input.
     #[arg(long, value_name = "P[:RF]", num_args = 0..=1, require_equals = true, default_missing_value = "", value_parser = parse_create)]
     pub create: Option<CreateSpec>,
     /// Save failed records to FILE as JSON lines
     ///
-    /// Each has its file, line and the reason. An existing FILE is replaced. If the run may not have retried every record in the old FILE,
-    /// klog keeps it as FILE.before.
+    /// Each has its file, line and the reason. An existing FILE is replaced. If the run may not
+    /// have retried every record in the old FILE, klog keeps it as FILE.before.
     #[arg(long, value_name = "FILE", value_parser = args::path)]
     pub failed: Option<PathBuf>,
     /// Print a delivery report for each record
     ///
-    /// FORMAT can use %t (topic), %p (partition), %o (offset), %i (record number), and %T or %d (timestamp).
+    /// FORMAT can use %t (topic), %p (partition), %o (offset), %i (record number), and %T or %d
+    /// (timestamp).
     #[arg(long, value_name = "FORMAT", hide_short_help = true)]
     pub report: Option<String>,
     /// Also copy the values to stdout
@@ -167,7 +175,8 @@ pub struct ProduceArgs {
     pub tee: bool,
 }
 
-/// A delimiter with its escape sequences resolved. The alias keeps clap from treating it as a list of values.
+/// A delimiter with its escape sequences resolved. The alias keeps clap from treating it as a list
+/// of values.
 type Bytes = Vec<u8>;
 
 /// A header's name and value. `None` is a null value.
@@ -187,46 +196,62 @@ pub struct CreateSpec {
     pub replicas: Option<i16>,
 }
 
-const DECIMAL_MARKS: &[(&str, DecimalMark)] = &[("point", DecimalMark::Point), ("comma", DecimalMark::Comma)];
-const DATE_ORDERS: &[(&str, DateOrder)] = &[("dmy", DateOrder::DayFirst), ("mdy", DateOrder::MonthFirst)];
+const DECIMAL_MARKS: &[(&str, DecimalMark)] =
+    &[("point", DecimalMark::Point), ("comma", DecimalMark::Comma)];
+const DATE_ORDERS: &[(&str, DateOrder)] =
+    &[("dmy", DateOrder::DayFirst), ("mdy", DateOrder::MonthFirst)];
 
 pub fn command() -> Subcommand {
     Subcommand::new("produce", "Produce records from stdin or files", super::run)
         .details(
-            "Each input line becomes one record, including empty lines and a last line without a newline. Records are sent as they \
-             arrive unless linger.ms is set. The topic's max.message.bytes limits the line length; a terminal limits typed lines to 4094 \
-             bytes.\n\n\
-             gzip, zstd, a byte order mark, UTF-16 and CRLF or CR line endings are detected at the start of the input and decoded. The \
-             records of an Avro container file are read as JSON. With -D, -f or --whole, the input is read byte for byte.\n\n\
-             Input format (-f):\n\
-             %t      topic\n\
-             %p      partition\n\
-             %k      key\n\
-             %v, %s  value\n\
-             %K, %V  key size, value size (-1 for null); must precede the field\n\
+            "Each input line becomes one record, including empty lines and a last line without a \
+             newline. Records are sent as they arrive unless linger.ms is set. The topic's \
+             max.message.bytes limits the line length; a terminal limits typed lines to 4094 \
+             bytes.\n\ngzip, zstd, a byte order mark, UTF-16 and CRLF or CR line endings are \
+             detected at the start of the input and decoded. The records of an Avro container \
+             file are read as JSON. With -D, -f or --whole, the input is read byte for byte.\n\n\
+             Input format (-f):\n%t      topic\n\
+             %p      partition\n%k      key\n\
+             %v, %s  value\n%K, %V  key size, value size (-1 for null); must precede the field\n\
              %T      timestamp in milliseconds\n\
              %d      timestamp as date and time\n\
-             %o      offset (ignored)\n\
-             %h      headers as name=value,…\n\
+             %o      offset (ignored)\n%h      headers as name=value,…\n\
              %h{…}   each header in a nested format\n\
              %H      number of headers; must precede %h{…}\n\n\
-             Text fields take the modifiers {hex}, {base64}, {json} and {SIZE}. Numbers take {big8} to {big64} and {little8} to \
-             {little64}. {json} reads what 'klog consume' prints: a string becomes its text, {\"base64\":…} is decoded, null is null, \
-             and other JSON is kept as is.\n\n\
-             A field without a size ends at the literal text that follows it in the format. A record that does not match is reported. \
-             Reading continues after it if the format has no sizes and ends in literal text.\n\n\
-             With -J or -f, a record goes to the partition named in the input, unless -p or --partitioner is given. A topic created by \
-             this run grows to fit those partitions, up to 1,000. It does not grow if --create=P set the count, or once a record has \
-             been partitioned by key.\n\n\
-             If stdout cannot be written, -T and --report stop printing, producing continues, and the exit code is 1.",
+             Text fields take the modifiers {hex}, {base64}, {json} and {SIZE}. Numbers take \
+             {big8} to {big64} and {little8} to {little64}. {json} reads what 'klog consume' \
+             prints: a string becomes its text, {\"base64\":…} is decoded, null is null, and \
+             other JSON is kept as is.\n\nA field without a size ends at the literal text that \
+             follows it in the format. A record that does not match is reported. Reading \
+             continues after it if the format has no sizes and ends in literal text.\n\n\
+             With -J or -f, a record goes to the partition named in the input, unless -p or \
+             --partitioner is given. A topic created by this run grows to fit those partitions, \
+             up to 1,000. It does not grow if --create=P set the count, or once a record has been \
+             partitioned by key.\n\nIf stdout cannot be written, -T and --report stop printing, \
+             producing continues, and the exit code is 1.",
         )
         .examples(&[
             ("seq 1 1000 | klog produce numbers", "Produce one record per line"),
-            ("klog produce orders -K: -z zstd -l orders.txt", "Produce the key:value lines of a file, compressed with zstd"),
-            ("klog produce orders --input csv --key-field id -l orders.csv", "Produce each row as a JSON object, keyed by its id column"),
-            ("klog produce orders --value-schema order.avsc -l orders.jsonl", "Encode lines of JSON as Avro"),
-            ("klog consume a -e -J | klog produce b -J", "Copy a topic with its keys, values, headers and timestamps"),
-            ("klog produce prices -l prices.txt --txn import", "Produce a file atomically, in one transaction"),
+            (
+                "klog produce orders -K: -z zstd -l orders.txt",
+                "Produce the key:value lines of a file, compressed with zstd",
+            ),
+            (
+                "klog produce orders --input csv --key-field id -l orders.csv",
+                "Produce each row as a JSON object, keyed by its id column",
+            ),
+            (
+                "klog produce orders --value-schema order.avsc -l orders.jsonl",
+                "Encode lines of JSON as Avro",
+            ),
+            (
+                "klog consume a -e -J | klog produce b -J",
+                "Copy a topic with its keys, values, headers and timestamps",
+            ),
+            (
+                "klog produce prices -l prices.txt --txn import",
+                "Produce a file atomically, in one transaction",
+            ),
         ])
         .acls(&[(Resource::Topic, "write"), (Resource::Txn, "write")])
         .topic_acl_note("; a topic that does not exist yet also needs 'create'")
@@ -235,14 +260,17 @@ pub fn command() -> Subcommand {
 
 /// Parses `NAME=VALUE`. `NAME` alone has a null value, and `NAME=` an empty one.
 fn parse_header(text: &str) -> Result<HeaderArg, Infallible> {
-    let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
+    let (name, value) =
+        text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
     Ok((name.into(), value.map(Vec::from)))
 }
 
 fn parse_timestamp(text: &str) -> Result<WallMs, Failure> {
     match parse_time(text, now_ms()) {
         None => Err(Failure::usage(format!("'{text}' {}", invalid_time_message()))),
-        Some(..-1) => Err(Failure::usage(format!("invalid --timestamp '{text}': must not be before 1970"))),
+        Some(..-1) => {
+            Err(Failure::usage(format!("invalid --timestamp '{text}': must not be before 1970")))
+        }
         Some(ms) => Ok(WallMs(ms)),
     }
 }
@@ -276,7 +304,10 @@ mod tests {
     fn create_takes_partitions_and_replication_factor() {
         assert_eq!(parse_create("").unwrap(), CreateSpec::default());
         assert_eq!(parse_create("6").unwrap(), CreateSpec { partitions: Some(6), replicas: None });
-        assert_eq!(parse_create("6:3").unwrap(), CreateSpec { partitions: Some(6), replicas: Some(3) });
+        assert_eq!(
+            parse_create("6:3").unwrap(),
+            CreateSpec { partitions: Some(6), replicas: Some(3) }
+        );
         assert!(parse_create("6:").is_err());
         assert!(parse_create("x").is_err());
     }

@@ -28,7 +28,8 @@ impl RecordEncoder {
     /// Fetches or registers the schemas. Returns `None` if the flags name none.
     pub fn new(options: &Options, ctx: &Context) -> anyhow::Result<Option<RecordEncoder>> {
         let encoder = |part: RecordPart, selector: &Option<String>, scalars| {
-            let serializer = selector.as_ref().map(|selector| serializer(selector, part, options, ctx));
+            let serializer =
+                selector.as_ref().map(|selector| serializer(selector, part, options, ctx));
             anyhow::Ok(PartEncoder {
                 part,
                 serializer: serializer.transpose().context(format!("--{part}-schema"))?,
@@ -36,10 +37,15 @@ impl RecordEncoder {
                 buffer: Vec::new(),
             })
         };
-        let scalars = if matches!(options.framing, Framing::Csv(_) | Framing::Tsv(_)) { Scalars::CsvCells } else { Scalars::Typed };
+        let scalars = if matches!(options.framing, Framing::Csv(_) | Framing::Tsv(_)) {
+            Scalars::CsvCells
+        } else {
+            Scalars::Typed
+        };
         let key = encoder(RecordPart::Key, &options.key_schema, Scalars::Typed)?;
         let value = encoder(RecordPart::Value, &options.value_schema, scalars)?;
-        Ok((key.serializer.is_some() || value.serializer.is_some()).then_some(RecordEncoder { key, value }))
+        Ok((key.serializer.is_some() || value.serializer.is_some())
+            .then_some(RecordEncoder { key, value }))
     }
 
     /// Returns the schema of values, if they are encoded with one.
@@ -47,18 +53,26 @@ impl RecordEncoder {
         self.value.serializer.as_ref()?.schema()
     }
 
-    /// Returns whether a header names the former schema of a part that is encoded. Deserializers would prefer it to the new id.
+    /// Returns whether a header names the former schema of a part that is encoded. Deserializers
+    /// would prefer it to the new id.
     pub fn replaces(&self, header: &Header<'_>) -> bool {
-        [&self.key, &self.value].iter().any(|encoder| encoder.serializer.is_some() && header.key == encoder.part.header().as_bytes())
+        [&self.key, &self.value].iter().any(|encoder| {
+            encoder.serializer.is_some() && header.key == encoder.part.header().as_bytes()
+        })
     }
 
-    /// Encodes the key and the value in place, or returns why one does not match its schema. Null stays null.
+    /// Encodes the key and the value in place, or returns why one does not match its schema. Null
+    /// stays null.
     pub fn encode<'r>(&'r mut self, record: &mut NewRecord<'r>) -> Result<(), String> {
-        for (encoder, bytes) in [(&mut self.key, &mut record.key), (&mut self.value, &mut record.value)] {
+        for (encoder, bytes) in
+            [(&mut self.key, &mut record.key), (&mut self.value, &mut record.value)]
+        {
             if let (Some(serializer), Some(json)) = (&encoder.serializer, *bytes) {
                 encoder.buffer.clear();
                 let encoded = serializer.encode(json, encoder.scalars, &mut encoder.buffer);
-                encoded.map_err(|error| format!("the {} does not match its schema: {error}", encoder.part))?;
+                encoded.map_err(|error| {
+                    format!("the {} does not match its schema: {error}", encoder.part)
+                })?;
                 *bytes = Some(&encoder.buffer);
             }
         }
@@ -66,7 +80,12 @@ impl RecordEncoder {
     }
 }
 
-fn serializer(selector: &str, part: RecordPart, options: &Options, ctx: &Context) -> anyhow::Result<Serializer> {
+fn serializer(
+    selector: &str,
+    part: RecordPart,
+    options: &Options,
+    ctx: &Context,
+) -> anyhow::Result<Serializer> {
     let out = ctx.out;
     let url = options.registry.as_deref();
     // A subject such as `hi` is also a pack string, so here those must start with a byte order.
@@ -76,26 +95,49 @@ fn serializer(selector: &str, part: RecordPart, options: &Options, ctx: &Context
     }
     let subject = options.topic.as_ref().map(|topic| part.subject(topic.as_str()));
     let Some(file) = FileSelector::parse(selector) else {
-        return Ok(Serializer::registered(&registry::require(ctx, url)?, selector, subject.as_deref()).map_err(Failure::from)?);
+        return Ok(Serializer::registered(
+            &registry::require(ctx, url)?,
+            selector,
+            subject.as_deref(),
+        )
+        .map_err(Failure::from)?);
     };
     let serializer = match (if file.is_bare { None } else { registry::find(ctx, url)? }, subject) {
         (None, _) => Serializer::bare(&file).inspect(|_| {
             if !file.is_bare {
-                out.info(format!("no schema registry is configured, so {part}s are written without a schema id"));
+                out.info(format!(
+                    "no schema registry is configured, so {part}s are written without a schema id"
+                ));
             }
         }),
         // Subjects of imports are named like files.
-        (Some(registry), _) if !file.path.exists() => Serializer::registered(&registry, selector, None).map_err(|error| match error {
-            SerdeError::Registry(error) => SerdeError::Schema(format!("{}: no such file, and as a subject: {error}", file.path.display())),
-            error => error,
-        }),
-        (Some(registry), Some(subject)) => Serializer::register(&registry, &subject, &file).map(|(serializer, added)| {
-            added.inspect(|id| out.info(format!("registered {} under subject '{subject}' with id {id}", file.path.display())));
-            serializer
-        }),
+        (Some(registry), _) if !file.path.exists() => {
+            Serializer::registered(&registry, selector, None).map_err(|error| match error {
+                SerdeError::Registry(error) => SerdeError::Schema(format!(
+                    "{}: no such file, and as a subject: {error}",
+                    file.path.display()
+                )),
+                error => error,
+            })
+        }
+        (Some(registry), Some(subject)) => {
+            Serializer::register(&registry, &subject, &file).map(|(serializer, added)| {
+                added.inspect(|id| {
+                    out.info(format!(
+                        "registered {} under subject '{subject}' with id {id}",
+                        file.path.display()
+                    ))
+                });
+                serializer
+            })
+        }
         (Some(_), None) => {
-            let failure = Failure::usage(format!("a schema file is registered under TOPIC-{part}, but no topic was given"));
-            return Err(failure.hint("name the topic, or use a subject from 'klog schema register'").into());
+            let failure = Failure::usage(format!(
+                "a schema file is registered under TOPIC-{part}, but no topic was given"
+            ));
+            return Err(failure
+                .hint("name the topic, or use a subject from 'klog schema register'")
+                .into());
         }
     };
     Ok(serializer.map_err(Failure::from)?)

@@ -1,6 +1,7 @@
 //! Writes the `--failed` file.
 //!
-//! The file from a previous run may be this run's input, through a pipe. It is therefore kept until the input has been read completely.
+//! The file from a previous run may be this run's input, through a pipe. It is therefore kept until
+//! the input has been read completely.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
@@ -21,8 +22,8 @@ pub struct FailedFile {
     file: BufWriter<File>,
     previous: PreviousFile,
     input: Input,
-    /// Whether the process that pipes the input was still running when the previous file was renamed. It may then have missed that file, as
-    /// in `cat new failed`.
+    /// Whether the process that pipes the input was still running when the previous file was
+    /// renamed. It may then have missed that file, as in `cat new failed`.
     may_be_unread: bool,
     /// The first write error.
     error: Option<io::Error>,
@@ -49,12 +50,16 @@ pub enum InputProgress {
 impl FailedFile {
     /// Opens the file, so that an invalid path fails before any input is read.
     pub fn open(path: &Path, input: &Input) -> io::Result<FailedFile> {
-        let old = resolve_links(path).and_then(|target| Some((target.symlink_metadata().ok()?, target)));
+        let old =
+            resolve_links(path).and_then(|target| Some((target.symlink_metadata().ok()?, target)));
         let old = old.filter(|(metadata, _)| metadata.is_file() && metadata.len() > 0);
-        // Open the path as given, so that the kernel's protection against other users' symlinks in shared directories applies.
+        // Open the path as given, so that the kernel's protection against other users' symlinks in
+        // shared directories applies.
         let file = File::options().write(true).create(true).truncate(old.is_none()).open(path)?;
         let opened = file.metadata()?;
-        if old.as_ref().is_some_and(|(metadata, _)| (metadata.dev(), metadata.ino()) != (opened.dev(), opened.ino())) {
+        if old.as_ref().is_some_and(|(metadata, _)| {
+            (metadata.dev(), metadata.ino()) != (opened.dev(), opened.ino())
+        }) {
             return Err(io::Error::other("the file was replaced while it was being opened"));
         }
         let is_old = old.is_some();
@@ -62,11 +67,19 @@ impl FailedFile {
         // The file may be the stdout pipe, where only writes up to `PIPE_BUF` are atomic.
         let file = BufWriter::with_capacity(PIPE_BUF, file);
         let previous = if is_old { PreviousFile::InPlace } else { PreviousFile::Nothing };
-        Ok(FailedFile { path: path.to_owned(), file, previous, input: input.clone(), may_be_unread: false, error: None })
+        Ok(FailedFile {
+            path: path.to_owned(),
+            file,
+            previous,
+            input: input.clone(),
+            may_be_unread: false,
+            error: None,
+        })
     }
 
     pub fn append(&mut self, line: &[u8]) {
-        self.may_be_unread |= matches!(self.previous, PreviousFile::InPlace) && is_piped(&self.input, true);
+        self.may_be_unread |=
+            matches!(self.previous, PreviousFile::InPlace) && is_piped(&self.input, true);
         self.try_step(|failed| failed.rotate().and_then(|()| failed.file.write_all(line)));
     }
 
@@ -81,14 +94,20 @@ impl FailedFile {
             self.try_step(FailedFile::rotate);
         }
         self.flush();
-        // A pipe from a failed filter ends like any other, so also compare the record count with the previous file.
+        // A pipe from a failed filter ends like any other, so also compare the record count with
+        // the previous file.
         let is_read = |backup: &Path| match progress {
-            InputProgress::Complete(records) => !(self.may_be_unread || (is_piped(&self.input, false) && has_more_lines(backup, records))),
+            InputProgress::Complete(records) => {
+                !(self.may_be_unread
+                    || (is_piped(&self.input, false) && has_more_lines(backup, records)))
+            }
             InputProgress::Nothing | InputProgress::Partial => false,
         };
         match (self.error, self.previous) {
             (Some(error), _) => Err(error),
-            (None, PreviousFile::Renamed(backup)) if is_read(&backup) => fs::remove_file(backup).map(|()| None),
+            (None, PreviousFile::Renamed(backup)) if is_read(&backup) => {
+                fs::remove_file(backup).map(|()| None)
+            }
             (None, PreviousFile::Renamed(backup)) => Ok(Some(backup)),
             (None, PreviousFile::Nothing | PreviousFile::InPlace) => Ok(None),
         }
@@ -100,49 +119,71 @@ impl FailedFile {
         }
     }
 
-    /// Moves the previous content aside and creates a new file, so that a process reading the old file still gets all of it. If the
-    /// directory is not writable, the file is truncated instead.
+    /// Moves the previous content aside and creates a new file, so that a process reading the old
+    /// file still gets all of it. If the directory is not writable, the file is truncated instead.
     fn rotate(&mut self) -> io::Result<()> {
         if !matches!(self.previous, PreviousFile::InPlace) {
             return Ok(());
         }
         let mode = self.path.metadata().map_or(0o600, |old| old.mode());
-        let names = std::iter::once("before".to_owned()).chain((2..).map(|number: u64| format!("before{number}")));
-        let free = names.map(|name| self.path.with_added_extension(name)).find(|backup| backup.symlink_metadata().is_err());
+        let names = std::iter::once("before".to_owned())
+            .chain((2..).map(|number: u64| format!("before{number}")));
+        let free = names
+            .map(|name| self.path.with_added_extension(name))
+            .find(|backup| backup.symlink_metadata().is_err());
         let backup = free.filter(|backup| fs::rename(&self.path, backup).is_ok());
         if backup.is_none() {
             let _ = fs::remove_file(&self.path);
         }
-        let file = File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path);
+        let file =
+            File::options().write(true).create(true).truncate(true).mode(mode).open(&self.path);
         // If the new file cannot be created, restore the old name. The next line tries again.
-        self.file = BufWriter::new(file.inspect_err(|_| backup.iter().for_each(|backup| _ = fs::rename(backup, &self.path)))?);
+        self.file = BufWriter::new(file.inspect_err(|_| {
+            backup.iter().for_each(|backup| _ = fs::rename(backup, &self.path))
+        })?);
         self.previous = backup.map_or(PreviousFile::Nothing, PreviousFile::Renamed);
         Ok(())
     }
 }
 
-/// Follows symlinks to the file. Returns `None` for a link to a descriptor, such as `/dev/stdout`, because another process holds that file
-/// open.
+/// Follows symlinks to the file. Returns `None` for a link to a descriptor, such as `/dev/stdout`,
+/// because another process holds that file open.
 fn resolve_links(path: &Path) -> Option<PathBuf> {
     let next = |link: &PathBuf| Some(link.with_file_name(fs::read_link(link).ok()?));
-    let hops: Vec<PathBuf> = std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).collect();
-    let is_descriptor =
-        |hop: &PathBuf| hop.parent().and_then(|dir| dir.canonicalize().ok()).is_some_and(|dir| klog::os::sys::is_per_process(&dir));
+    let hops: Vec<PathBuf> =
+        std::iter::successors(Some(path.to_owned()), next).take(LINKS_MAX).collect();
+    let is_descriptor = |hop: &PathBuf| {
+        hop.parent()
+            .and_then(|dir| dir.canonicalize().ok())
+            .is_some_and(|dir| klog::os::sys::is_per_process(&dir))
+    };
     hops.last().filter(|_| !hops.iter().any(is_descriptor)).cloned()
 }
 
 /// Returns true if the file has more than `count` lines, or cannot be opened.
 fn has_more_lines(path: &Path, count: u64) -> bool {
-    File::open(path).map_or(true, |file| BufReader::new(file).split(b'\n').nth(usize::try_from(count).unwrap_or(usize::MAX)).is_some())
+    File::open(path).map_or(true, |file| {
+        BufReader::new(file)
+            .split(b'\n')
+            .nth(usize::try_from(count).unwrap_or(usize::MAX))
+            .is_some()
+    })
 }
 
-/// Returns whether an input is a pipe or socket. With `only_open`, stdin counts only while its writer is still connected.
+/// Returns whether an input is a pipe or socket. With `only_open`, stdin counts only while its
+/// writer is still connected.
 fn is_piped(input: &Input, only_open: bool) -> bool {
-    let is_pipe =
-        |metadata: io::Result<Metadata>| metadata.is_ok_and(|metadata| metadata.file_type().is_fifo() || metadata.file_type().is_socket());
-    let stdin = || is_pipe(stream_metadata(&io::stdin())) && !(only_open && is_peer_closed(&io::stdin()));
+    let is_pipe = |metadata: io::Result<Metadata>| {
+        metadata.is_ok_and(|metadata| {
+            metadata.file_type().is_fifo() || metadata.file_type().is_socket()
+        })
+    };
+    let stdin =
+        || is_pipe(stream_metadata(&io::stdin())) && !(only_open && is_peer_closed(&io::stdin()));
     match input {
         Input::Stdin => stdin(),
-        Input::Files(files) => files.iter().any(|path| if path.as_os_str() == "-" { stdin() } else { is_pipe(path.metadata()) }),
+        Input::Files(files) => files
+            .iter()
+            .any(|path| if path.as_os_str() == "-" { stdin() } else { is_pipe(path.metadata()) }),
     }
 }

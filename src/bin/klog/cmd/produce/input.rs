@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use anyhow::Context as _;
-use klog::toolkit::format::input::{Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser};
+use klog::toolkit::format::input::{
+    Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser,
+};
 
 use super::failed_file::InputProgress;
 use super::options::{Input, Options};
@@ -18,10 +20,12 @@ use crate::output::{self, Output, Progress, Unit};
 use crate::process::parallel::{in_order, threads_count};
 use crate::process::signals::ShutdownFd;
 
-const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store them as Avro, add --value-schema";
+const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store \
+     them as Avro, add --value-schema";
 /// The number of input bytes that one thread parses at a time.
 const PIECE_BYTES: usize = 32 << 10;
-/// Only this much of the buffer is parsed on several threads. A larger buffer holds a long record, which cannot be split.
+/// Only this much of the buffer is parsed on several threads. A larger buffer holds a long record,
+/// which cannot be split.
 const PARALLEL_BYTES_MAX: usize = 1 << 20;
 
 /// How much input was read, and how reading ended.
@@ -40,7 +44,10 @@ pub struct InputStats {
 
 impl InputStats {
     fn warn_once(&mut self, warnings: impl IntoIterator<Item = impl AsRef<str>>, out: Output) {
-        warnings.into_iter().filter(|text| self.warnings_shown.insert(text.as_ref().to_owned())).for_each(|text| out.info(text));
+        warnings
+            .into_iter()
+            .filter(|text| self.warnings_shown.insert(text.as_ref().to_owned()))
+            .for_each(|text| out.info(text));
     }
 
     pub fn progress(&self, is_ok: bool) -> InputProgress {
@@ -63,19 +70,36 @@ pub fn read_inputs(
     let is_text = options.framing.is_text();
     let files = match &options.input {
         Input::Stdin => {
-            let read_error = read_source(&options.framing, &mut Source::stdin(is_text, shutdown)?, sink, tracker, stats, out)?;
+            let read_error = read_source(
+                &options.framing,
+                &mut Source::stdin(is_text, shutdown)?,
+                sink,
+                tracker,
+                stats,
+                out,
+            )?;
             // If some input was read, continue to the summary so that it reports those records.
-            return read_error
-                .map_or(Ok(()), |error| if stats.bytes > 0 { handle_read_error(error, options, tracker, stats) } else { Err(error) });
+            return read_error.map_or(Ok(()), |error| {
+                if stats.bytes > 0 {
+                    handle_read_error(error, options, tracker, stats)
+                } else {
+                    Err(error)
+                }
+            });
         }
         Input::Files(files) => files,
     };
     for (index, path) in files.iter().enumerate() {
         let name = || path.display().to_string();
         tracker.start_file(stats.records + 1, name());
-        let opened = if path.as_os_str() == "-" { Source::stdin(is_text, shutdown) } else { Source::file(path, is_text, shutdown) };
+        let opened = if path.as_os_str() == "-" {
+            Source::stdin(is_text, shutdown)
+        } else {
+            Source::file(path, is_text, shutdown)
+        };
         let read_error = match opened {
-            Ok(mut source) => read_source(&options.framing, &mut source, sink, tracker, stats, out).with_context(name)?,
+            Ok(mut source) => read_source(&options.framing, &mut source, sink, tracker, stats, out)
+                .with_context(name)?,
             Err(error) => Some(error.into()),
         };
         if let Some(error) = read_error {
@@ -89,8 +113,14 @@ pub fn read_inputs(
     Ok(())
 }
 
-/// Handles a source whose remainder cannot be read. The records read so far are stored, except in a transaction, which fails.
-fn handle_read_error(error: anyhow::Error, options: &Options, tracker: &DeliveryTracker, stats: &mut InputStats) -> anyhow::Result<()> {
+/// Handles a source whose remainder cannot be read. The records read so far are stored, except in a
+/// transaction, which fails.
+fn handle_read_error(
+    error: anyhow::Error,
+    options: &Options,
+    tracker: &DeliveryTracker,
+    stats: &mut InputStats,
+) -> anyhow::Result<()> {
     if options.txn.is_some() {
         return Err(error);
     }
@@ -101,7 +131,8 @@ fn handle_read_error(error: anyhow::Error, options: &Options, tracker: &Delivery
 
 /// Reads one source until its end or a signal.
 ///
-/// Returns `Ok(Some(error))` if the rest of this source is unreadable, and `Err` if no more records can be produced at all.
+/// Returns `Ok(Some(error))` if the rest of this source is unreadable, and `Err` if no more records
+/// can be produced at all.
 fn read_source(
     framing: &Framing,
     source: &mut Source<'_>,
@@ -123,13 +154,16 @@ fn read_source(
         source.read_whole_chunks();
     }
     let parser = RecordParser::new(framing).with_schema(sink.table_schema());
-    let mut feeder = Feeder { framing, parser, sink, tracker, stats, progress, run, read: 0, parsed_len: 0 };
+    let mut feeder =
+        Feeder { framing, parser, sink, tracker, stats, progress, run, read: 0, parsed_len: 0 };
     loop {
         let Feeder { parser, sink, stats, read, .. } = &mut feeder;
         sink.wait_for_reader(source.shutdown());
         let mut filled = match source.fill(bytes_max, sink.check_after_ms(), || sink.nudge()) {
             Ok(filled) => filled,
-            Err(error) => return Ok(Some(anyhow::Error::from(error).context("cannot read the input"))),
+            Err(error) => {
+                return Ok(Some(anyhow::Error::from(error).context("cannot read the input")));
+            }
         };
         sink.check()?;
         if *read == 0 && source.is_avro() {
@@ -157,12 +191,21 @@ fn read_source(
         match filled {
             FillResult::More if source.bytes().len() >= bytes_max => {
                 stats.records += 1;
-                return Ok(Some(record_too_long(framing, stats.records, source.bytes().len(), sink.record_bytes_max()).into()));
+                return Ok(Some(
+                    record_too_long(
+                        framing,
+                        stats.records,
+                        source.bytes().len(),
+                        sink.record_bytes_max(),
+                    )
+                    .into(),
+                ));
             }
             FillResult::More => {}
             FillResult::End => break,
             FillResult::Interrupted => {
-                // Clear the progress bar first, because it cannot be erased once a message is printed below it.
+                // Clear the progress bar first, because it cannot be erased once a message is
+                // printed below it.
                 progress.clear();
                 stats.is_interrupted = true;
                 let left = source.bytes().len();
@@ -170,7 +213,8 @@ fn read_source(
                 if left > 0 && !stats.is_incomplete {
                     out.info(format!("discarded {left} bytes of an incomplete record"));
                 }
-                stats.is_incomplete |= left > 0 || matches!(framing, Framing::Whole) || source.has_more();
+                stats.is_incomplete |=
+                    left > 0 || matches!(framing, Framing::Whole) || source.has_more();
                 break;
             }
         }
@@ -205,23 +249,47 @@ impl Feeder<'_, '_> {
     fn feed_buffer(&mut self, source: &Source<'_>, at_end: bool) -> anyhow::Result<Stop> {
         let bytes = &source.bytes()[..source.bytes().len().min(PARALLEL_BYTES_MAX)];
         let threads_count = threads_count().min(bytes.len() / PIECE_BYTES);
-        let mut lookaheads: Vec<_> = (0..threads_count).filter_map(|_| self.parser.lookahead()).collect();
+        let mut lookaheads: Vec<_> =
+            (0..threads_count).filter_map(|_| self.parser.lookahead()).collect();
         if lookaheads.len() > 1 {
-            let pieces = (0..bytes.len()).step_by(PIECE_BYTES).map(|start| start..bytes.len().min(start + PIECE_BYTES)).collect();
-            let parse = |lookahead: &mut Lookahead<'_>, piece: std::ops::Range<usize>| (piece.end, lookahead.parse(bytes, piece));
-            let flow = in_order(&mut lookaheads, pieces, PARALLEL_BYTES_MAX / PIECE_BYTES, &parse, &mut |(end, ahead)| {
-                self.feed(source, end, at_end, ahead).transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
-            });
+            let pieces = (0..bytes.len())
+                .step_by(PIECE_BYTES)
+                .map(|start| start..bytes.len().min(start + PIECE_BYTES))
+                .collect();
+            let parse = |lookahead: &mut Lookahead<'_>, piece: std::ops::Range<usize>| {
+                (piece.end, lookahead.parse(bytes, piece))
+            };
+            let flow = in_order(
+                &mut lookaheads,
+                pieces,
+                PARALLEL_BYTES_MAX / PIECE_BYTES,
+                &parse,
+                &mut |(end, ahead)| {
+                    self.feed(source, end, at_end, ahead)
+                        .transpose()
+                        .map_or(ControlFlow::Continue(()), ControlFlow::Break)
+                },
+            );
             if let ControlFlow::Break(stop) = flow {
                 return stop;
             }
         }
-        Ok(self.feed(source, usize::MAX, at_end, ParsedAhead::default())?.unwrap_or(Stop::NeedsInput))
+        Ok(self
+            .feed(source, usize::MAX, at_end, ParsedAhead::default())?
+            .unwrap_or(Stop::NeedsInput))
     }
 
-    /// Handles the records that start before `end`. An invalid record is reported and skipped if its end is known.
-    fn feed(&mut self, source: &Source<'_>, end: usize, at_end: bool, mut ahead: ParsedAhead) -> anyhow::Result<Option<Stop>> {
-        let Feeder { framing, parser, sink, tracker, stats, progress, run, read, parsed_len } = self;
+    /// Handles the records that start before `end`. An invalid record is reported and skipped if
+    /// its end is known.
+    fn feed(
+        &mut self,
+        source: &Source<'_>,
+        end: usize,
+        at_end: bool,
+        mut ahead: ParsedAhead,
+    ) -> anyhow::Result<Option<Stop>> {
+        let Feeder { framing, parser, sink, tracker, stats, progress, run, read, parsed_len } =
+            self;
         let bytes = source.bytes();
         while *parsed_len < end {
             let rest = &bytes[*parsed_len..];
@@ -235,8 +303,13 @@ impl Feeder<'_, '_> {
                 stats.records
             };
             match parser.step_at(bytes, *parsed_len, at_end, &mut ahead) {
-                Ok(ParseStep::Record(_, consumed)) if source.is_truncated_within(*read + *parsed_len as u64, consumed) => {
-                    let reason = format!("the terminal truncates lines at {} bytes; use a pipe or -l FILE", TERMINAL_LINE_BYTES_MAX);
+                Ok(ParseStep::Record(_, consumed))
+                    if source.is_truncated_within(*read + *parsed_len as u64, consumed) =>
+                {
+                    let reason = format!(
+                        "the terminal truncates lines at {} bytes; use a pipe or -l FILE",
+                        TERMINAL_LINE_BYTES_MAX
+                    );
                     tracker.reject_input(next_number(), &rest[..consumed], &reason);
                     *parsed_len += consumed;
                 }
@@ -252,13 +325,17 @@ impl Feeder<'_, '_> {
                 Ok(ParseStep::More) => return Ok(Some(Stop::NeedsInput)),
                 Err(InputError { reason, consumed: Some(consumed) }) => {
                     // A CSV row includes the line breaks before it.
-                    let start = rest[..consumed].iter().take_while(|byte| framing.is_text() && b"\r\n".contains(byte)).count();
+                    let start = rest[..consumed]
+                        .iter()
+                        .take_while(|byte| framing.is_text() && b"\r\n".contains(byte))
+                        .count();
                     tracker.reject_input(next_number(), &rest[start..consumed], &reason);
                     *parsed_len += consumed;
                 }
                 Err(InputError { reason, consumed: None }) => {
                     let line = line.map(|line| format!("line {line}, ")).unwrap_or_default();
-                    let message = format!("{line}record {}: {reason}; stopped reading", next_number());
+                    let message =
+                        format!("{line}record {}: {reason}; stopped reading", next_number());
                     return Ok(Some(Stop::Unreadable(Failure::failed("bad_input", message))));
                 }
             }
@@ -278,20 +355,34 @@ impl Feeder<'_, '_> {
     }
 }
 
-/// Returns how far to search for the end of a record. One that is only slightly too large should not stop the ones after it.
+/// Returns how far to search for the end of a record. One that is only slightly too large should
+/// not stop the ones after it.
 fn input_bytes_max(framing: &Framing, record_bytes_max: usize) -> usize {
     let margin = match framing {
         // These may hold a record in hex or base64, or with escapes.
         Framing::JsonLines | Framing::Format(_) => record_bytes_max,
-        Framing::Lines { .. } | Framing::Delimited(_) | Framing::Whole | Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_) => 1 << 20,
+        Framing::Lines { .. }
+        | Framing::Delimited(_)
+        | Framing::Whole
+        | Framing::Json(_)
+        | Framing::Csv(_)
+        | Framing::Tsv(_) => 1 << 20,
     };
     record_bytes_max.saturating_add(margin).max(64 << 20)
 }
 
-fn record_too_long(framing: &Framing, number: u64, bytes_len: usize, record_bytes_max: usize) -> Failure {
+fn record_too_long(
+    framing: &Framing,
+    number: u64,
+    bytes_len: usize,
+    record_bytes_max: usize,
+) -> Failure {
     let read = format_size(bytes_len as u64);
     let limit = format_size(record_bytes_max as u64);
-    let message = format!("record {number}: still incomplete after {read}, but the limit is {limit} (max.request.size); stopped reading");
+    let message = format!(
+        "record {number}: still incomplete after {read}, but the limit is {limit} \
+         (max.request.size); stopped reading"
+    );
     let failure = Failure::failed("bad_input", message);
     if matches!(framing, Framing::Lines { .. } | Framing::Delimited(_)) {
         failure.hint("set the record delimiter with -D")

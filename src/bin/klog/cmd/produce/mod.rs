@@ -1,6 +1,7 @@
 //! `klog produce`: turns stdin or files into records.
 //!
-//! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes, sends) → DeliveryTracker (counts)`
+//! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes,
+//! sends) → DeliveryTracker (counts)`
 
 mod command;
 mod deleted_topics;
@@ -36,8 +37,10 @@ use sink::Sink;
 use stdout::BackgroundStdout;
 use tracker::DeliveryTracker;
 
-/// Default client properties. The transaction timeout is the brokers' default maximum, because the input may be slow.
-const DEFAULTS: &[(&str, &str)] = &[("allow.auto.create.topics", "true"), ("transaction.timeout.ms", "900000")];
+/// Default client properties. The transaction timeout is the brokers' default maximum, because the
+/// input may be slow.
+const DEFAULTS: &[(&str, &str)] =
+    &[("allow.auto.create.topics", "true"), ("transaction.timeout.ms", "900000")];
 const TRANSACTION_PROPERTIES: &[(&str, &str)] = &[("acks", "all"), ("enable.idempotence", "true")];
 
 /// How often to check whether pending records make progress.
@@ -48,56 +51,89 @@ const STALLED_CHECKS_MIN: u32 = 3;
 fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let options = Options::new(args, out.json)?;
-    // Apply the flags both before and after `-X`. Whether `enable.idempotence=true` is valid depends on `--acks`, not on the profile's
-    // `acks`.
-    let mut required: Vec<(&str, &str)> = options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
+    // Apply the flags both before and after `-X`. Whether `enable.idempotence=true` is valid
+    // depends on `--acks`, not on the profile's `acks`.
+    let mut required: Vec<(&str, &str)> =
+        options.properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
     required.extend(TRANSACTION_PROPERTIES.iter().filter(|_| options.txn.is_some()));
-    let mut config = session::config_with(ctx, CommandProperties { defaults: DEFAULTS, required: &required })?;
+    let mut config =
+        session::config_with(ctx, CommandProperties { defaults: DEFAULTS, required: &required })?;
     for (key, value) in &options.properties {
         config.client.set(key, value)?;
     }
     if options.report.is_some() && config.client.producer.acks == Acks::None {
-        return Err(Failure::usage("brokers do not return offsets with acks=0").hint("--report needs --acks 1 or all").into());
+        return Err(Failure::usage("brokers do not return offsets with acks=0")
+            .hint("--report needs --acks 1 or all")
+            .into());
     }
     options.warnings().for_each(|warning| out.info(warning));
     let acks = config.client.producer.acks;
     let session = Session::open_parallel(config)?;
     let encoder = RecordEncoder::new(&options, ctx)?;
-    let stdout = (options.tee.is_some() || options.report.is_some()).then(|| BackgroundStdout::start(out)).transpose()?;
+    let stdout = (options.tee.is_some() || options.report.is_some())
+        .then(|| BackgroundStdout::start(out))
+        .transpose()?;
     let tracker = DeliveryTracker::new(&options, stdout.clone(), out)?;
     let mut sink = Sink::new(&session, &options, encoder, tracker.clone(), stdout.clone(), out)?;
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = Shutdown::install_fd(out)?;
-    session.enter(|| tokio::spawn(warn_when_stalled(session.client.clone(), sink.setback(), tracker.clone(), out)));
+    session.enter(|| {
+        tokio::spawn(warn_when_stalled(
+            session.client.clone(),
+            sink.setback(),
+            tracker.clone(),
+            out,
+        ))
+    });
     // A transaction cannot outlive its topic.
     if options.txn.is_none() {
-        session.enter(|| tokio::spawn(deleted_topics::create_again(session.client.clone(), sink.setback(), options.create.clone(), out)));
+        session.enter(|| {
+            tokio::spawn(deleted_topics::create_again(
+                session.client.clone(),
+                sink.setback(),
+                options.create.clone(),
+                out,
+            ))
+        });
     }
     let started = Instant::now();
     let mut stats = InputStats::default();
     let result = read_inputs(&options, &mut sink, &tracker, &shutdown, &mut stats, out);
-    let is_interrupted = (stats.is_interrupted || shutdown.is_requested()) && (stats.is_incomplete || sink.is_open());
+    let is_interrupted = (stats.is_interrupted || shutdown.is_requested())
+        && (stats.is_incomplete || sink.is_open());
     let result = sink.finish_transaction(result, is_interrupted, &shutdown);
     let transactions = options.txn.as_ref().map(|_| sink.committed.transactions);
     // Records that were read before an input error are still delivered.
     let result = sink.close().and(result);
     if stats.is_incomplete && options.txn.is_none() {
-        let message = format!("interrupted before the end of the input: nothing after record {} was stored", stats.records);
+        let message = format!(
+            "interrupted before the end of the input: nothing after record {} was stored",
+            stats.records
+        );
         tracker.report_input_error(Failure::interrupted(message));
     }
     // Write the `--failed` file even after an error.
     let written = tracker.finish(stats.progress(result.is_ok()));
     let is_stdout_ok = stdout.as_ref().is_none_or(BackgroundStdout::finish);
-    // If some records were stored, print the summary with the error. Otherwise the user would produce them again.
+    // If some records were stored, print the summary with the error. Otherwise the user would
+    // produce them again.
     match result {
         Err(error) if options.txn.is_none() && tracker.stored() > 0 => {
-            let error = error.context(format!("record {} and later records were not stored", stats.records));
+            let error = error
+                .context(format!("record {} and later records were not stored", stats.records));
             tracker.report_input_error(error::classify(&error));
         }
         result => result?,
     }
     if written.is_ok() || !out.json {
-        print_summary(&tracker, stats.bytes, started.elapsed().as_secs_f64(), transactions, acks, out)?;
+        print_summary(
+            &tracker,
+            stats.bytes,
+            started.elapsed().as_secs_f64(),
+            transactions,
+            acks,
+            out,
+        )?;
     }
     written?;
     if tracker.is_clean() && is_stdout_ok { Ok(()) } else { Err(SilentExit(FAILED).into()) }
@@ -132,9 +168,11 @@ fn print_summary(
             Some(transactions) => format!(", committed in {transactions} transactions"),
         };
         let sent = if acks == Acks::None { " sent without acknowledgement" } else { "" };
-        let clause = |count: u64, label: &str| if count == 0 { String::new() } else { format!(", {count} {label}") };
-        let lost =
-            clause(failed.saturating_sub(unconfirmed), "not stored") + &clause(unconfirmed, "not acknowledged (may have been stored)");
+        let clause = |count: u64, label: &str| {
+            if count == 0 { String::new() } else { format!(", {count} {label}") }
+        };
+        let lost = clause(failed.saturating_sub(unconfirmed), "not stored")
+            + &clause(unconfirmed, "not acknowledged (may have been stored)");
         out.info(format!(
             "{}{sent}, {} in {seconds:.2} s ({rate:.0} records/s){committed}{lost}",
             count_of(stored, "record"),
@@ -144,11 +182,17 @@ fn print_summary(
     Ok(())
 }
 
-/// Warns when records are stuck, which would otherwise go unreported until `delivery.timeout.ms` expires.
+/// Warns when records are stuck, which would otherwise go unreported until `delivery.timeout.ms`
+/// expires.
 ///
-/// The cause may be that no broker is reachable, that brokers return retriable errors, or that one partition has no leader while others
-/// make progress.
-async fn warn_when_stalled(client: Client, setback: Arc<RetryStatus>, tracker: DeliveryTracker, out: Output) {
+/// The cause may be that no broker is reachable, that brokers return retriable errors, or that one
+/// partition has no leader while others make progress.
+async fn warn_when_stalled(
+    client: Client,
+    setback: Arc<RetryStatus>,
+    tracker: DeliveryTracker,
+    out: Output,
+) {
     let seconds = client.config().producer.delivery_timeout.as_secs();
     let mut previous = None;
     let mut stalled_checks = 0;
@@ -157,7 +201,8 @@ async fn warn_when_stalled(client: Client, setback: Arc<RetryStatus>, tracker: D
         tokio::time::sleep(STALL_CHECK_INTERVAL).await;
         let settled = tracker.settled_if_pending();
         let partition_error = setback.stall_cause();
-        let has_progress = settled.is_none() || settled != std::mem::replace(&mut previous, settled);
+        let has_progress =
+            settled.is_none() || settled != std::mem::replace(&mut previous, settled);
         stalled_checks = if has_progress { 0 } else { stalled_checks + 1 };
         if has_progress && partition_error.is_none() {
             has_warned = false;
@@ -173,7 +218,10 @@ async fn warn_when_stalled(client: Client, setback: Arc<RetryStatus>, tracker: D
             (Err(error @ ClientError::NoBroker { .. }), ..) => {
                 format!("{error}; waiting up to {seconds} s for a broker (delivery.timeout.ms)")
             }
-            (_, Some(failure), _) => format!("{failure}; retrying the affected records for up to {seconds} s (delivery.timeout.ms)"),
+            (_, Some(failure), _) => format!(
+                "{failure}; retrying the affected records for up to {seconds} s \
+                 (delivery.timeout.ms)"
+            ),
             // A leader change also causes errors, but only briefly.
             (_, None, Some(failure)) if stalled_checks >= STALLED_CHECKS_MIN => {
                 format!("{failure}; retrying for up to {seconds} s (delivery.timeout.ms)")

@@ -6,7 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use klog::client::ClientError;
-use klog::toolkit::format::input::{CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat};
+use klog::toolkit::format::input::{
+    CellLocale, Delimited, Delimiter, FieldMapping, Framing, InputFormat,
+};
 use klog::toolkit::format::output::OutputFormat;
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
@@ -51,16 +53,19 @@ pub enum Input {
 }
 
 impl Input {
-    /// Returns whether `file` is an input under any name. Only regular files count, because writing does not overwrite a device or pipe.
+    /// Returns whether `file` is an input under any name. Only regular files count, because writing
+    /// does not overwrite a device or pipe.
     fn includes(&self, file: io::Result<Metadata>) -> bool {
         let Some(file) = file.ok().filter(Metadata::is_file) else { return false };
-        let is_same_file = |input: io::Result<Metadata>| input.is_ok_and(|input| (input.dev(), input.ino()) == (file.dev(), file.ino()));
+        let is_same_file = |input: io::Result<Metadata>| {
+            input.is_ok_and(|input| (input.dev(), input.ino()) == (file.dev(), file.ino()))
+        };
         let stdin = || output::stream_metadata(&io::stdin());
         match self {
             Input::Stdin => is_same_file(stdin()),
-            Input::Files(files) => {
-                files.iter().any(|path| is_same_file(if path.as_os_str() == "-" { stdin() } else { fs::metadata(path) }))
-            }
+            Input::Files(files) => files.iter().any(|path| {
+                is_same_file(if path.as_os_str() == "-" { stdin() } else { fs::metadata(path) })
+            }),
         }
     }
 }
@@ -78,7 +83,11 @@ impl Options {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.headers.iter().filter(|(_, value)| value.is_none()).filter_map(|(name, _)| {
             let (name, value) = str::from_utf8(name).ok()?.split_once(':')?;
-            Some(format!("-H '{name}:{value}' is a header name with a null value; did you mean -H '{name}={}'?", value.trim_start()))
+            Some(format!(
+                "-H '{name}:{value}' is a header name with a null value; did you mean -H \
+                 '{name}={}'?",
+                value.trim_start()
+            ))
         })
     }
 
@@ -86,27 +95,37 @@ impl Options {
     pub fn new(args: ProduceArgs, json: bool) -> anyhow::Result<Options> {
         let topic = match (&args.topic, &args.to) {
             (Some(_), Some(_)) => return Err(Failure::usage("the topic is given twice").into()),
-            (Some(topic), None) | (None, Some(topic)) => Some(TopicName::new(topic).map_err(ClientError::from)?),
+            (Some(topic), None) | (None, Some(topic)) => {
+                Some(TopicName::new(topic).map_err(ClientError::from)?)
+            }
             (None, None) => None,
         };
         let framing = framing(&args)?;
         if topic.is_none() && !matches!(framing, Framing::JsonLines | Framing::Format(_)) {
-            return Err(Failure::usage("no topic was given").hint("usage: klog produce TOPIC").into());
+            return Err(Failure::usage("no topic was given")
+                .hint("usage: klog produce TOPIC")
+                .into());
         }
-        let report = args.report.as_ref().map(|format| OutputFormat::parse(format, b"")).transpose()?;
+        let report =
+            args.report.as_ref().map(|format| OutputFormat::parse(format, b"")).transpose()?;
         if report.as_ref().is_some_and(OutputFormat::needs_record) {
             return Err(Failure::usage("--report can print only record metadata, not contents")
                 .hint("the supported placeholders are %t %p %o %i %T %d")
                 .into());
         }
         if args.timestamp.is_some() && args.timestamp_field.is_some() {
-            return Err(Failure::usage("cannot use --timestamp with --timestamp-field: both set the timestamp").into());
+            return Err(Failure::usage(
+                "cannot use --timestamp with --timestamp-field: both set the timestamp",
+            )
+            .into());
         }
         if args.rate == Some(0) {
             return Err(Failure::usage("--rate must be at least 1").into());
         }
         let partition = |number: i32| {
-            PartitionIndex::new(number).ok_or_else(|| Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0")))
+            PartitionIndex::new(number).ok_or_else(|| {
+                Failure::usage(format!("invalid -p '{number}': partitions are numbered from 0"))
+            })
         };
         let input = input(&args)?;
         check_outputs(&args, &input, json)?;
@@ -130,10 +149,14 @@ impl Options {
             failed: args.failed,
             report,
             tee: args.tee.then(|| args.delimiter.unwrap_or_else(|| b"\n".to_vec())),
-            properties: [("compression.type", args.compression), ("acks", args.acks), ("partitioner", args.partitioner)]
-                .into_iter()
-                .filter_map(|(key, value)| Some((key, value?)))
-                .collect(),
+            properties: [
+                ("compression.type", args.compression),
+                ("acks", args.acks),
+                ("partitioner", args.partitioner),
+            ]
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect(),
         })
     }
 }
@@ -142,14 +165,24 @@ impl Options {
 fn check_outputs(args: &ProduceArgs, input: &Input, json: bool) -> Result<(), Failure> {
     let writers = given(&[("--json", json), ("-T", args.tee), ("--report", args.report.is_some())]);
     if let [.., first, second] = writers[..] {
-        return Err(Failure::usage(format!("cannot use {first} with {second}: both write to stdout")));
+        return Err(Failure::usage(format!(
+            "cannot use {first} with {second}: both write to stdout"
+        )));
     }
-    if let Some(failed) = args.failed.as_ref().filter(|failed| input.includes(fs::metadata(failed))) {
-        let message = format!("--failed {}: this file is also the input, and would be truncated before it is read", failed.display());
+    if let Some(failed) = args.failed.as_ref().filter(|failed| input.includes(fs::metadata(failed)))
+    {
+        let message = format!(
+            "--failed {}: this file is also the input, and would be truncated before it is read",
+            failed.display()
+        );
         return Err(Failure::usage(message).hint("choose another file"));
     }
-    if let Some(flag) = writers.first().filter(|_| !json && input.includes(output::stream_metadata(&io::stdout()))) {
-        let message = format!("{flag} writes to stdout, which is also the input file: this would loop forever");
+    if let Some(flag) =
+        writers.first().filter(|_| !json && input.includes(output::stream_metadata(&io::stdout())))
+    {
+        let message = format!(
+            "{flag} writes to stdout, which is also the input file: this would loop forever"
+        );
         return Err(Failure::usage(message).hint("write to another file"));
     }
     Ok(())
@@ -158,12 +191,17 @@ fn check_outputs(args: &ProduceArgs, input: &Input, json: bool) -> Result<(), Fa
 fn txn(args: &ProduceArgs) -> Result<Option<TxnOptions>, Failure> {
     match (&args.txn, args.txn_every) {
         (None, None) => Ok(None),
-        (None, Some(_)) => Err(Failure::usage("--txn-every needs a transactional id").hint("set one with --txn ID")),
-        (Some(_), Some(0)) => Err(Failure::usage("--txn-every must be at least 1")),
-        _ if args.failed.is_some() => {
-            Err(Failure::usage("cannot use --failed with --txn: a transaction stores all of its records or none"))
+        (None, Some(_)) => {
+            Err(Failure::usage("--txn-every needs a transactional id")
+                .hint("set one with --txn ID"))
         }
-        _ if args.acks.as_ref().is_some_and(|acks| acks != "all") => Err(Failure::usage("--txn needs --acks all")),
+        (Some(_), Some(0)) => Err(Failure::usage("--txn-every must be at least 1")),
+        _ if args.failed.is_some() => Err(Failure::usage(
+            "cannot use --failed with --txn: a transaction stores all of its records or none",
+        )),
+        _ if args.acks.as_ref().is_some_and(|acks| acks != "all") => {
+            Err(Failure::usage("--txn needs --acks all"))
+        }
         (Some(id), every) => Ok(Some(TxnOptions { id: id.clone(), every })),
     }
 }
@@ -177,22 +215,35 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
         ("-K", args.key_delimiter.is_some()),
     ]);
     match formats[..] {
-        [first, second, ..] => return Err(Failure::usage(format!("cannot use {first} with {second}: both set the input format"))),
+        [first, second, ..] => {
+            return Err(Failure::usage(format!(
+                "cannot use {first} with {second}: both set the input format"
+            )));
+        }
         [flag] if flag != "-K" && args.delimiter.is_some() && !args.tee => {
-            return Err(Failure::usage(format!("cannot use -D with {flag}: -D applies only to delimited input")));
+            return Err(Failure::usage(format!(
+                "cannot use -D with {flag}: -D applies only to delimited input"
+            )));
         }
         _ => {}
     }
     let fields = field_mapping(args);
     let delimiter = |bytes: &Option<Vec<u8>>| {
-        bytes.as_ref().map(|bytes| Delimiter::new(bytes).ok_or_else(|| Failure::usage("the delimiter must not be empty"))).transpose()
+        bytes
+            .as_ref()
+            .map(|bytes| {
+                Delimiter::new(bytes)
+                    .ok_or_else(|| Failure::usage("the delimiter must not be empty"))
+            })
+            .transpose()
     };
     Ok(match (args.input, &args.format) {
         (Some(InputType::Csv), _) => Framing::Csv(fields),
         (Some(InputType::Tsv), _) => Framing::Tsv(fields),
         (Some(InputType::Json), _) => Framing::Json(fields),
         (None, _) if fields.paths().next().is_some() => {
-            let failure = Failure::usage("--key-field, --timestamp-field and --header-field require --input");
+            let failure =
+                Failure::usage("--key-field, --timestamp-field and --header-field require --input");
             return Err(failure.hint("add --input json, csv or tsv"));
         }
         (None, Some(format)) => Framing::Format(InputFormat::parse(format)?),
@@ -206,22 +257,28 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
 }
 
 fn locale(args: &ProduceArgs, framing: &Framing) -> Result<CellLocale, Failure> {
-    let has_typed_cells = matches!(framing, Framing::Csv(_) | Framing::Tsv(_)) && args.value_schema.is_some();
+    let has_typed_cells =
+        matches!(framing, Framing::Csv(_) | Framing::Tsv(_)) && args.value_schema.is_some();
     let flags = given(&[
         ("--decimal-mark", args.decimal_mark.is_some()),
         ("--date-order", args.date_order.is_some()),
         ("--time-zone", args.time_zone.is_some()),
     ]);
     if let Some(flag) = flags.first().filter(|_| !has_typed_cells) {
-        return Err(Failure::usage(format!("{flag} requires --input csv or tsv, and --value-schema"))
-            .hint("without a schema, cells are stored as they are written"));
+        return Err(Failure::usage(format!(
+            "{flag} requires --input csv or tsv, and --value-schema"
+        ))
+        .hint("without a schema, cells are stored as they are written"));
     }
     let time_zone = args.time_zone.as_deref().map(CellLocale::parse_time_zone).transpose()?;
     Ok(CellLocale { decimal_mark: args.decimal_mark, date_order: args.date_order, time_zone })
 }
 
 fn field_mapping(args: &ProduceArgs) -> FieldMapping {
-    let headers = args.header_field.iter().map(|text| text.split_once('=').unwrap_or((text.trim_start_matches('.'), text)));
+    let headers = args
+        .header_field
+        .iter()
+        .map(|text| text.split_once('=').unwrap_or((text.trim_start_matches('.'), text)));
     FieldMapping {
         key: args.key_field.clone(),
         timestamp: args.timestamp_field.clone(),
@@ -231,7 +288,9 @@ fn field_mapping(args: &ProduceArgs) -> FieldMapping {
 
 fn input(args: &ProduceArgs) -> Result<Input, Failure> {
     match (args.lines.as_deref(), args.whole.as_deref()) {
-        (Some(_), Some(_)) => Err(Failure::usage("cannot use -l with --whole: both specify input files")),
+        (Some(_), Some(_)) => {
+            Err(Failure::usage("cannot use -l with --whole: both specify input files"))
+        }
         (Some([]), None) => Err(Failure::usage("-l needs at least one file")),
         (None, None | Some([])) => Ok(Input::Stdin),
         (Some(files), None) | (None, Some(files)) => Ok(Input::Files(files.to_vec())),

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-/// Bounds the memory for input whose records vary in line count. Older records are reported without a line.
+/// Bounds the memory for input whose records vary in line count. Older records are reported without
+/// a line.
 const RUNS_MAX: usize = 1 << 18;
 
 /// Consecutive records that start a constant number of lines apart.
@@ -21,7 +22,11 @@ impl LineRun {
 
     /// Returns a new run if this one does not predict the record's line.
     pub fn break_at(self, number: u64, line: u64) -> Option<LineRun> {
-        (self.line_of(number) != line).then(|| LineRun { number, line, stride: line.saturating_sub(self.line_of(number - 1)) })
+        (self.line_of(number) != line).then(|| LineRun {
+            number,
+            line,
+            stride: line.saturating_sub(self.line_of(number - 1)),
+        })
     }
 
     fn line_of(self, number: u64) -> u64 {
@@ -49,17 +54,28 @@ impl Origins {
     }
 
     pub fn file(&self, number: u64) -> Option<&str> {
-        Some(&self.files[self.files.partition_point(|(first, _)| *first <= number).checked_sub(1)?].1)
+        Some(
+            &self.files
+                [self.files.partition_point(|(first, _)| *first <= number).checked_sub(1)?]
+            .1,
+        )
     }
 
     pub fn line(&self, number: u64) -> Option<u64> {
-        Some(self.runs[self.runs.partition_point(|run| run.number <= number).checked_sub(1)?].line_of(number))
+        Some(
+            self.runs[self.runs.partition_point(|run| run.number <= number).checked_sub(1)?]
+                .line_of(number),
+        )
     }
 
-    /// Returns, for example, `orders.csv: line 7, record 5`. On stdin, a line equal to the record number is omitted.
+    /// Returns, for example, `orders.csv: line 7, record 5`. On stdin, a line equal to the record
+    /// number is omitted.
     pub fn describe(&self, number: u64) -> String {
         let file = self.file(number).map(|file| format!("{file}: "));
-        let line = self.line(number).filter(|line| file.is_some() || *line != number).map(|line| format!("line {line}, "));
+        let line = self
+            .line(number)
+            .filter(|line| file.is_some() || *line != number)
+            .map(|line| format!("line {line}, "));
         format!("{}{}record {number}", file.unwrap_or_default(), line.unwrap_or_default())
     }
 }

@@ -5,7 +5,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klog::client::{Acks, ClientError, DeliveryReport, ErrorCode, Header, NewRecord, Producer, PushError, RetryStatus, TopicWriter};
+use klog::client::{
+    Acks, ClientError, DeliveryReport, ErrorCode, Header, NewRecord, Producer, PushError,
+    RetryStatus, TopicWriter,
+};
 use klog::schema::Schema;
 use klog::toolkit::format::input::TableSchema;
 use klog::toolkit::format::output::OutputFormat;
@@ -25,7 +28,8 @@ use crate::output::report::count_of;
 use crate::process::signals::{Ready, ShutdownFd};
 use crate::session::Session;
 
-/// With `--rate`, a delay up to this long is scheduler jitter. A longer one is a pause in the input.
+/// With `--rate`, a delay up to this long is scheduler jitter. A longer one is a pause in the
+/// input.
 const WAKEUP_DELAY_MAX: Duration = Duration::from_millis(10);
 /// See [`Sink::check_after_ms`].
 const CHECK_AFTER_MS: u64 = 100;
@@ -34,12 +38,13 @@ const CHECK_AFTER_MS: u64 = 100;
 const RETENTION_CHECK_AGE_MS: i64 = 60_000;
 
 /// The hint for errors that mean that the transaction no longer exists.
-const TRANSACTION_ENDED_HINT: &str =
-    "the transaction was ended by another client, or timed out; increase the timeout with -X transaction.timeout.ms=MS";
+const TRANSACTION_ENDED_HINT: &str = "the transaction was ended by another client, or timed out; \
+     increase the timeout with -X transaction.timeout.ms=MS";
 
 /// The hint for input from a topic with more partitions.
-const MISSING_PARTITION_HINT: &str = "the input specifies partitions: repartition with --partitioner murmur2, add partitions with 'klog \
-     topic grow', or create a new topic with --create=N";
+const MISSING_PARTITION_HINT: &str = "the input specifies partitions: repartition with \
+     --partitioner murmur2, add partitions with 'klog topic grow', or create a new topic with \
+     --create=N";
 
 /// A producer with its topics and transaction state.
 pub struct Sink<'a> {
@@ -55,10 +60,12 @@ pub struct Sink<'a> {
     /// The pending output of `-T`.
     tee_buffer: Vec<u8>,
     has_shown_partition_hint: bool,
-    /// Whether to compare the partitions in the input with those of the keys. False after the first warning.
+    /// Whether to compare the partitions in the input with those of the keys. False after the first
+    /// warning.
     checks_key_partitions: bool,
     reports_timestamps: bool,
-    /// The timestamps that are old enough to check against retention. Empty with `-q`, and after the first notice.
+    /// The timestamps that are old enough to check against retention. Empty with `-q`, and after
+    /// the first notice.
     retention_check_range: Range<WallMs>,
     retention: RetentionCheck,
     out: Output,
@@ -78,7 +85,8 @@ struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Schedules the next record. A late wakeup is compensated for, but a pause in the input is not.
+    /// Schedules the next record. A late wakeup is compensated for, but a pause in the input is
+    /// not.
     fn on_send(&mut self, now: Instant) {
         if now > self.due + WAKEUP_DELAY_MAX {
             self.due = now;
@@ -107,7 +115,9 @@ impl<'a> Sink<'a> {
         let callback_tracker = tracker.clone();
         let on_delivery = move |delivery: &DeliveryReport| callback_tracker.on_delivery(delivery);
         let producer = match &options.txn {
-            Some(txn) => session.block_on(Producer::transactional(&session.client, &txn.id, on_delivery))?,
+            Some(txn) => {
+                session.block_on(Producer::transactional(&session.client, &txn.id, on_delivery))?
+            }
             None => session.block_on(async { Producer::new(&session.client, on_delivery) }),
         };
         let mut sink = Sink {
@@ -123,10 +133,17 @@ impl<'a> Sink<'a> {
             has_shown_partition_hint: false,
             checks_key_partitions: options.partition.is_none(),
             reports_timestamps: options.report.as_ref().is_some_and(OutputFormat::shows_time),
-            retention_check_range: WallMs(0)..WallMs(if out.quiet { 0 } else { now_ms() - RETENTION_CHECK_AGE_MS }),
+            retention_check_range: WallMs(0)..WallMs(if out.quiet {
+                0
+            } else {
+                now_ms() - RETENTION_CHECK_AGE_MS
+            }),
             retention: RetentionCheck::default(),
             out,
-            rate_limiter: options.rate.map(|rate| RateLimiter { period: Duration::from_secs(1) / rate, due: Instant::now() }),
+            rate_limiter: options.rate.map(|rate| RateLimiter {
+                period: Duration::from_secs(1) / rate,
+                due: Instant::now(),
+            }),
             is_open: false,
             open_records: 0,
             committed: Committed::default(),
@@ -145,7 +162,10 @@ impl<'a> Sink<'a> {
 
     /// Returns what a CSV reader needs to know to convert cells for that schema.
     pub fn table_schema(&self) -> TableSchema {
-        TableSchema { columns: self.value_schema().map(Schema::columns).unwrap_or_default(), locale: self.options.locale.clone() }
+        TableSchema {
+            columns: self.value_schema().map(Schema::columns).unwrap_or_default(),
+            locale: self.options.locale.clone(),
+        }
     }
 
     /// Returns the producer's last retriable errors.
@@ -153,10 +173,18 @@ impl<'a> Sink<'a> {
         self.producer.retry_status()
     }
 
-    /// Sends a record. `number` counts from 1, and `input` is the text that the record was parsed from.
+    /// Sends a record. `number` counts from 1, and `input` is the text that the record was parsed
+    /// from.
     ///
-    /// A record that completes a transaction commits it at once, because the next record may take long to arrive.
-    pub fn push(&mut self, parsed: &InputRecord<'_>, input: &[u8], number: u64, shutdown: &ShutdownFd) -> anyhow::Result<()> {
+    /// A record that completes a transaction commits it at once, because the next record may take
+    /// long to arrive.
+    pub fn push(
+        &mut self,
+        parsed: &InputRecord<'_>,
+        input: &[u8],
+        number: u64,
+        shutdown: &ShutdownFd,
+    ) -> anyhow::Result<()> {
         self.begin()?;
         self.send(parsed, input, number, shutdown)?;
         self.open_records += 1;
@@ -180,22 +208,42 @@ impl<'a> Sink<'a> {
         self.is_open
     }
 
-    fn send(&mut self, parsed: &InputRecord<'_>, input: &[u8], number: u64, shutdown: &ShutdownFd) -> anyhow::Result<()> {
-        let value = parsed.value.as_deref().filter(|value| !(self.options.empty_is_null && value.is_empty()));
+    fn send(
+        &mut self,
+        parsed: &InputRecord<'_>,
+        input: &[u8],
+        number: u64,
+        shutdown: &ShutdownFd,
+    ) -> anyhow::Result<()> {
+        let value = parsed
+            .value
+            .as_deref()
+            .filter(|value| !(self.options.empty_is_null && value.is_empty()));
         let mut headers = headers_of(self.options, parsed);
         if let Some(encoder) = &self.encoder {
             headers.to_mut().retain(|header| !encoder.replaces(header));
         }
-        let input_partition = parsed.partition.filter(|_| !self.options.has_partitioner).and_then(PartitionIndex::new);
+        let input_partition = parsed
+            .partition
+            .filter(|_| !self.options.has_partitioner)
+            .and_then(PartitionIndex::new);
         let partition = self.options.partition.or(input_partition);
         let timestamp = self.options.timestamp.or(parsed.timestamp.map(WallMs));
-        let mut record =
-            NewRecord { key: parsed.key.as_deref().or(self.options.key.as_deref()), value, headers: &headers, timestamp, partition };
+        let mut record = NewRecord {
+            key: parsed.key.as_deref().or(self.options.key.as_deref()),
+            value,
+            headers: &headers,
+            timestamp,
+            partition,
+        };
         if let Some(encoder) = &mut self.encoder
             && let Err(reason) = encoder.encode(&mut record)
         {
             // A CSV row includes the line breaks before it.
-            let start = input.iter().take_while(|byte| self.options.framing.is_text() && b"\r\n".contains(byte)).count();
+            let start = input
+                .iter()
+                .take_while(|byte| self.options.framing.is_text() && b"\r\n".contains(byte))
+                .count();
             self.tracker.reject_input(number, &input[start..], &reason);
             return Ok(());
         }
@@ -209,7 +257,9 @@ impl<'a> Sink<'a> {
         let writer = match (&mut self.fixed_writer, topic) {
             (Some(writer), _) => Ok(writer),
             (None, Some(topic)) => self.writers.get_or_open(&self.producer, topic),
-            (None, None) => Err(Failure::failed("no_topic", "no topic in the record or on the command line")),
+            (None, None) => {
+                Err(Failure::failed("no_topic", "no topic in the record or on the command line"))
+            }
         };
         let writer = match writer {
             Ok(writer) => writer,
@@ -219,9 +269,13 @@ impl<'a> Sink<'a> {
             }
         };
         if let Some(time) = timestamp.filter(|time| self.retention_check_range.contains(time))
-            && let Some(text) = self.retention.check(None, (self.session.endpoint(), writer.topic()), time)
+            && let Some(text) =
+                self.retention.check(None, (self.session.endpoint(), writer.topic()), time)
         {
-            self.out.info(format!("topic {text}{}", if self.options.topic.is_none() { "; other topics were not checked" } else { "" }));
+            self.out.info(format!(
+                "topic {text}{}",
+                if self.options.topic.is_none() { "; other topics were not checked" } else { "" }
+            ));
             // Checking more topics would cost a request each and repeat the notice.
             self.retention_check_range.end = self.retention_check_range.start;
         }
@@ -233,7 +287,10 @@ impl<'a> Sink<'a> {
             match writer.push(&record, tag) {
                 Err(PushError::Full { bytes_len }) if self.options.txn.is_some() => {
                     self.session
-                        .block_on(shutdown.run_until_requested(self.producer.wait_for_capacity(bytes_len)))
+                        .block_on(
+                            shutdown
+                                .run_until_requested(self.producer.wait_for_capacity(bytes_len)),
+                        )
                         .ok_or_else(interrupted_in_flight)?;
                 }
                 // Outside a transaction, a record that was read is delivered even after a signal.
@@ -243,19 +300,27 @@ impl<'a> Sink<'a> {
         };
         if self.checks_key_partitions
             && let (Ok(_), Some(kept), Some(key)) = (&pushed, partition, record.key)
-            && let Some(of_key) = self.session.client.config().producer.partitioner.partition_of_key(key, writer.partitions_count())
+            && let Some(of_key) = self
+                .session
+                .client
+                .config()
+                .producer
+                .partitioner
+                .partition_of_key(key, writer.partitions_count())
             && of_key != kept
         {
             self.checks_key_partitions = false;
             self.out.warn(format!(
-                "record {number} keeps partition {kept} from the input, but its key maps to {}-{of_key}; to partition all records by \
-                 key, use --partitioner murmur2",
+                "record {number} keeps partition {kept} from the input, but its key maps to \
+                 {}-{of_key}; to partition all records by key, use --partitioner murmur2",
                 writer.topic()
             ));
         }
         match pushed {
             Ok(_) => self.tracker.count_sent(),
-            Err(PushError::NoPartition { tp, partitions_count }) if self.options.partition.is_some() && self.options.topic.is_some() => {
+            Err(PushError::NoPartition { tp, partitions_count })
+                if self.options.partition.is_some() && self.options.topic.is_some() =>
+            {
                 return Err(ClientError::UnknownPartition { tp, partitions_count }.into());
             }
             Err(PushError::Closed) => return Err(writer.close_reason().into()),
@@ -264,13 +329,20 @@ impl<'a> Sink<'a> {
                     return self.send(parsed, input, number, shutdown);
                 }
                 let mut failure = Failure::failed("not_stored", error.to_string());
-                if self.options.partition.is_none() && !std::mem::replace(&mut self.has_shown_partition_hint, true) {
+                if self.options.partition.is_none()
+                    && !std::mem::replace(&mut self.has_shown_partition_hint, true)
+                {
                     failure = failure.hint(MISSING_PARTITION_HINT);
                 }
                 self.tracker.reject(number, topic, &record, failure);
             }
             Err(error @ (PushError::TooLarge { .. } | PushError::Full { .. })) => {
-                self.tracker.reject(number, topic, &record, Failure::failed("not_stored", error.to_string()));
+                self.tracker.reject(
+                    number,
+                    topic,
+                    &record,
+                    Failure::failed("not_stored", error.to_string()),
+                );
             }
         }
         if let Some(end) = &self.options.tee {
@@ -292,11 +364,14 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
-    /// Returns how long to wait for input before the next [`Sink::check`]. A failed transaction must be aborted promptly, because it blocks
-    /// `read_committed` consumers while it is open.
+    /// Returns how long to wait for input before the next [`Sink::check`]. A failed transaction
+    /// must be aborted promptly, because it blocks `read_committed` consumers while it is open.
     pub fn check_after_ms(&self) -> Option<u64> {
-        // Race: check for pending records first. A record that fails between the two checks is then seen by one of them.
-        (self.options.txn.is_some() && (self.tracker.settled_if_pending().is_some() || self.tracker.failed() > 0)).then_some(CHECK_AFTER_MS)
+        // Race: check for pending records first. A record that fails between the two checks is then
+        // seen by one of them.
+        (self.options.txn.is_some()
+            && (self.tracker.settled_if_pending().is_some() || self.tracker.failed() > 0))
+            .then_some(CHECK_AFTER_MS)
     }
 
     fn commit(&mut self, shutdown: &ShutdownFd) -> anyhow::Result<()> {
@@ -312,8 +387,8 @@ impl<'a> Sink<'a> {
         Ok(())
     }
 
-    /// Commits the open transaction if all input was sent, and aborts it otherwise. The error then states what happened to the transaction.
-    /// Without `--txn`, returns `input_result`.
+    /// Commits the open transaction if all input was sent, and aborts it otherwise. The error then
+    /// states what happened to the transaction. Without `--txn`, returns `input_result`.
     pub fn finish_transaction(
         &mut self,
         input_result: anyhow::Result<()>,
@@ -332,24 +407,37 @@ impl<'a> Sink<'a> {
         let earlier = match self.committed {
             Committed { transactions: 0, .. } => String::new(),
             Committed { transactions, records } => {
-                format!("; committed earlier: {}, {}", count_of(records, "record"), count_of(transactions, "transaction"))
+                format!(
+                    "; committed earlier: {}, {}",
+                    count_of(records, "record"),
+                    count_of(transactions, "transaction")
+                )
             }
         };
         if let Some(ClientError::Undecided { .. }) = error.downcast_ref() {
             let failure = error::classify(&error);
             return Err(Failure { message: failure.message + &earlier, ..failure }.into());
         }
-        let mut failure = self.tracker.take_transaction_failure().unwrap_or_else(|| error::classify(&error));
-        if [ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidTxnState].map(ErrorCode::name).contains(&failure.code) {
+        let mut failure =
+            self.tracker.take_transaction_failure().unwrap_or_else(|| error::classify(&error));
+        if [ErrorCode::InvalidProducerEpoch, ErrorCode::InvalidTxnState]
+            .map(ErrorCode::name)
+            .contains(&failure.code)
+        {
             failure = failure.hint(TRANSACTION_ENDED_HINT);
         }
         let state = match self.is_open.then(|| self.session.block_on(self.producer.abort())) {
             None => "was not open".to_owned(),
             // The producer that fenced this one has aborted the transaction.
-            Some(Ok(()) | Err(ClientError::Fenced { .. })) => "was aborted: read_committed consumers see none of its records".to_owned(),
+            Some(Ok(()) | Err(ClientError::Fenced { .. })) => {
+                "was aborted: read_committed consumers see none of its records".to_owned()
+            }
             Some(Err(error)) => {
                 let seconds = self.session.client.config().producer.transaction_timeout.as_secs();
-                format!("was not committed and will time out after {seconds} s, because the abort failed: {error}")
+                format!(
+                    "was not committed and will time out after {seconds} s, because the abort \
+                     failed: {error}"
+                )
             }
         };
         let message = format!("{}; transaction '{}' {state}{earlier}", failure.message, txn.id);
@@ -390,8 +478,8 @@ impl<'a> Sink<'a> {
         self.rate_limiter.is_some()
     }
 
-    /// Returns whether to check for a signal before the next record. With `--rate` or after a commit, one buffer of input can take long to
-    /// send.
+    /// Returns whether to check for a signal before the next record. With `--rate` or after a
+    /// commit, one buffer of input can take long to send.
     pub fn is_paced(&self) -> bool {
         self.rate_limiter.is_some() || (self.options.txn.is_some() && !self.is_open)
     }
@@ -399,8 +487,13 @@ impl<'a> Sink<'a> {
     /// Waits until the next record may be sent. Returns whether a shutdown was requested.
     pub fn pace(&mut self, shutdown: &ShutdownFd) -> anyhow::Result<bool> {
         self.flush_outputs();
-        let Some(RateLimiter { due, .. }) = self.rate_limiter else { return Ok(shutdown.is_requested()) };
-        while let Some(remaining) = due.checked_duration_since(Instant::now()).filter(|remaining| *remaining >= Duration::from_millis(1)) {
+        let Some(RateLimiter { due, .. }) = self.rate_limiter else {
+            return Ok(shutdown.is_requested());
+        };
+        while let Some(remaining) = due
+            .checked_duration_since(Instant::now())
+            .filter(|remaining| *remaining >= Duration::from_millis(1))
+        {
             self.nudge();
             let wait_ms = u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX).min(1000);
             if shutdown.wait_for(None, Some(wait_ms))? == Ready::Shutdown {
@@ -418,7 +511,8 @@ impl<'a> Sink<'a> {
             self.session.block_on(self.producer.flush())?;
             for broker in self.session.block_on(self.producer.disconnected_brokers()) {
                 self.out.warn(format!(
-                    "broker {broker} closed the connection, so records may have been lost; use --acks 1 or all to see errors"
+                    "broker {broker} closed the connection, so records may have been lost; use \
+                     --acks 1 or all to see errors"
                 ));
             }
         }
@@ -435,8 +529,10 @@ fn headers_of<'r>(options: &'r Options, parsed: &'r InputRecord<'_>) -> Cow<'r, 
     if parsed.headers.is_empty() && options.headers.is_empty() {
         return Cow::Borrowed(&[]);
     }
-    let own = parsed.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
-    let common = options.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
+    let own =
+        parsed.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
+    let common =
+        options.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
     Cow::Owned(own.chain(common).collect())
 }
 
@@ -450,7 +546,9 @@ mod tests {
         let ms = Duration::from_millis;
         let mut rate_limiter = RateLimiter { period: ms(100), due: start };
         // Each pair is a send time and the time when the next record is due.
-        for (on_send, next) in [(0, 100), (105, 200), (200, 300), (3_600_000, 3_600_100), (3_600_100, 3_600_200)] {
+        for (on_send, next) in
+            [(0, 100), (105, 200), (200, 300), (3_600_000, 3_600_100), (3_600_100, 3_600_200)]
+        {
             rate_limiter.on_send(start + ms(on_send));
             assert_eq!(rate_limiter.due, start + ms(next), "after {on_send} ms");
         }

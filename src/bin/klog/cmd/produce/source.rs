@@ -20,9 +20,11 @@ use crate::process::signals::{Ready, ShutdownFd};
 const READ_BYTES: usize = 128 << 10;
 /// The initial size of the buffer. A record may be longer: the buffer grows to hold it.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Reading a long record continues for this long per buffered chunk, or until the input pauses this long, before it is parsed again.
+/// Reading a long record continues for this long per buffered chunk, or until the input pauses this
+/// long, before it is parsed again.
 const READ_AHEAD_TIME: Duration = Duration::from_millis(100);
-/// A terminal in canonical mode keeps this many bytes of a line and silently drops the rest. See termios(3).
+/// A terminal in canonical mode keeps this many bytes of a line and silently drops the rest. See
+/// termios(3).
 pub const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 
 /// A file or stdin.
@@ -60,7 +62,8 @@ pub enum FillResult {
     Interrupted,
 }
 
-/// Fails with `WouldBlock` instead of waiting. `O_NONBLOCK` is not an option, because other processes may share stdin.
+/// Fails with `WouldBlock` instead of waiting. `O_NONBLOCK` is not an option, because other
+/// processes may share stdin.
 struct PolledFile<'a> {
     file: Rc<File>,
     may_block: bool,
@@ -74,10 +77,14 @@ impl Read for PolledFile<'_> {
         if self.has_ended {
             return Ok(0);
         }
-        if self.may_block && self.shutdown.wait_for(Some(self.file.as_fd()), Some(0))? != Ready::Input {
+        if self.may_block
+            && self.shutdown.wait_for(Some(self.file.as_fd()), Some(0))? != Ready::Input
+        {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        (&*self.file).read(buffer).inspect(|count| self.has_ended = self.may_block && *count == 0 && !buffer.is_empty())
+        (&*self.file)
+            .read(buffer)
+            .inspect(|count| self.has_ended = self.may_block && *count == 0 && !buffer.is_empty())
     }
 }
 
@@ -86,9 +93,15 @@ impl<'a> Source<'a> {
     pub fn stdin(is_text: bool, shutdown: &'a ShutdownFd) -> io::Result<Source<'a>> {
         if io::stdin().is_terminal() {
             // Without a prompt, the command would appear to hang.
-            let _ = std::io::Write::write_all(&mut io::stderr(), b"klog: enter one record per line; press Ctrl-D to finish\n");
+            let _ = std::io::Write::write_all(
+                &mut io::stderr(),
+                b"klog: enter one record per line; press Ctrl-D to finish\n",
+            );
         }
-        Ok(Source { is_stdin: true, ..Source::new(File::from(io::stdin().as_fd().try_clone_to_owned()?), is_text, shutdown) })
+        Ok(Source {
+            is_stdin: true,
+            ..Source::new(File::from(io::stdin().as_fd().try_clone_to_owned()?), is_text, shutdown)
+        })
     }
 
     pub fn file(path: &Path, is_text: bool, shutdown: &'a ShutdownFd) -> io::Result<Source<'a>> {
@@ -109,7 +122,12 @@ impl<'a> Source<'a> {
         let file = Rc::new(file);
         Source {
             decoder: InputDecoder::new(
-                Box::new(PolledFile { file: Rc::clone(&file), may_block, has_ended: false, shutdown }),
+                Box::new(PolledFile {
+                    file: Rc::clone(&file),
+                    may_block,
+                    has_ended: false,
+                    shutdown,
+                }),
                 is_text && !is_terminal,
             ),
             is_terminal,
@@ -128,7 +146,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Makes [`Source::fill`] read all input that is ready, up to a chunk, so that there is work for several threads.
+    /// Makes [`Source::fill`] read all input that is ready, up to a chunk, so that there is work
+    /// for several threads.
     pub fn read_whole_chunks(&mut self) {
         self.reads_whole_chunks = !self.is_terminal;
     }
@@ -142,7 +161,8 @@ impl<'a> Source<'a> {
         self.decoder.is_avro()
     }
 
-    /// Returns whether the terminal may have truncated a line within the `len` bytes at position `start`.
+    /// Returns whether the terminal may have truncated a line within the `len` bytes at position
+    /// `start`.
     pub fn is_truncated_within(&self, start: u64, len: usize) -> bool {
         self.is_terminal && self.truncated_lines.range(start..start + len as u64).next().is_some()
     }
@@ -154,7 +174,11 @@ impl<'a> Source<'a> {
 
     /// Converts a count of consumed bytes to a position that is comparable with [`Source::length`].
     pub fn position(&self, consumed: u64) -> u64 {
-        if self.decoder.is_transforming() { (&*self.file).stream_position().unwrap_or(consumed) } else { consumed }
+        if self.decoder.is_transforming() {
+            (&*self.file).stream_position().unwrap_or(consumed)
+        } else {
+            consumed
+        }
     }
 
     pub fn shutdown(&self) -> &'a ShutdownFd {
@@ -174,7 +198,8 @@ impl<'a> Source<'a> {
 
     /// Returns whether input remained when a signal arrived.
     ///
-    /// A named pipe that has not ended always has more. Stdin may be endless, as with `tail -f`, so it has more only if data is ready.
+    /// A named pipe that has not ended always has more. Stdin may be endless, as with `tail -f`, so
+    /// it has more only if data is ready.
     pub fn has_more(&self) -> bool {
         match self.length {
             _ if self.decoder.is_transforming() => true,
@@ -183,14 +208,23 @@ impl<'a> Source<'a> {
                 let length = self.file.metadata().map_or(initial_len, |metadata| metadata.len());
                 (&*self.file).stream_position().map_or(true, |position| position < length)
             }
-            None => !self.is_stdin || rustix::io::ioctl_fionread(&self.file).is_ok_and(|bytes| bytes > 0),
+            None => {
+                !self.is_stdin
+                    || rustix::io::ioctl_fionread(&self.file).is_ok_and(|bytes| bytes > 0)
+            }
         }
     }
 
-    /// Reads more input. Fewer than `bytes_max` unconsumed bytes must be buffered, and the buffer grows to at most that.
+    /// Reads more input. Fewer than `bytes_max` unconsumed bytes must be buffered, and the buffer
+    /// grows to at most that.
     ///
     /// Calls `on_wait` before it blocks, and returns without new bytes after `wait_ms`.
-    pub fn fill(&mut self, bytes_max: usize, wait_ms: Option<u64>, on_wait: impl FnOnce()) -> io::Result<FillResult> {
+    pub fn fill(
+        &mut self,
+        bytes_max: usize,
+        wait_ms: Option<u64>,
+        on_wait: impl FnOnce(),
+    ) -> io::Result<FillResult> {
         if let Some(error) = self.error.take() {
             return Err(error);
         }
@@ -207,26 +241,31 @@ impl<'a> Source<'a> {
                 }
             }
         }
-        // The parser rescans an incomplete record from its start, and a pipe yields 64 KiB per read. Parsing a long record after every read
-        // would take quadratic time.
+        // The parser rescans an incomplete record from its start, and a pipe yields 64 KiB per
+        // read. Parsing a long record after every read would take quadratic time.
         let Some(started) = is_long.then(Instant::now) else { return Ok(filled) };
         while filled == FillResult::More
             && self.to < self.buffer.len()
-            && let Some(remaining) = (READ_AHEAD_TIME * (self.to / CHUNK_BYTES) as u32).checked_sub(started.elapsed())
+            && let Some(remaining) =
+                (READ_AHEAD_TIME * (self.to / CHUNK_BYTES) as u32).checked_sub(started.elapsed())
         {
             match self.read()? {
                 Some(next) => filled = next,
-                None if self
-                    .shutdown
-                    .wait_for(Some(self.file.as_fd()), u64::try_from(remaining.min(READ_AHEAD_TIME).as_millis()).ok())?
-                    == Ready::Input => {}
+                None if self.shutdown.wait_for(
+                    Some(self.file.as_fd()),
+                    u64::try_from(remaining.min(READ_AHEAD_TIME).as_millis()).ok(),
+                )? == Ready::Input => {}
                 None => break,
             }
         }
         Ok(filled)
     }
 
-    fn fill_once(&mut self, wait_ms: Option<u64>, on_wait: impl FnOnce()) -> io::Result<FillResult> {
+    fn fill_once(
+        &mut self,
+        wait_ms: Option<u64>,
+        on_wait: impl FnOnce(),
+    ) -> io::Result<FillResult> {
         if self.shutdown.is_requested() {
             return Ok(FillResult::Interrupted);
         }
@@ -235,7 +274,11 @@ impl<'a> Source<'a> {
         }
         on_wait();
         self.shutdown.wait_for(Some(self.file.as_fd()), wait_ms)?;
-        if self.shutdown.is_requested() { Ok(FillResult::Interrupted) } else { Ok(self.read()?.unwrap_or(FillResult::More)) }
+        if self.shutdown.is_requested() {
+            Ok(FillResult::Interrupted)
+        } else {
+            Ok(self.read()?.unwrap_or(FillResult::More))
+        }
     }
 
     /// Returns `None` if no input is ready.
@@ -246,22 +289,37 @@ impl<'a> Source<'a> {
             match self.decoder.read(&mut self.buffer[self.to..end]) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 // Ctrl-C also kills the writer of the pipe, possibly in the middle of a record.
-                Ok(0) | Err(_) if self.may_block && self.shutdown.is_requested() => return Ok(Some(FillResult::Interrupted)),
-                // The terminal hung up, and the shell's SIGHUP has not arrived yet. This is not Ctrl-D.
-                Ok(0) if self.is_terminal && is_peer_closed(&self.file) => return Ok(Some(FillResult::Interrupted)),
+                Ok(0) | Err(_) if self.may_block && self.shutdown.is_requested() => {
+                    return Ok(Some(FillResult::Interrupted));
+                }
+                // The terminal hung up, and the shell's SIGHUP has not arrived yet. This is not
+                // Ctrl-D.
+                Ok(0) if self.is_terminal && is_peer_closed(&self.file) => {
+                    return Ok(Some(FillResult::Interrupted));
+                }
                 Ok(0) => return Ok(Some(FillResult::End)),
                 Ok(count) => {
                     let read = &self.buffer[self.to..self.to + count];
-                    let is_canonical = || tcgetattr(&self.file).is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON));
+                    let is_canonical = || {
+                        tcgetattr(&self.file)
+                            .is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON))
+                    };
                     self.read_len += count as u64;
-                    if self.is_terminal && read.strip_suffix(b"\n").unwrap_or(read).len() >= TERMINAL_LINE_BYTES_MAX && is_canonical() {
+                    if self.is_terminal
+                        && read.strip_suffix(b"\n").unwrap_or(read).len() >= TERMINAL_LINE_BYTES_MAX
+                        && is_canonical()
+                    {
                         self.truncated_lines.insert(self.read_len - 1);
                     }
                     self.to += count;
                     return Ok(Some(FillResult::More));
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted && !self.shutdown.is_requested() => {}
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(Some(FillResult::Interrupted)),
+                Err(error)
+                    if error.kind() == io::ErrorKind::Interrupted
+                        && !self.shutdown.is_requested() => {}
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                    return Ok(Some(FillResult::Interrupted));
+                }
                 Err(error) => return Err(error),
             }
         }

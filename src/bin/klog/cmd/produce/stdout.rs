@@ -1,7 +1,7 @@
 //! Writes the output of `-T` and `--report` to stdout on a separate thread.
 //!
-//! A slow reader then blocks only the reading of more input. It does not delay records in flight, which could time out, or the end of a
-//! transaction.
+//! A slow reader then blocks only the reading of more input. It does not delay records in flight,
+//! which could time out, or the end of a transaction.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -19,7 +19,8 @@ use crate::process::signals::{self, ShutdownFd};
 const BACKLOG_BYTES_MAX: usize = 1 << 20;
 const SIGNAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A handle to the writer thread. After a write error, the output is discarded and producing continues. A broken pipe is not a failure.
+/// A handle to the writer thread. After a write error, the output is discarded and producing
+/// continues. A broken pipe is not a failure.
 #[derive(Clone)]
 pub struct BackgroundStdout {
     shared: Arc<Shared>,
@@ -57,16 +58,17 @@ impl BackgroundStdout {
         self.shared.changed.notify_all();
     }
 
-    /// Blocks until the backlog is within its limit or a signal arrives. Calls `on_wait` before it blocks.
+    /// Blocks until the backlog is within its limit or a signal arrives. Calls `on_wait` before it
+    /// blocks.
     pub fn wait_for_reader(&self, shutdown: &ShutdownFd, on_wait: impl FnOnce()) {
         let mut on_wait = Some(on_wait);
         while self.shared.backlog().bytes_len > BACKLOG_BYTES_MAX && !shutdown.is_requested() {
             on_wait.take().into_iter().for_each(|on_wait| on_wait());
-            drop(
-                self.shared
-                    .changed
-                    .wait_timeout_while(self.shared.backlog(), SIGNAL_CHECK_INTERVAL, |backlog| backlog.bytes_len > BACKLOG_BYTES_MAX),
-            );
+            drop(self.shared.changed.wait_timeout_while(
+                self.shared.backlog(),
+                SIGNAL_CHECK_INTERVAL,
+                |backlog| backlog.bytes_len > BACKLOG_BYTES_MAX,
+            ));
         }
     }
 
@@ -82,7 +84,9 @@ impl Shared {
     }
 
     fn wait_until(&self, condition: impl Fn(&Backlog) -> bool) -> MutexGuard<'_, Backlog> {
-        self.changed.wait_while(self.backlog(), |backlog| !condition(backlog)).unwrap_or_else(PoisonError::into_inner)
+        self.changed
+            .wait_while(self.backlog(), |backlog| !condition(backlog))
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs until the process exits.
@@ -90,10 +94,14 @@ impl Shared {
         signals::block_in_this_thread();
         let mut bytes = Vec::new();
         loop {
-            std::mem::swap(&mut bytes, &mut self.wait_until(|backlog| !backlog.bytes.is_empty()).bytes);
+            std::mem::swap(
+                &mut bytes,
+                &mut self.wait_until(|backlog| !backlog.bytes.is_empty()).bytes,
+            );
             let written = stdout.as_mut().map_or(Ok(()), |stdout| write_lines(stdout, &bytes));
             stdout = stdout.filter(|_| written.is_ok());
-            let result = ignore_broken_pipe(written).inspect_err(|error| out.warn(format!("{error}; continuing to produce")));
+            let result = ignore_broken_pipe(written)
+                .inspect_err(|error| out.warn(format!("{error}; continuing to produce")));
             let mut backlog = self.backlog();
             backlog.has_failed |= result.is_err();
             backlog.bytes_len -= bytes.len();
@@ -103,10 +111,12 @@ impl Shared {
     }
 }
 
-/// Writes chunks of whole lines up to `PIPE_BUF`, which are atomic. Stderr and `--failed` may share the pipe.
+/// Writes chunks of whole lines up to `PIPE_BUF`, which are atomic. Stderr and `--failed` may share
+/// the pipe.
 fn write_lines(stdout: &mut File, mut bytes: &[u8]) -> io::Result<()> {
     while let Some(head) = bytes.get(..PIPE_BUF) {
-        let (chunk, rest) = bytes.split_at(memchr::memrchr(b'\n', head).map_or(PIPE_BUF, |at| at + 1));
+        let (chunk, rest) =
+            bytes.split_at(memchr::memrchr(b'\n', head).map_or(PIPE_BUF, |at| at + 1));
         stdout.write_all(chunk)?;
         bytes = rest;
     }

@@ -62,10 +62,12 @@ struct PendingTransaction {
     failure: Option<Failure>,
 }
 
-/// A tag bit for a record with an explicit partition. The `--failed` file keeps that partition for the retry.
+/// A tag bit for a record with an explicit partition. The `--failed` file keeps that partition for
+/// the retry.
 const NAMED_PARTITION: u64 = 1 << 63;
 
-/// Returns the tag that identifies a record in its delivery result: the record number and the [`NAMED_PARTITION`] bit.
+/// Returns the tag that identifies a record in its delivery result: the record number and the
+/// [`NAMED_PARTITION`] bit.
 pub fn tag(number: u64, partition: Option<PartitionIndex>) -> u64 {
     if partition.is_some() { number | NAMED_PARTITION } else { number }
 }
@@ -76,8 +78,14 @@ fn number_of(tag: u64) -> u64 {
 
 impl DeliveryTracker {
     /// Opens the `--failed` file.
-    pub fn new(options: &Options, stdout: Option<BackgroundStdout>, out: Output) -> anyhow::Result<DeliveryTracker> {
-        let open = |path| FailedFile::open(path, &options.input).with_context(|| path.display().to_string());
+    pub fn new(
+        options: &Options,
+        stdout: Option<BackgroundStdout>,
+        out: Output,
+    ) -> anyhow::Result<DeliveryTracker> {
+        let open = |path| {
+            FailedFile::open(path, &options.input).with_context(|| path.display().to_string())
+        };
         let state = State {
             settled: 0,
             stored: 0,
@@ -124,8 +132,13 @@ impl DeliveryTracker {
                 // Records of a failed transaction are aborted, even if a broker stored them.
                 let is_unconfirmed = delivery.may_be_stored() && state.transaction.is_none();
                 state.unconfirmed += if is_unconfirmed { delivery.records_count() } else { 0 };
-                let mut failure =
-                    error::from_client(error, format!("{error}{}", if is_unconfirmed { "; it may still have been stored" } else { "" }));
+                let mut failure = error::from_client(
+                    error,
+                    format!(
+                        "{error}{}",
+                        if is_unconfirmed { "; it may still have been stored" } else { "" }
+                    ),
+                );
                 let mut first = None;
                 let mut lacks_key = false;
                 let TopicPartition { topic, partition } = delivery.tp();
@@ -134,16 +147,24 @@ impl DeliveryTracker {
                     first.get_or_insert(number);
                     lacks_key |= record.key.is_none();
                     let partition = (tag != number).then_some(*partition);
-                    state.save_record(number, Some(topic.as_str()), &NewRecord { partition, ..*record }, &failure.message);
+                    state.save_record(
+                        number,
+                        Some(topic.as_str()),
+                        &NewRecord { partition, ..*record },
+                        &failure.message,
+                    );
                 });
                 // A compacted topic rejects records without a key with this code.
                 if lacks_key && error.code() == Some(ErrorCode::InvalidRecord) {
                     failure = failure.hint("set keys with -K, -k or --key-field");
                 }
                 let count = delivery.records_count();
-                let first = first.or_else(|| delivery.tags().next().map(number_of)).unwrap_or_default();
-                let others = if count < 2 { String::new() } else { format!(" and {} more", count - 1) };
-                let message = format!("{}{others}: {}", state.origins.describe(first), failure.message);
+                let first =
+                    first.or_else(|| delivery.tags().next().map(number_of)).unwrap_or_default();
+                let others =
+                    if count < 2 { String::new() } else { format!(" and {} more", count - 1) };
+                let message =
+                    format!("{}{others}: {}", state.origins.describe(first), failure.message);
                 state.file.iter_mut().for_each(FailedFile::flush);
                 state.report_failure(self.out, Failure { message, ..failure }, count);
             }
@@ -163,11 +184,21 @@ impl DeliveryTracker {
     }
 
     /// Reports a record that was not passed to the producer.
-    pub fn reject(&self, number: u64, topic: Option<&str>, record: &NewRecord<'_>, failure: Failure) {
+    pub fn reject(
+        &self,
+        number: u64,
+        topic: Option<&str>,
+        record: &NewRecord<'_>,
+        failure: Failure,
+    ) {
         let mut state = self.state();
         state.save_record(number, topic, record, &failure.message);
         let message = format!("{}: {}", state.origins.describe(number), failure.message);
-        state.report_failure(self.out, Failure { hint: failure.hint, ..Failure::failed("not_stored", message) }, 1);
+        state.report_failure(
+            self.out,
+            Failure { hint: failure.hint, ..Failure::failed("not_stored", message) },
+            1,
+        );
     }
 
     /// Counts a record that the producer has accepted.
@@ -191,7 +222,11 @@ impl DeliveryTracker {
     /// Prints the `--report` lines of a transaction that was committed.
     pub fn on_commit(&self) {
         let mut state = self.state();
-        let pending = state.transaction.as_mut().map(|pending| std::mem::take(&mut pending.report)).unwrap_or_default();
+        let pending = state
+            .transaction
+            .as_mut()
+            .map(|pending| std::mem::take(&mut pending.report))
+            .unwrap_or_default();
         if let Some((_, stdout)) = &state.report {
             stdout.write(&pending);
         }
@@ -203,9 +238,19 @@ impl DeliveryTracker {
         let file = state.origins.file(number);
         let line = state.origins.line(number).unwrap_or(number);
         state.line.clear();
-        jsonl::write_unparsed(&mut state.line, input.strip_suffix(b"\n").unwrap_or(input), file, line, reason);
+        jsonl::write_unparsed(
+            &mut state.line,
+            input.strip_suffix(b"\n").unwrap_or(input),
+            file,
+            line,
+            reason,
+        );
         state.save_line();
-        state.report_failure(self.out, Failure::failed("bad_input", format!("{}: {reason}", state.origins.describe(number))), 1);
+        state.report_failure(
+            self.out,
+            Failure::failed("bad_input", format!("{}: {reason}", state.origins.describe(number))),
+            1,
+        );
     }
 
     pub fn stored(&self) -> u64 {
@@ -236,13 +281,17 @@ impl DeliveryTracker {
         self.state().file.iter_mut().for_each(FailedFile::flush);
     }
 
-    /// Closes the `--failed` file. Any write error fails, including a broken pipe, because records are then missing from it.
+    /// Closes the `--failed` file. Any write error fails, including a broken pipe, because records
+    /// are then missing from it.
     pub fn finish(&self, progress: InputProgress) -> Result<(), Failure> {
         let Some(file) = self.state().file.take() else { return Ok(()) };
-        if let Some(backup) =
-            file.finish(progress).map_err(|error| Failure::failed("io", format!("cannot write the --failed file: {error}")))?
-        {
-            self.out.info(format!("kept the previous --failed file as {}: it may have been this run's input", backup.display()));
+        if let Some(backup) = file.finish(progress).map_err(|error| {
+            Failure::failed("io", format!("cannot write the --failed file: {error}"))
+        })? {
+            self.out.info(format!(
+                "kept the previous --failed file as {}: it may have been this run's input",
+                backup.display()
+            ));
         }
         Ok(())
     }
@@ -258,7 +307,9 @@ impl State {
                 topic: delivery.tp().topic.as_str(),
                 partition: delivery.tp().partition.get(),
                 offset: offset.get(),
-                timestamp: append_time.or(self.timestamps.remove(&number)).map_or(-1, |time| time.0),
+                timestamp: append_time
+                    .or(self.timestamps.remove(&number))
+                    .map_or(-1, |time| time.0),
                 batch: BatchMetadata::default(),
                 key: None,
                 value: None,
@@ -274,7 +325,13 @@ impl State {
         }
     }
 
-    fn save_record(&mut self, number: u64, topic: Option<&str>, record: &NewRecord<'_>, reason: &str) {
+    fn save_record(
+        &mut self,
+        number: u64,
+        topic: Option<&str>,
+        record: &NewRecord<'_>,
+        reason: &str,
+    ) {
         self.timestamps.remove(&number);
         if self.file.is_none() {
             return;
@@ -286,10 +343,20 @@ impl State {
             timestamp: record.timestamp.map(|time| time.0),
             key: record.key.map(bytes),
             value: record.value.map(bytes),
-            headers: record.headers.iter().map(|header| (bytes(header.key), header.value.map(bytes))).collect(),
+            headers: record
+                .headers
+                .iter()
+                .map(|header| (bytes(header.key), header.value.map(bytes)))
+                .collect(),
         };
         self.line.clear();
-        jsonl::write_failed(&mut self.line, &parsed, self.origins.file(number), self.origins.line(number).unwrap_or(number), reason);
+        jsonl::write_failed(
+            &mut self.line,
+            &parsed,
+            self.origins.file(number),
+            self.origins.line(number).unwrap_or(number),
+            reason,
+        );
         self.save_line();
     }
 
@@ -318,7 +385,10 @@ impl State {
             ..SHOWN_ERRORS_MAX => out.warn(text),
             SHOWN_ERRORS_MAX => {
                 out.warn(text);
-                out.warn("further errors are counted but not shown; use --failed FILE to save the records");
+                out.warn(
+                    "further errors are counted but not shown; use --failed FILE to save the \
+                     records",
+                );
             }
             _ => {}
         }

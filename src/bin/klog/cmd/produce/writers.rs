@@ -1,4 +1,5 @@
-//! Opens the destination topics, creates or grows them if necessary, and caches failures so that each record does not wait again.
+//! Opens the destination topics, creates or grows them if necessary, and caches failures so that
+//! each record does not wait again.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,11 +19,13 @@ use crate::session::Session;
 pub const AUTO_CREATE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a failure to open a topic is cached. Someone may create the topic in the meantime.
 pub const MISSING_TOPIC_BACKOFF: Duration = Duration::from_secs(30);
-/// The minimum time between metadata requests for a missing partition, because every record may name one.
+/// The minimum time between metadata requests for a missing partition, because every record may
+/// name one.
 const MISSING_PARTITION_BACKOFF: Duration = Duration::from_secs(1);
 /// A request that fails within this time of the previous failure belongs to the same outage.
 const SAME_OUTAGE_WITHIN: Duration = Duration::from_secs(1);
-/// The limit for adding partitions automatically. A larger number probably comes from the wrong column, and partitions cannot be removed.
+/// The limit for adding partitions automatically. A larger number probably comes from the wrong
+/// column, and partitions cannot be removed.
 const AUTO_PARTITIONS_MAX: i32 = 1000;
 
 /// Opens topics, and keeps a writer for each topic that the input names.
@@ -33,7 +36,8 @@ pub struct TopicWriters<'a> {
     writers: BTreeMap<String, TopicWriter>,
     /// The topics that could not be opened, each with the time of the next attempt and the error.
     missing: BTreeMap<String, (Instant, String)>,
-    /// The topics that this run created with the default partition count, each with its new count if it has grown.
+    /// The topics that this run created with the default partition count, each with its new count
+    /// if it has grown.
     growable: BTreeMap<TopicName, Option<i32>>,
     /// When each topic was last found to lack a requested partition.
     partition_missing_at: BTreeMap<TopicName, Instant>,
@@ -58,19 +62,33 @@ impl<'a> TopicWriters<'a> {
         }
     }
 
-    /// Returns the writer for a topic that a record names. A cached failure has no hint, so the hint is printed only once.
-    pub fn get_or_open(&mut self, producer: &Producer, topic: &str) -> Result<&mut TopicWriter, Failure> {
+    /// Returns the writer for a topic that a record names. A cached failure has no hint, so the
+    /// hint is printed only once.
+    pub fn get_or_open(
+        &mut self,
+        producer: &Producer,
+        topic: &str,
+    ) -> Result<&mut TopicWriter, Failure> {
         if !self.writers.contains_key(topic) {
-            if let Some((_, reason)) = self.missing.get(topic).filter(|(until, _)| Instant::now() < *until) {
+            if let Some((_, reason)) =
+                self.missing.get(topic).filter(|(until, _)| Instant::now() < *until)
+            {
                 return Err(Failure::failed("unknown_topic", reason));
             }
-            let name = TopicName::new(topic).map_err(|error| error::classify(&ClientError::from(error).into()))?;
+            let name = TopicName::new(topic)
+                .map_err(|error| error::classify(&ClientError::from(error).into()))?;
             let found = self.fetch_topic(&name);
-            // An outage can end at any time, so retry soon. The retry then counts as the same outage and does not get a new timeout.
-            let backoff = if found.as_ref().is_err_and(ClientError::is_retriable) { SAME_OUTAGE_WITHIN / 2 } else { MISSING_TOPIC_BACKOFF };
+            // An outage can end at any time, so retry soon. The retry then counts as the same
+            // outage and does not get a new timeout.
+            let backoff = if found.as_ref().is_err_and(ClientError::is_retriable) {
+                SAME_OUTAGE_WITHIN / 2
+            } else {
+                MISSING_TOPIC_BACKOFF
+            };
             let writer = self.open_with_metadata(producer, &name, found).map_err(|error| {
                 let failure = error::classify(&error);
-                self.missing.insert(topic.to_owned(), (Instant::now() + backoff, failure.message.clone()));
+                self.missing
+                    .insert(topic.to_owned(), (Instant::now() + backoff, failure.message.clone()));
                 failure
             })?;
             self.writers.insert(topic.to_owned(), writer);
@@ -78,7 +96,8 @@ impl<'a> TopicWriters<'a> {
         Ok(self.writers.get_mut(topic).expect("the writer was just inserted"))
     }
 
-    /// Fetches a topic's metadata, and retries for `delivery.timeout.ms`. All records share that timeout during one outage.
+    /// Fetches a topic's metadata, and retries for `delivery.timeout.ms`. All records share that
+    /// timeout during one outage.
     fn fetch_topic(&mut self, topic: &TopicName) -> Result<TopicInfo, ClientError> {
         let client = &self.session.client;
         let limit = client.config().producer.delivery_timeout;
@@ -92,21 +111,30 @@ impl<'a> TopicWriters<'a> {
                 return found;
             };
             let outage = self.outage.get_or_insert_with(|| {
-                self.out.warn(format!("{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)", limit.as_secs()));
+                self.out.warn(format!(
+                    "{error}; retrying topic '{topic}' for up to {} s (delivery.timeout.ms)",
+                    limit.as_secs()
+                ));
                 started..started
             });
             outage.end = Instant::now();
             if outage.start.elapsed() >= limit {
                 return found;
             }
-            self.session.block_on(async { tokio::time::sleep(client.config().retry_delay()).await });
+            self.session
+                .block_on(async { tokio::time::sleep(client.config().retry_delay()).await });
         }
     }
 
-    /// Opens a topic. A missing one is created by `--create` or automatically by the cluster. A cluster with automatic creation disabled
-    /// only keeps reporting an unknown topic, so that wait has a timeout.
+    /// Opens a topic. A missing one is created by `--create` or automatically by the cluster. A
+    /// cluster with automatic creation disabled only keeps reporting an unknown topic, so that wait
+    /// has a timeout.
     pub fn open(&mut self, producer: &Producer, topic: &TopicName) -> anyhow::Result<TopicWriter> {
-        self.open_with_metadata(producer, topic, self.session.block_on(self.session.client.refresh_topic(topic, false)))
+        self.open_with_metadata(
+            producer,
+            topic,
+            self.session.block_on(self.session.client.refresh_topic(topic, false)),
+        )
     }
 
     fn open_with_metadata(
@@ -136,7 +164,10 @@ impl<'a> TopicWriters<'a> {
                 Ok(session.block_on(producer.topic(topic))?)
             }
             Ok(Err(_)) | Err(_) => {
-                let failure = Failure::failed("unknown_topic", format!("{missing}, and the cluster did not create it automatically"));
+                let failure = Failure::failed(
+                    "unknown_topic",
+                    format!("{missing}, and the cluster did not create it automatically"),
+                );
                 Err(failure.hint("use --create or 'klog topic create'; both report the reason if creation fails").into())
             }
         }
@@ -146,12 +177,18 @@ impl<'a> TopicWriters<'a> {
     fn report_create_mismatch(&self, found: &TopicInfo) {
         let Some(CreateSpec { partitions, replicas }) = self.create else { return };
         let partitions_count = found.partitions.len() as u64;
-        let replicas_count = found.partitions.first().map_or(0, |first| first.replicas.len() as u64);
-        let differs = |requested: Option<i32>, count: u64| requested.is_some_and(|requested| u64::try_from(requested) != Ok(count));
-        if differs(*partitions, partitions_count) || differs(replicas.map(i32::from), replicas_count) {
+        let replicas_count =
+            found.partitions.first().map_or(0, |first| first.replicas.len() as u64);
+        let differs = |requested: Option<i32>, count: u64| {
+            requested.is_some_and(|requested| u64::try_from(requested) != Ok(count))
+        };
+        if differs(*partitions, partitions_count)
+            || differs(replicas.map(i32::from), replicas_count)
+        {
             let partitions = count_of(partitions_count, "partition");
             self.out.info(format!(
-                "topic '{}' already exists with {partitions} and replication factor {replicas_count}; --create does not change it",
+                "topic '{}' already exists with {partitions} and replication factor \
+                 {replicas_count}; --create does not change it",
                 found.name
             ));
         }
@@ -159,7 +196,12 @@ impl<'a> TopicWriters<'a> {
 
     fn create_topic(&mut self, topic: &TopicName, create: &CreateSpec) -> anyhow::Result<()> {
         let session = self.session;
-        let new = NewTopic { name: topic.to_string(), partitions: create.partitions, replicas: create.replicas, ..NewTopic::default() };
+        let new = NewTopic {
+            name: topic.to_string(),
+            partitions: create.partitions,
+            replicas: create.replicas,
+            ..NewTopic::default()
+        };
         for (_, result) in session.block_on(session.client.admin().create_topics(&[new], false))? {
             match result {
                 // Another client created it first.
@@ -177,34 +219,52 @@ impl<'a> TopicWriters<'a> {
     /// Reports the new topic, because its name may be a typo.
     fn on_created(&mut self, topic: &TopicName) {
         self.out.info(format!("created topic '{topic}'"));
-        self.growable.extend(self.create.is_none_or(|create| create.partitions.is_none()).then(|| (topic.clone(), None)));
+        self.growable.extend(
+            self.create
+                .is_none_or(|create| create.partitions.is_none())
+                .then(|| (topic.clone(), None)),
+        );
     }
 
-    /// Handles a record for a partition that the writer does not know. Returns whether the partition exists now.
+    /// Handles a record for a partition that the writer does not know. Returns whether the
+    /// partition exists now.
     pub fn ensure_partition(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
         if self.add_partitions(producer, tp) {
             return true;
         }
-        if self.partition_missing_at.get(&tp.topic).is_some_and(|at| at.elapsed() < MISSING_PARTITION_BACKOFF) {
+        if self
+            .partition_missing_at
+            .get(&tp.topic)
+            .is_some_and(|at| at.elapsed() < MISSING_PARTITION_BACKOFF)
+        {
             return false;
         }
         let has_partition = self.refresh_partitions(producer, tp);
-        self.partition_missing_at.extend((!has_partition).then(|| (tp.topic.clone(), Instant::now())));
+        self.partition_missing_at
+            .extend((!has_partition).then(|| (tp.topic.clone(), Instant::now())));
         has_partition
     }
 
     /// Returns whether `tp` exists now, because another client may have added it.
     fn refresh_partitions(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
-        // Opening the topic again updates the partitions of its writers, even if `tp` is not among them.
-        let found = self.fetch_topic(&tp.topic).ok().filter(|_| self.session.block_on(producer.topic(&tp.topic)).is_ok());
+        // Opening the topic again updates the partitions of its writers, even if `tp` is not among
+        // them.
+        let found = self
+            .fetch_topic(&tp.topic)
+            .ok()
+            .filter(|_| self.session.block_on(producer.topic(&tp.topic)).is_ok());
         found.is_some_and(|topic| topic.partition(tp.partition).is_some())
     }
 
-    /// Grows a topic that this run created so that it includes `tp`. Returns whether that succeeded.
+    /// Grows a topic that this run created so that it includes `tp`. Returns whether that
+    /// succeeded.
     fn add_partitions(&mut self, producer: &Producer, tp: &TopicPartition) -> bool {
         let client = &self.session.client;
         let count = tp.partition.get().saturating_add(1);
-        if self.has_keyed_records || count > AUTO_PARTITIONS_MAX || !self.growable.contains_key(&tp.topic) {
+        if self.has_keyed_records
+            || count > AUTO_PARTITIONS_MAX
+            || !self.growable.contains_key(&tp.topic)
+        {
             return false;
         }
         let request = async {
@@ -215,7 +275,12 @@ impl<'a> TopicWriters<'a> {
         match self.session.block_on(request) {
             Ok(_) => self.growable.insert(tp.topic.clone(), Some(count)).is_some(),
             // Another client added the partitions first.
-            Err(error) if error.code() == Some(ErrorCode::InvalidPartitions) && self.refresh_partitions(producer, tp) => true,
+            Err(error)
+                if error.code() == Some(ErrorCode::InvalidPartitions)
+                    && self.refresh_partitions(producer, tp) =>
+            {
+                true
+            }
             Err(error) => {
                 self.out.warn(format!("cannot add partitions to topic '{}': {error}", tp.topic));
                 self.growable.remove(&tp.topic);
@@ -229,10 +294,16 @@ impl<'a> TopicWriters<'a> {
         self.has_keyed_records = true;
     }
 
-    /// Reports the topics that were grown. The count may be too low, because the input does not reveal trailing empty partitions.
+    /// Reports the topics that were grown. The count may be too low, because the input does not
+    /// reveal trailing empty partitions.
     pub fn report_added_partitions(&self) {
-        for (topic, count) in self.growable.iter().filter_map(|(topic, count)| Some((topic, (*count)?))) {
-            self.out.info(format!("increased topic '{topic}' to {count} partitions to match the input; set the count with --create=N"));
+        for (topic, count) in
+            self.growable.iter().filter_map(|(topic, count)| Some((topic, (*count)?)))
+        {
+            self.out.info(format!(
+                "increased topic '{topic}' to {count} partitions to match the input; set the \
+                 count with --create=N"
+            ));
         }
     }
 }

@@ -6,7 +6,10 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
 use klog::registry::serdes::{SchemaFile, ensure_registered};
-use klog::registry::{COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SubjectVersion, Version, relative_to};
+use klog::registry::{
+    COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SubjectVersion, Version,
+    relative_to,
+};
 use klog::schema::SchemaType;
 use klog::types::visible;
 use serde_json::{Value, json};
@@ -19,15 +22,19 @@ use crate::output;
 use crate::output::report::{Report, list_of};
 use crate::session;
 
-const SCHEMA_TYPES: &[(&str, SchemaType)] =
-    &[("avro", SchemaType::Avro), ("protobuf", SchemaType::Protobuf), ("json-schema", SchemaType::Json)];
+const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
+    ("avro", SchemaType::Avro),
+    ("protobuf", SchemaType::Protobuf),
+    ("json-schema", SchemaType::Json),
+];
 
 #[derive(clap::Args)]
 struct RegistryArgs {
     /// Schema registry
     ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file, KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's
-    /// registry. KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
+    /// Defaults to the first of: schema.registry.url in -X or the -F file,
+    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
+    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty)]
     registry: Option<String>,
 }
@@ -80,7 +87,8 @@ struct FileArgs {
     schema_type: Option<SchemaType>,
     /// Reference a registered schema (repeatable)
     ///
-    /// NAME is the Avro type, Protobuf import or JSON Schema $ref. Append :VERSION to use a version other than the latest.
+    /// NAME is the Avro type, Protobuf import or JSON Schema $ref. Append :VERSION to use a version
+    /// other than the latest.
     #[arg(long, value_name = "NAME=SUBJECT", value_parser = parse_reference)]
     reference: Vec<(String, SubjectSelector)>,
 }
@@ -142,7 +150,10 @@ struct CompatibilityArgs {
 pub fn command() -> Subcommand {
     Subcommand::group("schema", "Manage schemas, or run a schema registry")
         .details("These subcommands work with any registry that has Confluent's REST API.")
-        .examples(&[("klog schema register orders-value order.avsc", "Register a schema for the values of 'orders'")])
+        .examples(&[(
+            "klog schema register orders-value order.avsc",
+            "Register a schema for the values of 'orders'",
+        )])
         .scope(Scope::Brokers)
         .subcommands([
             list_command(),
@@ -164,45 +175,64 @@ fn list_command() -> Subcommand {
 fn get_command() -> Subcommand {
     Subcommand::new("get", "Print a schema", get)
         .details("With --json, also prints its type and references.")
-        .examples(&[("klog schema get orders-value:2", "Print version 2"), ("klog schema get id:7", "Print the schema with ID 7")])
+        .examples(&[
+            ("klog schema get orders-value:2", "Print version 2"),
+            ("klog schema get id:7", "Print the schema with ID 7"),
+        ])
 }
 
 fn register_command() -> Subcommand {
     Subcommand::new("register", "Register a schema under a subject", register)
         .details(
-            "Changes nothing if the subject already has the schema. Local files that the schema imports are registered first, each under \
-             its import name, unless --reference names them.",
+            "Changes nothing if the subject already has the schema. Local files that the schema \
+             imports are registered first, each under its import name, unless --reference names \
+             them.",
         )
         .examples(&[
-            ("klog schema register orders-value order.proto", "Register a Protobuf schema and its imports"),
-            ("klog schema register orders-value order.avsc --reference shop.Money=money:1", "Use a type from another subject"),
+            (
+                "klog schema register orders-value order.proto",
+                "Register a Protobuf schema and its imports",
+            ),
+            (
+                "klog schema register orders-value order.avsc --reference shop.Money=money:1",
+                "Use a type from another subject",
+            ),
         ])
 }
 
 fn check_command() -> Subcommand {
     Subcommand::new("check", "Check whether a schema is compatible with a subject", check)
         .details(
-            "Applies the subject's compatibility level and registers nothing. If the schema is incompatible, prints the reasons and \
-             exits with 1.",
+            "Applies the subject's compatibility level and registers nothing. If the schema is \
+             incompatible, prints the reasons and exits with 1.",
         )
-        .examples(&[("klog schema check orders-value order.avsc", "Check whether the schema could be registered")])
+        .examples(&[(
+            "klog schema check orders-value order.avsc",
+            "Check whether the schema could be registered",
+        )])
 }
 
 fn delete_command() -> Subcommand {
     Subcommand::new("delete", "Delete a subject or one of its versions", delete)
         .details(
-            "A soft-deleted schema can still be fetched by ID, so existing records stay readable. After a permanent delete they do not, \
-             unless another version has the same ID.",
+            "A soft-deleted schema can still be fetched by ID, so existing records stay readable. \
+             After a permanent delete they do not, unless another version has the same ID.",
         )
         .examples(&[("klog schema delete orders-value:1", "Soft-delete version 1")])
 }
 
 fn compatibility_command() -> Subcommand {
     Subcommand::new("compatibility", "Show or set a compatibility level", compatibility)
-        .details("The levels are NONE, BACKWARD, FORWARD, FULL, BACKWARD_TRANSITIVE, FORWARD_TRANSITIVE and FULL_TRANSITIVE.")
+        .details(
+            "The levels are NONE, BACKWARD, FORWARD, FULL, BACKWARD_TRANSITIVE, \
+             FORWARD_TRANSITIVE and FULL_TRANSITIVE.",
+        )
         .examples(&[
             ("klog schema compatibility orders-value FULL", "Set the level of a subject"),
-            ("klog schema compatibility --global NONE", "Set the level of subjects that have none of their own"),
+            (
+                "klog schema compatibility --global NONE",
+                "Set the level of subjects that have none of their own",
+            ),
         ])
 }
 
@@ -227,7 +257,10 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     for version in &found {
-        report.add(row(version, if version.deleted { "deleted" } else { "active" }), summary(version));
+        report.add(
+            row(version, if version.deleted { "deleted" } else { "active" }),
+            summary(version),
+        );
     }
     report.finish()
 }
@@ -237,7 +270,10 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let registry = args.registry.client(ctx)?;
     let (mut object, schema) = match args.schema {
         SchemaSelector::Id(id) => (json!({ "id": id }), registry.schema_by_id(id)?),
-        SchemaSelector::Guid(guid) => (json!({ "guid": guid }), registry.schema_by_guid(guid.parse().map_err(Failure::usage)?)?),
+        SchemaSelector::Guid(guid) => (
+            json!({ "guid": guid }),
+            registry.schema_by_guid(guid.parse().map_err(Failure::usage)?)?,
+        ),
         SchemaSelector::Subject((subject, version)) => {
             let mut version = version.unwrap_or(Version::Latest);
             // A registry's "latest" skips soft-deleted versions.
@@ -249,7 +285,8 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     };
     if out.json {
-        (object["type"], object["schema"]) = (json!(schema.schema_type.name()), json!(schema.schema));
+        (object["type"], object["schema"]) =
+            (json!(schema.schema_type.name()), json!(schema.schema));
         object["references"] = schema.references.iter().map(Reference::to_json).collect();
         return Ok(out.print_json(&object)?);
     }
@@ -268,7 +305,9 @@ fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
     let registry = args.registry.client(ctx)?;
     let subject = args.subject.as_str();
     let normalize = args.normalize;
-    let schema = load(&args.file, &registry, subject)?.register_imports(&registry, subject).map_err(Failure::from)?;
+    let schema = load(&args.file, &registry, subject)?
+        .register_imports(&registry, subject)
+        .map_err(Failure::from)?;
     let (version, is_new) = ensure_registered(&registry, subject, &schema, normalize)?;
     let result = if is_new { "registered" } else { "unchanged" };
     let mut object = summary(&version);
@@ -283,13 +322,17 @@ fn check(args: CheckArgs, ctx: &Context) -> anyhow::Result<()> {
     let registry = args.registry.client(ctx)?;
     let subject = args.subject.0.as_str();
     let version = args.subject.1;
-    let schema = load(&args.file, &registry, subject)?.lookup_imports(&registry, subject).map_err(Failure::from)?;
+    let schema = load(&args.file, &registry, subject)?
+        .lookup_imports(&registry, subject)
+        .map_err(Failure::from)?;
     let reasons = registry.check(subject, version, &schema)?;
     if reasons.is_empty() && live_versions(&registry, subject)?.is_empty() {
         out.info(format!("subject '{subject}' has no versions to check against"));
     }
     if out.json {
-        out.print_json(&json!({ "subject": subject, "compatible": reasons.is_empty(), "reasons": reasons }))?;
+        out.print_json(
+            &json!({ "subject": subject, "compatible": reasons.is_empty(), "reasons": reasons }),
+        )?;
     } else {
         out.line(if reasons.is_empty() { "compatible" } else { "incompatible" })?;
         reasons.iter().try_for_each(|reason| out.line(format!("  {reason}")))?;
@@ -304,25 +347,39 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let version = args.subject.1;
     let permanent = args.permanent;
     let targets = || match version {
-        Some(version) => Ok(vec![registry.find_version(subject, version, permanent && version != Version::Latest)?.version]),
+        Some(version) => Ok(vec![
+            registry
+                .find_version(subject, version, permanent && version != Version::Latest)?
+                .version,
+        ]),
         None => registry.versions(subject, permanent),
     };
     let mut versions = targets()?;
     if !out.dry_run {
         let action = if permanent { "Permanently delete" } else { "Soft-delete" };
         let plural = if versions.len() == 1 { "" } else { "s" };
-        let question = format!("At {}: {action} version{plural} {} of subject {subject}?", registry.url(), list_of(&versions));
+        let question = format!(
+            "At {}: {action} version{plural} {} of subject {subject}?",
+            registry.url(),
+            list_of(&versions)
+        );
         out.confirm(&question, args.confirm.yes)?;
         if !args.confirm.yes && targets()? != versions {
             return Err(Failure::outdated(&format!("subject '{subject}' changed")).into());
         }
         let version = version.and(versions.first().copied()).map(Version::Number);
-        if permanent && live_versions(&registry, subject)?.iter().any(|live| versions.contains(live)) {
+        if permanent
+            && live_versions(&registry, subject)?.iter().any(|live| versions.contains(live))
+        {
             registry.delete(subject, version, false)?;
         }
         versions = registry.delete(subject, version, permanent)?;
     }
-    let result = format!("{}{}deleted", if out.dry_run { "would be " } else { "" }, if permanent { "" } else { "soft-" });
+    let result = format!(
+        "{}{}deleted",
+        if out.dry_run { "would be " } else { "" },
+        if permanent { "" } else { "soft-" }
+    );
     let mut report = Report::new(out, "subjects", &["subject", "versions", "result"]);
     let object = json!({ "subject": subject, "versions": versions, "result": result });
     report.add(vec![subject.to_owned(), list_of(&versions), result], object);
@@ -334,17 +391,31 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
     let global = args.global;
     let reset = args.reset;
     let (subject, level) = match (args.subject.as_deref(), args.level.as_deref()) {
-        (Some(_), Some(_)) if global => return Err(Failure::usage("--global takes no subject").into()),
+        (Some(_), Some(_)) if global => {
+            return Err(Failure::usage("--global takes no subject").into());
+        }
         (level, _) if global => (None, level),
-        (None, _) if reset => return Err(Failure::usage("--reset needs a subject or --global").into()),
+        (None, _) if reset => {
+            return Err(Failure::usage("--reset needs a subject or --global").into());
+        }
         (Some(level), None) if COMPATIBILITY_LEVELS.contains(&level) => {
-            return Err(Failure::usage(format!("level {level} needs a subject before it, or --global")).into());
+            return Err(Failure::usage(format!(
+                "level {level} needs a subject before it, or --global"
+            ))
+            .into());
         }
         given => given,
     };
     let known = |level: &str| {
-        let found = COMPATIBILITY_LEVELS.into_iter().find(|known| known.eq_ignore_ascii_case(&level.replace('-', "_")));
-        found.ok_or_else(|| Failure::usage(format!("invalid level '{level}': expected one of {}", COMPATIBILITY_LEVELS.join(", "))))
+        let found = COMPATIBILITY_LEVELS
+            .into_iter()
+            .find(|known| known.eq_ignore_ascii_case(&level.replace('-', "_")));
+        found.ok_or_else(|| {
+            Failure::usage(format!(
+                "invalid level '{level}': expected one of {}",
+                COMPATIBILITY_LEVELS.join(", ")
+            ))
+        })
     };
     let level = level.map(known).transpose()?;
     if reset && level.is_some() {
@@ -354,43 +425,66 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
     if reset || level.is_some() {
         registry.set_compatibility(subject, level)?;
     }
-    let level = level.map_or_else(|| registry.compatibility(subject), |level| Ok(level.to_owned()))?;
-    Ok(if out.json { out.print_json(&json!({ "subject": subject, "compatibility": level })) } else { out.line(level) }?)
+    let level =
+        level.map_or_else(|| registry.compatibility(subject), |level| Ok(level.to_owned()))?;
+    Ok(if out.json {
+        out.print_json(&json!({ "subject": subject, "compatibility": level }))
+    } else {
+        out.line(level)
+    }?)
 }
 
-/// Fetches the last `count` versions. Most registries do not say whether a version is deleted, so the lists are compared.
-fn versions_of(registry: &RegistryClient, subject: &str, deleted: bool, count: usize) -> Result<Vec<SubjectVersion>, RegistryError> {
+/// Fetches the last `count` versions. Most registries do not say whether a version is deleted, so
+/// the lists are compared.
+fn versions_of(
+    registry: &RegistryClient,
+    subject: &str,
+    deleted: bool,
+    count: usize,
+) -> Result<Vec<SubjectVersion>, RegistryError> {
     let all = registry.versions(subject, deleted)?;
     let live = live_versions(registry, subject)?;
     let fetch = |number: &i32| {
-        Ok(SubjectVersion { deleted: !live.contains(number), ..registry.find_version(subject, Version::Number(*number), deleted)? })
+        Ok(SubjectVersion {
+            deleted: !live.contains(number),
+            ..registry.find_version(subject, Version::Number(*number), deleted)?
+        })
     };
     all.iter().skip(all.len().saturating_sub(count)).map(fetch).collect()
 }
 
 fn live_versions(registry: &RegistryClient, subject: &str) -> Result<Vec<i32>, RegistryError> {
-    registry.versions(subject, false).or_else(|error| if error.is_not_found() { Ok(Vec::new()) } else { Err(error) })
+    registry
+        .versions(subject, false)
+        .or_else(|error| if error.is_not_found() { Ok(Vec::new()) } else { Err(error) })
 }
 
 /// Loads the schema file for `parent`, in whose context the subjects of `--reference` are.
 fn load(args: &FileArgs, registry: &RegistryClient, parent: &str) -> anyhow::Result<SchemaFile> {
     let mut references = Vec::new();
     for (name, (subject, version)) in &args.reference {
-        let version = registry.version(&relative_to(parent, subject), version.unwrap_or(Version::Latest))?.version;
+        let version = registry
+            .version(&relative_to(parent, subject), version.unwrap_or(Version::Latest))?
+            .version;
         references.push(Reference { name: name.clone(), subject: subject.clone(), version });
     }
     Ok(SchemaFile::load(&args.file, args.schema_type, &references).map_err(Failure::from)?)
 }
 
 fn parse_reference(text: &str) -> Result<(String, SubjectSelector), Failure> {
-    let parts = text.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
-    let (name, target) = parts.ok_or_else(|| Failure::usage(format!("invalid --reference '{text}': expected NAME=SUBJECT[:VERSION]")))?;
+    let parts =
+        text.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
+    let (name, target) = parts.ok_or_else(|| {
+        Failure::usage(format!("invalid --reference '{text}': expected NAME=SUBJECT[:VERSION]"))
+    })?;
     Ok((name.to_owned(), parse_subject(target)?))
 }
 
 fn parse_selector(text: &str) -> Result<SchemaSelector, Failure> {
     if let Some(id) = text.strip_prefix("id:") {
-        id.parse().map(SchemaSelector::Id).map_err(|_| Failure::usage(format!("invalid schema ID '{id}': expected a number")))
+        id.parse()
+            .map(SchemaSelector::Id)
+            .map_err(|_| Failure::usage(format!("invalid schema ID '{id}': expected a number")))
     } else if let Some(guid) = text.strip_prefix("guid:") {
         Ok(SchemaSelector::Guid(guid.to_owned()))
     } else {
@@ -401,7 +495,10 @@ fn parse_selector(text: &str) -> Result<SchemaSelector, Failure> {
 /// Parses `SUBJECT[:VERSION]`. A subject may itself contain colons.
 fn parse_subject(text: &str) -> Result<SubjectSelector, Failure> {
     match text.rsplit_once(':') {
-        Some((subject, version)) if !subject.is_empty() && (version == "latest" || version.bytes().all(|byte| byte.is_ascii_digit())) => {
+        Some((subject, version))
+            if !subject.is_empty()
+                && (version == "latest" || version.bytes().all(|byte| byte.is_ascii_digit())) =>
+        {
             Ok((subject.to_owned(), Some(version.parse().map_err(Failure::usage)?)))
         }
         _ => Ok((text.to_owned(), None)),
@@ -409,7 +506,13 @@ fn parse_subject(text: &str) -> Result<SubjectSelector, Failure> {
 }
 
 fn row(found: &SubjectVersion, last: &str) -> Vec<String> {
-    vec![found.subject.clone(), found.version.to_string(), found.id.to_string(), found.text.schema_type.to_string(), last.to_owned()]
+    vec![
+        found.subject.clone(),
+        found.version.to_string(),
+        found.id.to_string(),
+        found.text.schema_type.to_string(),
+        last.to_owned(),
+    ]
 }
 
 fn summary(SubjectVersion { subject, version, id, guid, deleted, text }: &SubjectVersion) -> Value {

@@ -1,4 +1,5 @@
-//! Runs a schema registry, alone (`klog schema serve`) or inside a broker (`klog serve --registry-listen`).
+//! Runs a schema registry, alone (`klog schema serve`) or inside a broker
+//! (`klog serve --registry-listen`).
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::num::NonZeroU8;
@@ -45,8 +46,9 @@ struct ServeArgs {
     no_auth: bool,
     /// Apply the brokers' ACLs to each client
     ///
-    /// TOPIC-key and TOPIC-value follow the ACLs of TOPIC: describe to read, write to register, delete to delete, and alter-configs to
-    /// configure. Global changes need alter on the cluster. The registry must connect to the brokers with SASL.
+    /// TOPIC-key and TOPIC-value follow the ACLs of TOPIC: describe to read, write to register,
+    /// delete to delete, and alter-configs to configure. Global changes need alter on the cluster.
+    /// The registry must connect to the brokers with SASL.
     #[arg(long)]
     authorize: bool,
     /// Reject all changes
@@ -54,7 +56,8 @@ struct ServeArgs {
     read_only: bool,
     /// Serve HTTPS with this certificate
     ///
-    /// A PEM chain, or a PKCS #12 or JKS keystore. KLOG_TLS_KEY_PASSWORD holds the password of a keystore or an encrypted key.
+    /// A PEM chain, or a PKCS #12 or JKS keystore. KLOG_TLS_KEY_PASSWORD holds the password of a
+    /// keystore or an encrypted key.
     #[arg(long, value_name = "FILE")]
     tls_cert: Option<String>,
     /// PEM private key, if it is not in the --tls-cert file
@@ -65,10 +68,11 @@ struct ServeArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("serve", "Run a schema registry on any Kafka cluster", run)
         .details(
-            "Prints its URL when it is ready. Several instances can share one topic, and each accepts writes. The brokers must support \
-             transactions.\n\n\
-             If the registry authenticates to the brokers, its clients must authenticate too. It accepts the brokers' SASL users and \
-             OAuth tokens, and the space-separated USER:PASSWORD pairs in KLOG_SCHEMA_REGISTRY_USERS.",
+            "Prints its URL when it is ready. Several instances can share one topic, and each \
+             accepts writes. The brokers must support transactions.\n\n\
+             If the registry authenticates to the brokers, its clients must authenticate too. It \
+             accepts the brokers' SASL users and OAuth tokens, and the space-separated \
+             USER:PASSWORD pairs in KLOG_SCHEMA_REGISTRY_USERS.",
         )
         .examples(&[("klog schema serve -b kafka:9092", "Serve on 127.0.0.1:8081")])
         .acls(&[(Resource::Topic, "create read write describe-configs"), (Resource::Txn, "write")])
@@ -98,10 +102,15 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     let listener = bind("--listen", &args.listen)?;
     let address = listener.local_addr()?;
     if !config.requires_auth && !config.read_only && !address.ip().is_loopback() {
-        out.info(format!("anyone who can reach {address} can change schemas; set {USERS_VARIABLE} to require a password"));
+        out.info(format!(
+            "anyone who can reach {address} can change schemas; set {USERS_VARIABLE} to require a \
+             password"
+        ));
     }
     let url = url(&config, address);
-    let log = tracing_subscriber::fmt().with_writer(std::io::stderr).with_max_level(if out.verbose { Level::DEBUG } else { Level::WARN });
+    let log = tracing_subscriber::fmt()
+        .with_writer(std::io::stderr)
+        .with_max_level(if out.verbose { Level::DEBUG } else { Level::WARN });
     tracing::subscriber::set_global_default(log.finish())?;
     let runtime = signals::runtime(&mut Builder::new_current_thread())?;
     let outcome = runtime.block_on(async {
@@ -124,8 +133,8 @@ fn run(args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
 pub struct EmbeddedRegistryArgs {
     /// Also run a schema registry
     ///
-    /// It connects to the first listener, as the --first-user if that requires SASL. -b and -X choose another listener, user or CA. See
-    /// 'klog schema serve --help'.
+    /// It connects to the first listener, as the --first-user if that requires SASL. -b and -X
+    /// choose another listener, user or CA. See 'klog schema serve --help'.
     #[arg(long, value_name = "HOST:PORT")]
     pub registry_listen: Option<String>,
     /// Apply the ACLs to the registry's clients
@@ -147,14 +156,19 @@ pub struct EmbeddedRegistry {
     pub url: String,
     listener: TcpListener,
     ipv6_loopback: Option<TcpListener>,
-    /// Whether the broker's first listener is configured with an IPv4 address, which its certificate may name.
+    /// Whether the broker's first listener is configured with an IPv4 address, which its
+    /// certificate may name.
     is_broker_ipv4: bool,
     config: RegistryServerConfig,
 }
 
 impl EmbeddedRegistry {
     /// Validates the flags and binds the port, before the broker starts.
-    pub fn prepare(args: &EmbeddedRegistryArgs, ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Option<EmbeddedRegistry>> {
+    pub fn prepare(
+        args: &EmbeddedRegistryArgs,
+        ctx: &Context,
+        broker: &ServerConfig,
+    ) -> anyhow::Result<Option<EmbeddedRegistry>> {
         let Some(address) = &args.registry_listen else {
             let flags = [
                 ("registry-authorize", args.registry_authorize),
@@ -163,17 +177,25 @@ impl EmbeddedRegistry {
                 ("registry-tls-key", args.registry_tls_key.is_some()),
             ];
             let flag = flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag));
-            return flag.map_or(Ok(None), |flag| Err(Failure::usage(format!("--{flag} needs --registry-listen")).into()));
+            return flag.map_or(Ok(None), |flag| {
+                Err(Failure::usage(format!("--{flag} needs --registry-listen")).into())
+            });
         };
         let mut config = server_config(client_config(ctx, broker)?);
         config.requires_auth |= broker.requires_authentication();
         add_users(&mut config)?;
         config.authorizes = args.registry_authorize;
         config.read_only = args.registry_read_only;
-        config.tls = https::load(args.registry_tls_cert.as_deref(), args.registry_tls_key.as_deref(), "registry-")?;
+        config.tls = https::load(
+            args.registry_tls_cert.as_deref(),
+            args.registry_tls_key.as_deref(),
+            "registry-",
+        )?;
         check_authorize(&config, "registry-")?;
-        // The other nodes may start much later, and the topic must not be created with fewer replicas because of that.
-        config.replicas = broker.cluster.as_ref().filter(|cluster| cluster.voters.len() >= 3).map(|_| 3);
+        // The other nodes may start much later, and the topic must not be created with fewer
+        // replicas because of that.
+        config.replicas =
+            broker.cluster.as_ref().filter(|cluster| cluster.voters.len() >= 3).map(|_| 3);
         config.start_timeout = Duration::MAX;
         let listener = bind("--registry-listen", address)?;
         let url = url(&config, listener.local_addr()?);
@@ -181,18 +203,31 @@ impl EmbeddedRegistry {
         Ok(Some(EmbeddedRegistry { url, listener, ipv6_loopback: None, is_broker_ipv4, config }))
     }
 
-    /// Also serves `[::1]` if the registry serves `localhost`, unless one of the broker's `configured` listeners does so on that port.
-    pub fn add_ipv6_loopback(&mut self, configured: &[SocketAddr]) -> Result<(), Ipv6LoopbackInUse> {
+    /// Also serves `[::1]` if the registry serves `localhost`, unless one of the broker's
+    /// `configured` listeners does so on that port.
+    pub fn add_ipv6_loopback(
+        &mut self,
+        configured: &[SocketAddr],
+    ) -> Result<(), Ipv6LoopbackInUse> {
         if let Ok(address) = self.listener.local_addr() {
             self.ipv6_loopback = bind_ipv6_loopback(address, configured)?;
         }
         Ok(())
     }
 
-    /// Serves until `stop` completes, or fails to start. `broker` is the address of the first listener.
-    pub async fn run(mut self, mut broker: SocketAddr, stop: impl Future<Output = ()> + Send) -> anyhow::Result<()> {
+    /// Serves until `stop` completes, or fails to start. `broker` is the address of the first
+    /// listener.
+    pub async fn run(
+        mut self,
+        mut broker: SocketAddr,
+        stop: impl Future<Output = ()> + Send,
+    ) -> anyhow::Result<()> {
         if broker.ip().is_unspecified() {
-            broker.set_ip(if broker.is_ipv4() || self.is_broker_ipv4 { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+            broker.set_ip(if broker.is_ipv4() || self.is_broker_ipv4 {
+                Ipv4Addr::LOCALHOST.into()
+            } else {
+                Ipv6Addr::LOCALHOST.into()
+            });
         }
         if self.config.client.bootstrap_servers.is_empty() {
             self.config.client.bootstrap_servers.push(broker.to_string());
@@ -213,7 +248,8 @@ fn server_config(session: SessionConfig) -> RegistryServerConfig {
     config
 }
 
-/// Returns the client that `-b` and `-X` describe. Without `-b`, it has no brokers yet and suits the first listener.
+/// Returns the client that `-b` and `-X` describe. Without `-b`, it has no brokers yet and suits
+/// the first listener.
 fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<SessionConfig> {
     let explicit = ctx.connection.explicit_brokers();
     let (brokers, origin) = explicit.unwrap_or(("localhost:0", "this node"));
@@ -224,12 +260,19 @@ fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Session
     if explicit.is_none() {
         client.bootstrap_servers.clear();
         let listener = broker.client_security();
-        (security.tls, security.login, security.mechanism) = (listener.tls, listener.login, security.mechanism.or(listener.mechanism));
+        (security.tls, security.login, security.mechanism) =
+            (listener.tls, listener.login, security.mechanism.or(listener.mechanism));
     }
-    let has_secret = !security.password.reveal().is_empty() || security.oauth.endpoint.is_some() || options.supplies_credentials(security);
+    let has_secret = !security.password.reveal().is_empty()
+        || security.oauth.endpoint.is_some()
+        || options.supplies_credentials(security);
     if security.login && security.username.is_empty() && !has_secret {
-        let missing = Failure::usage("--registry-listen: the registry needs a user, because the listener requires SASL");
-        let user = broker.first_user.as_ref().ok_or(missing.hint("pass --first-user, or -X sasl.username=NAME with KLOG_SASL_PASSWORD"))?;
+        let missing = Failure::usage(
+            "--registry-listen: the registry needs a user, because the listener requires SASL",
+        );
+        let user = broker.first_user.as_ref().ok_or(
+            missing.hint("pass --first-user, or -X sasl.username=NAME with KLOG_SASL_PASSWORD"),
+        )?;
         (security.username, security.password) = (user.name.clone(), user.password.clone());
     }
     security.check_files()?;
@@ -237,16 +280,28 @@ fn client_config(ctx: &Context, broker: &ServerConfig) -> anyhow::Result<Session
 }
 
 fn add_users(config: &mut RegistryServerConfig) -> Result<(), Failure> {
-    for pair in std::env::var_os(USERS_VARIABLE).unwrap_or_default().to_string_lossy().split_whitespace() {
-        if pair.split_once(':').is_none_or(|(user, password)| user.is_empty() || password.is_empty()) {
-            return Err(Failure::usage(format!("invalid {USERS_VARIABLE}: expected USER:PASSWORD pairs separated by spaces")));
+    for pair in
+        std::env::var_os(USERS_VARIABLE).unwrap_or_default().to_string_lossy().split_whitespace()
+    {
+        if pair
+            .split_once(':')
+            .is_none_or(|(user, password)| user.is_empty() || password.is_empty())
+        {
+            return Err(Failure::usage(format!(
+                "invalid {USERS_VARIABLE}: expected USER:PASSWORD pairs separated by spaces"
+            )));
         }
         config.users.push(Password::new(pair));
         config.requires_auth = true;
     }
     if config.requires_auth && config.users.is_empty() && !config.client.security.login {
-        let failure = Failure::usage("the cluster requires authentication, but the registry has no SASL connection to verify users with");
-        return Err(failure.hint(format!("set {USERS_VARIABLE}=USER:PASSWORD, or select a SASL listener with -b")));
+        let failure = Failure::usage(
+            "the cluster requires authentication, but the registry has no SASL connection to \
+             verify users with",
+        );
+        return Err(failure.hint(format!(
+            "set {USERS_VARIABLE}=USER:PASSWORD, or select a SASL listener with -b"
+        )));
     }
     Ok(())
 }
@@ -262,7 +317,8 @@ fn check_authorize(config: &RegistryServerConfig, prefix: &str) -> Result<(), Fa
     } else {
         (!config.users.is_empty()).then(|| format!("cannot be combined with {USERS_VARIABLE}, because the brokers do not know those users"))
     };
-    obstacle.map_or(Ok(()), |obstacle| Err(Failure::usage(format!("--{prefix}authorize {obstacle}"))))
+    obstacle
+        .map_or(Ok(()), |obstacle| Err(Failure::usage(format!("--{prefix}authorize {obstacle}"))))
 }
 
 fn url(config: &RegistryServerConfig, address: SocketAddr) -> String {
@@ -270,8 +326,10 @@ fn url(config: &RegistryServerConfig, address: SocketAddr) -> String {
 }
 
 fn bind(flag: &str, address: &str) -> Result<TcpListener, Failure> {
-    let address = parse_listen_address(address).map_err(|reason| Failure::usage(format!("{flag}: {reason}")))?;
+    let address = parse_listen_address(address)
+        .map_err(|reason| Failure::usage(format!("{flag}: {reason}")))?;
     bind_listener(&address).map_err(|error| {
-        Failure::failed("io", format!("cannot listen on {address}: {error}")).hint(format!("choose another address with {flag}"))
+        Failure::failed("io", format!("cannot listen on {address}: {error}"))
+            .hint(format!("choose another address with {flag}"))
     })
 }

@@ -1,4 +1,5 @@
-//! Derives the addresses that a configuration leaves out, from ZooKeeper-era keys and the defaults of container images.
+//! Derives the addresses that a configuration leaves out, from ZooKeeper-era keys and the defaults
+//! of container images.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -10,11 +11,15 @@ use super::ignored::Ignored;
 use super::server_config::{CLIENT_PORT, ClusterFlags, to_advertised};
 use crate::error::Failure;
 
-/// With `--env`, binds each advertised port unless `listeners` is set: on the host of `--listen`, `host.name` or all interfaces.
+/// With `--env`, binds each advertised port unless `listeners` is set: on the host of `--listen`,
+/// `host.name` or all interfaces.
 pub fn derive_listeners(config: &mut ServerConfig, flags: &ClusterFlags) -> Result<(), Failure> {
     let settings = &mut config.settings;
     if !settings.contains_key("listeners") && settings.contains_key("advertised.listeners") {
-        let host = match (config.listen.rsplit_once(':').filter(|_| flags.has_listen), settings.get("host.name")) {
+        let host = match (
+            config.listen.rsplit_once(':').filter(|_| flags.has_listen),
+            settings.get("host.name"),
+        ) {
             // An inherited socket names no host.
             (Some(("fd", _)), None) => "127.0.0.1".to_owned(),
             (Some(("fd", _)) | None, Some(host)) => bracketed(host),
@@ -25,51 +30,91 @@ pub fn derive_listeners(config: &mut ServerConfig, flags: &ClusterFlags) -> Resu
             let (name, address) = listener.split_once("://")?;
             Some(format!("{name}://{host}:{}", address.rsplit_once(':')?.1))
         };
-        let listeners: Option<Vec<String>> = items_of(settings, "advertised.listeners").map(bind).collect();
-        let listeners = listeners.ok_or_else(|| Failure::usage("invalid advertised.listeners: expected NAME://HOST:PORT,…"))?;
+        let listeners: Option<Vec<String>> =
+            items_of(settings, "advertised.listeners").map(bind).collect();
+        let listeners = listeners.ok_or_else(|| {
+            Failure::usage("invalid advertised.listeners: expected NAME://HOST:PORT,…")
+        })?;
         settings.insert("listeners".to_owned(), listeners.join(","));
         settings.remove("host.name");
     }
     if items_of(settings, "listeners").any(|listener| listener.starts_with("CONTROLLER://")) {
-        settings.entry("controller.listener.names".to_owned()).or_insert_with(|| "CONTROLLER".to_owned());
+        settings
+            .entry("controller.listener.names".to_owned())
+            .or_insert_with(|| "CONTROLLER".to_owned());
     }
     Ok(())
 }
 
-/// Applies `host.name`, `port` and their `advertised.` forms. As in Kafka 2, the listener configs replace them.
-pub fn apply_legacy(config: &mut ServerConfig, flags: &mut ClusterFlags, in_container: bool, ignored: &mut Ignored) -> Result<(), Failure> {
+/// Applies `host.name`, `port` and their `advertised.` forms. As in Kafka 2, the listener configs
+/// replace them.
+pub fn apply_legacy(
+    config: &mut ServerConfig,
+    flags: &mut ClusterFlags,
+    in_container: bool,
+    ignored: &mut Ignored,
+) -> Result<(), Failure> {
     let mut legacy = |keys: [&str; 2], is_replaced: bool| {
         let values = keys.map(|key| config.settings.get(key).filter(|value| !value.is_empty()));
-        ignored.names.extend(keys.iter().zip(values).filter(|(_, value)| is_replaced && value.is_some()).map(|(key, _)| (*key).to_owned()));
+        ignored.names.extend(
+            keys.iter()
+                .zip(values)
+                .filter(|(_, value)| is_replaced && value.is_some())
+                .map(|(key, _)| (*key).to_owned()),
+        );
         Some(values).filter(|values| !is_replaced && values.iter().any(Option::is_some))
     };
     if let Some([host, port]) = legacy(["host.name", "port"], flags.has_listen) {
-        let host = host.map_or(if in_container { wildcard_host() } else { "127.0.0.1" }.to_owned(), |host| bracketed(host));
+        let host = host
+            .map_or(if in_container { wildcard_host() } else { "127.0.0.1" }.to_owned(), |host| {
+                bracketed(host)
+            });
         let address = format!("{host}:{}", port.unwrap_or(&CLIENT_PORT.to_string()));
-        config.listen = parse_listen_address(&address).map_err(|reason| Failure::usage(format!("{reason} (in host.name)")))?;
+        config.listen = parse_listen_address(&address)
+            .map_err(|reason| Failure::usage(format!("{reason} (in host.name)")))?;
         flags.has_listen = true;
     }
-    let is_replaced = config.advertise.is_some() || config.settings.contains_key("advertised.listeners");
+    let is_replaced =
+        config.advertise.is_some() || config.settings.contains_key("advertised.listeners");
     if let Some([host, port]) = legacy(["advertised.host.name", "advertised.port"], is_replaced) {
-        let host = host.or(config.settings.get("host.name")).cloned().unwrap_or_else(klog::os::sys::host_name);
-        let address = parse_advertised_address(&format!("{}:{}", host.trim(), port.map_or("0", String::as_str)));
-        config.advertise = Some(to_advertised(address.map_err(|reason| Failure::usage(format!("{reason} (in advertised.host.name)")))?));
+        let host = host
+            .or(config.settings.get("host.name"))
+            .cloned()
+            .unwrap_or_else(klog::os::sys::host_name);
+        let address = parse_advertised_address(&format!(
+            "{}:{}",
+            host.trim(),
+            port.map_or("0", String::as_str)
+        ));
+        config.advertise =
+            Some(to_advertised(address.map_err(|reason| {
+                Failure::usage(format!("{reason} (in advertised.host.name)"))
+            })?));
     }
     Ok(())
 }
 
 /// With `--env`, listens on all interfaces unless an address is configured.
-pub fn apply_container_defaults(config: &mut ServerConfig, flags: &mut ClusterFlags, ignored: &Ignored) {
-    let voters = flags.peers.as_ref().filter(|voters| voters.keys().any(|id| *id != config.node_id));
+pub fn apply_container_defaults(
+    config: &mut ServerConfig,
+    flags: &mut ClusterFlags,
+    ignored: &Ignored,
+) {
+    let voters =
+        flags.peers.as_ref().filter(|voters| voters.keys().any(|id| *id != config.node_id));
     if !flags.has_listen && flags.internal_listen.is_none() {
         config.listen = format!("{}:{CLIENT_PORT}", wildcard_host());
         flags.has_listen = true;
-        // This is apache/kafka's default. The ZooKeeper-era images advertise an address that other containers can reach.
+        // This is apache/kafka's default. The ZooKeeper-era images advertise an address that other
+        // containers can reach.
         if voters.is_none() && !ignored.has_zookeeper() {
-            config.advertise.get_or_insert(Advertised { host: "localhost".to_owned(), port: CLIENT_PORT });
+            config
+                .advertise
+                .get_or_insert(Advertised { host: "localhost".to_owned(), port: CLIENT_PORT });
         }
     }
-    // A Kafka node without the controller role has no controller listener, but every klog node needs one.
+    // A Kafka node without the controller role has no controller listener, but every klog node
+    // needs one.
     let voter = voters.and_then(|voters| voters.get(&config.node_id).or(voters.values().next()));
     if let Some((_, port)) = voter.and_then(|address| address.rsplit_once(':')) {
         flags.internal_listen.get_or_insert_with(|| format!("{}:{port}", wildcard_host()));
@@ -80,7 +125,12 @@ pub fn apply_container_defaults(config: &mut ServerConfig, flags: &mut ClusterFl
 pub fn configured(config: &ServerConfig, registry: Option<&str>) -> Vec<SocketAddr> {
     let clients = config.listeners();
     let internal = config.cluster.as_ref().map(|cluster| cluster.internal_listen.as_str());
-    let all = clients.iter().map(|listener| listener.listen.as_str()).chain(internal).chain(config.http.as_deref()).chain(registry);
+    let all = clients
+        .iter()
+        .map(|listener| listener.listen.as_str())
+        .chain(internal)
+        .chain(config.http.as_deref())
+        .chain(registry);
     all.filter_map(|address| address.parse().ok()).collect()
 }
 
@@ -88,16 +138,20 @@ pub fn configured(config: &ServerConfig, registry: Option<&str>) -> Vec<SocketAd
 pub fn widen_all(config: &mut ServerConfig, configured: &[SocketAddr]) {
     let more = config.more_listeners.iter_mut().map(|more| &mut more.listen);
     let internal = config.cluster.as_mut().map(|cluster| &mut cluster.internal_listen);
-    for address in [&mut config.listen].into_iter().chain(more).chain(internal).chain(&mut config.http) {
+    for address in
+        [&mut config.listen].into_iter().chain(more).chain(internal).chain(&mut config.http)
+    {
         widen(address, configured);
     }
 }
 
-/// With `--env`, 0.0.0.0 serves IPv6 too, as in Kafka, unless one of the `configured` listeners has that port on an IPv6 address.
+/// With `--env`, 0.0.0.0 serves IPv6 too, as in Kafka, unless one of the `configured` listeners has
+/// that port on an IPv6 address.
 pub fn widen(address: &mut String, configured: &[SocketAddr]) {
     let Ok(parsed) = address.parse::<SocketAddr>() else { return };
     let port = parsed.port();
-    let is_shared = port != 0 && configured.iter().any(|other| other.is_ipv6() && other.port() == port);
+    let is_shared =
+        port != 0 && configured.iter().any(|other| other.is_ipv6() && other.port() == port);
     if parsed.ip() == Ipv4Addr::UNSPECIFIED && !is_shared {
         *address = format!("{}:{port}", wildcard_host());
     }

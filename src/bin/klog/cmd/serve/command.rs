@@ -3,19 +3,21 @@
 use crate::cmd::schema::serve::EmbeddedRegistryArgs;
 use crate::command::Subcommand;
 
-/// The flags that can also be set in the config file stay strings, so that one parser handles both sources.
+/// The flags that can also be set in the config file stay strings, so that one parser handles both
+/// sources.
 #[derive(clap::Args)]
 pub struct ServeArgs {
     /// Read a YAML or .properties config file
     ///
-    /// The file holds Kafka broker configs and flag names such as 'listen' and 'data'. It is read as YAML unless its name ends in
-    /// .properties.
+    /// The file holds Kafka broker configs and flag names such as 'listen' and 'data'. It is read
+    /// as YAML unless its name ends in .properties.
     #[arg(short, long, value_name = "FILE")]
     pub config: Option<String>,
     /// Read configs from KAFKA_* variables
     ///
-    /// Follows the conventions of the apache/kafka, Confluent and Bitnami images: KAFKA_NUM_PARTITIONS or KAFKA_CFG_NUM_PARTITIONS sets
-    /// num.partitions. Variables override the config file, and flags override both. Unless listeners are configured, the broker listens on
+    /// Follows the conventions of the apache/kafka, Confluent and Bitnami images:
+    /// KAFKA_NUM_PARTITIONS or KAFKA_CFG_NUM_PARTITIONS sets num.partitions. Variables override the
+    /// config file, and flags override both. Unless listeners are configured, the broker listens on
     /// all interfaces.
     #[arg(long)]
     pub env: bool,
@@ -34,7 +36,8 @@ pub struct ServeArgs {
     pub listen: Option<String>,
     /// Address advertised to clients
     ///
-    /// Defaults to the address that each client connected to or, in a cluster, to the --listen address.
+    /// Defaults to the address that each client connected to or, in a cluster, to the --listen
+    /// address.
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,
     /// Listener for traffic between nodes
@@ -62,9 +65,11 @@ pub struct ServeArgs {
     pub registry: EmbeddedRegistryArgs,
     /// Log level [default: info]
     ///
-    /// One of off, error, warn, info, debug and trace. The log goes to stderr. debug logs every client request. Add TARGET=LEVEL for one
-    /// target, as in 'warn,klog::request=debug'. The targets are klog::broker, klog::metadata, klog::group, klog::raft, klog::registry and
-    /// klog::request. Overrides KLOG_LOG, which has the same syntax. Without either, -v selects debug and -q selects warn.
+    /// One of off, error, warn, info, debug and trace. The log goes to stderr. debug logs every
+    /// client request. Add TARGET=LEVEL for one target, as in 'warn,klog::request=debug'. The
+    /// targets are klog::broker, klog::metadata, klog::group, klog::raft, klog::registry and
+    /// klog::request. Overrides KLOG_LOG, which has the same syntax. Without either, -v selects
+    /// debug and -q selects warn.
     #[arg(long, value_name = "LEVEL")]
     pub log_level: Option<String>,
     /// Log format [default: text]
@@ -81,33 +86,43 @@ pub enum LogFormat {
 pub fn command() -> Subcommand {
     Subcommand::new("serve", "Run a broker", super::run)
         .details(
-            "With no flags, the broker listens on 127.0.0.1:9092 and stores data in ./klog-data. It prints one line with its address to \
-             stdout when it is ready. SIGTERM or Ctrl-C shuts it down gracefully.\n\n\
-             Kafka's node.id, listeners, advertised.listeners and log.dirs configs also work; flags override them. 'listeners' can \
-             define several listeners, each with its own security protocol (listener.security.protocol.map) and advertised address. \
-             --listen and --advertise apply to the first. Clients receive the broker addresses for the listener that they connected \
-             to.\n\n\
-             A node in a cluster needs --internal-listen, --peers and the cluster secret. Set the secret in KLOG_CLUSTER_SECRET or as \
-             'secret:' in the config file.\n\n\
+            "With no flags, the broker listens on 127.0.0.1:9092 and stores data in ./klog-data. \
+             It prints one line with its address to stdout when it is ready. SIGTERM or Ctrl-C \
+             shuts it down gracefully.\n\nKafka's node.id, listeners, advertised.listeners and \
+             log.dirs configs also work; flags override them. 'listeners' can define several \
+             listeners, each with its own security protocol (listener.security.protocol.map) and \
+             advertised address. --listen and --advertise apply to the first. Clients receive the \
+             broker addresses for the listener that they connected to.\n\n\
+             A node in a cluster needs --internal-listen, --peers and the cluster secret. Set the \
+             secret in KLOG_CLUSTER_SECRET or as 'secret:' in the config file.\n\n\
              A listen address of the form fd:N uses the socket inherited as file descriptor N.",
         )
         .examples(&[
             ("klog serve", "Run a broker for local clients"),
             (
-                "klog serve --node-id 4 --internal-listen k4:9093 --peers 1@k1:9093,2@k2:9093,3@k3:9093",
+                "klog serve --node-id 4 --internal-listen k4:9093 --peers \
+                 1@k1:9093,2@k2:9093,3@k3:9093",
                 "Join a cluster that has three voters",
             ),
             ("klog serve --env", "Replace a Kafka container, keeping its environment"),
             ("klog serve --http 127.0.0.1:9308", "Expose Prometheus metrics"),
-            ("klog serve --log-level debug", "Log each request with its client ID, error and latency"),
+            (
+                "klog serve --log-level debug",
+                "Log each request with its client ID, error and latency",
+            ),
             (
                 "klog serve --set sasl.enabled.mechanisms=SCRAM-SHA-512 --first-user admin",
                 "Require SASL authentication and create the first user",
             ),
             (
-                "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 -c tls.properties",
-                "Serve plaintext locally and TLS remotely; tls.properties sets ssl.keystore.location",
+                "klog serve --set listeners=PLAINTEXT://127.0.0.1:9092,SSL://:9094 -c \
+                 tls.properties",
+                "Serve plaintext locally and TLS remotely; tls.properties sets \
+                 ssl.keystore.location",
             ),
-            ("klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3", "Accept clients from other machines"),
+            (
+                "klog serve --listen 0.0.0.0:9092 --data /srv/klog --set num.partitions=3",
+                "Accept clients from other machines",
+            ),
         ])
 }

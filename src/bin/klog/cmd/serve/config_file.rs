@@ -1,6 +1,7 @@
 //! Reads the config file of `klog serve -c`, and reports errors with their line.
 //!
-//! The file is either Kafka's `server.properties`, or one YAML mapping of long flags and Kafka broker configs.
+//! The file is either Kafka's `server.properties`, or one YAML mapping of long flags and Kafka
+//! broker configs.
 
 use std::fmt;
 use std::path::Path;
@@ -18,28 +19,36 @@ use crate::error::Failure;
 
 type Apply<'a> = &'a mut dyn FnMut(&str, &str) -> Result<(), String>;
 
-/// Calls `apply` with the name and value of each config, in order. Its errors get the line number. The legacy and vendor keys of a
-/// properties file go to `foreign`.
+/// Calls `apply` with the name and value of each config, in order. Its errors get the line number.
+/// The legacy and vendor keys of a properties file go to `foreign`.
 pub fn read(path: &Path, foreign: &mut config::Settings, apply: Apply<'_>) -> anyhow::Result<()> {
     let context = || format!("cannot read {}", path.display());
     if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("properties")) {
         let entries = properties::read(path).with_context(context)?;
         let result = apply_properties(entries, None, foreign, apply);
-        return result.map_err(|reason| Failure::usage(format!("{}, {reason}", path.display())).into());
+        return result
+            .map_err(|reason| Failure::usage(format!("{}, {reason}", path.display())).into());
     }
     let text = text::read(path).with_context(context)?;
     if text.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#')) {
         return Ok(());
     }
     let settings = serde_yaml::Deserializer::from_str(&text);
-    YamlVisitor { apply }
-        .deserialize(settings)
-        .map_err(|error| Failure::usage(format!("{}: {}", path.display(), yaml::problem(&text, &error))).into())
+    YamlVisitor { apply }.deserialize(settings).map_err(|error| {
+        Failure::usage(format!("{}: {}", path.display(), yaml::problem(&text, &error))).into()
+    })
 }
 
 /// Treats variables like the lines of a properties file, which is what the images turn them into.
-pub fn take_variables(variables: Vec<Variable>, foreign: &mut config::Settings, apply: Apply<'_>) -> Result<(), Failure> {
-    let numbered = variables.into_iter().enumerate().map(|(line, Variable { name, key, value })| (name, Property { line, key, value }));
+pub fn take_variables(
+    variables: Vec<Variable>,
+    foreign: &mut config::Settings,
+    apply: Apply<'_>,
+) -> Result<(), Failure> {
+    let numbered = variables
+        .into_iter()
+        .enumerate()
+        .map(|(line, Variable { name, key, value })| (name, Property { line, key, value }));
     let (names, entries): (Vec<_>, Vec<_>) = numbered.unzip();
     apply_properties(entries, Some(&names), foreign, apply).map_err(Failure::usage)
 }
@@ -57,20 +66,29 @@ fn apply_properties(
         let key = entry.key.as_str();
         let variable = variables.and_then(|names| names.get(entry.line));
         let is_flag = variable.is_none() && (FLAGS.contains(&key) || key == "secret");
-        let is_key =
-            variable.is_some() || entry.has_printable_key() || key.starts_with("confluent.") || foreign_keys::is_of_absent_component(key);
-        // A continuation has joined the next line to this value. A later error about the value would print that line's password.
-        let result = if !key.ends_with(JAAS) && entry.value.to_ascii_lowercase().replace('_', ".").contains(JAAS) {
+        let is_key = variable.is_some()
+            || entry.has_printable_key()
+            || key.starts_with("confluent.")
+            || foreign_keys::is_of_absent_component(key);
+        // A continuation has joined the next line to this value. A later error about the value
+        // would print that line's password.
+        let result = if !key.ends_with(JAAS)
+            && entry.value.to_ascii_lowercase().replace('_', ".").contains(JAAS)
+        {
             Err(format!("the value contains {JAAS}: check for a trailing backslash"))
         } else if is_flag || start_key(key).is_some() {
             apply_known(&entry, &providers, apply)
         } else if is_key {
-            foreign_keys::check(&key.to_ascii_lowercase()).map(|()| _ = foreign.insert(entry.key.clone(), entry.value.clone()))
+            foreign_keys::check(&key.to_ascii_lowercase())
+                .map(|()| _ = foreign.insert(entry.key.clone(), entry.value.clone()))
         } else {
             Err("unknown or invalid config".to_owned())
         };
         if let Err(reason) = result {
-            errors.push(format!("{}: {reason}", variable.cloned().unwrap_or_else(|| format!("line {}", entry.line))));
+            errors.push(format!(
+                "{}: {reason}",
+                variable.cloned().unwrap_or_else(|| format!("line {}", entry.line))
+            ));
         }
     }
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
@@ -79,15 +97,23 @@ fn apply_properties(
 fn apply_known(entry: &Property, providers: &Providers, apply: Apply<'_>) -> Result<(), String> {
     // An unexpanded variable would be a guessable password.
     if providers.has_unknown_provider(&entry.value) {
-        return Err(format!("the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}"));
+        return Err(format!(
+            "the value uses a variable ${{NAME:…}} whose NAME is not in {PROVIDERS}"
+        ));
     }
     let value = providers.resolve(&entry.value)?;
-    // A value with '=' may have swallowed another setting, which could be a password. Errors about lists come later and quote them.
+    // A value with '=' may have swallowed another setting, which could be a password. Errors about
+    // lists come later and quote them.
     let hidden = || format!("invalid value for {}", entry.key);
-    if value.contains('=') && (entry.key.ends_with("listeners") || entry.key.ends_with("mechanisms") || entry.key.ends_with(".map")) {
+    if value.contains('=')
+        && (entry.key.ends_with("listeners")
+            || entry.key.ends_with("mechanisms")
+            || entry.key.ends_with(".map"))
+    {
         return Err(hidden());
     }
-    apply(&entry.key, &value).map_err(|reason| if value.contains(['=', '\n']) { hidden() } else { reason })
+    apply(&entry.key, &value)
+        .map_err(|reason| if value.contains(['=', '\n']) { hidden() } else { reason })
 }
 
 struct YamlVisitor<'a> {
@@ -106,13 +132,20 @@ impl<'de> Visitor<'de> for YamlVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping of configs, such as 'listen: 127.0.0.1:9092' (a KEY=VALUE file must be named *.properties)")
+        f.write_str(
+            "a mapping of configs, such as 'listen: 127.0.0.1:9092' (a KEY=VALUE file must be \
+             named *.properties)",
+        )
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some(name) = map.next_key::<String>()? {
             let is_text = is_text(&name) || ["secret", "data"].contains(&name.as_str());
-            map.next_value_seed(yaml::Scalar { name: &name, is_text, parse: |value: &str| (self.apply)(&name, value) })?;
+            map.next_value_seed(yaml::Scalar {
+                name: &name,
+                is_text,
+                parse: |value: &str| (self.apply)(&name, value),
+            })?;
         }
         Ok(())
     }
@@ -135,14 +168,26 @@ mod tests {
             Ok(())
         };
         let read = read(&path, &mut config::Settings::new(), &mut apply);
-        read.map(|()| applied).map_err(|error| error.to_string().replace(&path.display().to_string(), "klog.yaml"))
+        read.map(|()| applied)
+            .map_err(|error| error.to_string().replace(&path.display().to_string(), "klog.yaml"))
     }
 
     #[test]
     fn configs_are_applied_in_order_as_text() {
-        let got = check("# a node\nlisten: 127.0.0.1:0\nnum.partitions: 3\nauto.create.topics.enable: false\n").expect("reads");
-        let pairs: Vec<_> = got.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-        assert_eq!(pairs, [("listen", "127.0.0.1:0"), ("num.partitions", "3"), ("auto.create.topics.enable", "false")]);
+        let got = check(
+            "# a node\nlisten: 127.0.0.1:0\nnum.partitions: 3\nauto.create.topics.enable: false\n",
+        )
+        .expect("reads");
+        let pairs: Vec<_> =
+            got.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        assert_eq!(
+            pairs,
+            [
+                ("listen", "127.0.0.1:0"),
+                ("num.partitions", "3"),
+                ("auto.create.topics.enable", "false")
+            ]
+        );
         assert_eq!(check("# nothing yet\n"), Ok(Vec::new()));
     }
 
@@ -156,7 +201,10 @@ mod tests {
             ("log.segment.bytes: 1e9\nssl.key.password: 2024.10\n", "put it in quotes at line 2"),
             ("secret: -12345678901234567890123456789012\n", "put it in quotes"),
             ("secret: 12345678901234567890123456789012\n", "put it in quotes"),
-            ("{a.password=s3cret}\n", "a.password…: write a colon and a space between key and value at line 1"),
+            (
+                "{a.password=s3cret}\n",
+                "a.password…: write a colon and a space between key and value at line 1",
+            ),
             ("{A_PASSWORD = s3cret}\n", "A_PASSWORD…: write a colon"),
             ("{a.password s3cret}\n", "a.password…: write a colon"),
             ("{a.password !s3cret}\n", "a.password…: write a colon"),

@@ -1,4 +1,5 @@
-//! Reads the configs of a Kafka container from outside it, by the rules of `--env`. The caller decides which addresses to bind.
+//! Reads the configs of a Kafka container from outside it, by the rules of `--env`. The caller
+//! decides which addresses to bind.
 
 use std::path::Path;
 
@@ -21,38 +22,70 @@ pub struct Container {
 }
 
 impl Container {
-    /// Merges, in rising precedence, the mounted `file` or the image's default one, the variables, and `overrides` (`KEY=VALUE`).
-    pub fn read(variables: &Settings, mounts: &Mounts, file: Option<&Path>, overrides: &[String]) -> Result<Container, Failure> {
-        let mut environment = Environment::new(variables.iter().map(|(name, value)| (name.into(), value.into())));
+    /// Merges, in rising precedence, the mounted `file` or the image's default one, the variables,
+    /// and `overrides` (`KEY=VALUE`).
+    pub fn read(
+        variables: &Settings,
+        mounts: &Mounts,
+        file: Option<&Path>,
+        overrides: &[String],
+    ) -> Result<Container, Failure> {
+        let mut environment =
+            Environment::new(variables.iter().map(|(name, value)| (name.into(), value.into())));
         environment.mounts = Some(mounts.clone());
-        let mut container = Container { settings: Settings::new(), environment, ignored: Ignored::default() };
-        if let Some(path) = file.map(Path::to_owned).or_else(|| container.environment.mounted_config()) {
+        let mut container =
+            Container { settings: Settings::new(), environment, ignored: Ignored::default() };
+        if let Some(path) =
+            file.map(Path::to_owned).or_else(|| container.environment.mounted_config())
+        {
             let entries = mounts.read(&path).and_then(|bytes| properties::decode(&bytes));
-            let entries = entries.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
-            let named = |Property { line, key, value }| Variable { name: format!("{}, line {line}", path.display()), key, value };
+            let entries = entries.map_err(|error| {
+                Failure::usage(format!("cannot read {}: {error}", path.display()))
+            })?;
+            let named = |Property { line, key, value }| Variable {
+                name: format!("{}, line {line}", path.display()),
+                key,
+                value,
+            };
             container.apply(entries.into_iter().map(named).collect())?;
         }
         container.apply(container.environment.configs(&container.settings)?)?;
-        let named = |(key, value): (&str, &str)| Variable { name: format!("--override {key}"), key: key.into(), value: value.into() };
-        container.apply(overrides.iter().filter_map(|setting| setting.split_once('=')).map(named).collect())?;
+        let named = |(key, value): (&str, &str)| Variable {
+            name: format!("--override {key}"),
+            key: key.into(),
+            value: value.into(),
+        };
+        container.apply(
+            overrides.iter().filter_map(|setting| setting.split_once('=')).map(named).collect(),
+        )?;
         Ok(container)
     }
 
     fn apply(&mut self, variables: Vec<Variable>) -> Result<(), Failure> {
         // A provider would read the host's files and variables instead of the container's.
         if let Some(variable) = variables.iter().find(|variable| variable.key == PROVIDERS) {
-            return Err(Failure::usage(format!("{}: config providers are not supported here; set the values themselves", variable.name)));
+            return Err(Failure::usage(format!(
+                "{}: config providers are not supported here; set the values themselves",
+                variable.name
+            )));
         }
         let settings = &mut self.settings;
-        let mut set = |key: &str, value: &str| config::set(settings, &format!("{key}={value}")).map_err(|error| error.to_string());
+        let mut set = |key: &str, value: &str| {
+            config::set(settings, &format!("{key}={value}")).map_err(|error| error.to_string())
+        };
         config_file::take_variables(variables, &mut self.ignored.foreign, &mut set)
     }
 
-    /// Applies the image's users and certificates to the named client listeners, and checks their security configs. Returns the configs
-    /// that take effect, and the names of the others. Paths are still the container's.
+    /// Applies the image's users and certificates to the named client listeners, and checks their
+    /// security configs. Returns the configs that take effect, and the names of the others. Paths
+    /// are still the container's.
     pub fn finish(self, listeners: &[&str]) -> Result<(Settings, Vec<String>), Failure> {
         let Container { settings, environment, mut ignored } = self;
-        let listener = |name: &&str| ListenerConfig { name: (*name).to_owned(), listen: String::new(), advertise: None };
+        let listener = |name: &&str| ListenerConfig {
+            name: (*name).to_owned(),
+            listen: String::new(),
+            advertise: None,
+        };
         let mut config = ServerConfig {
             settings,
             listener_name: listeners.first().map(|name| (*name).to_owned()),
@@ -63,8 +96,16 @@ impl Container {
         ignored.take_redundant_jaas(&mut config);
         config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
         ignored.check_client_properties(&config)?;
-        let unimplemented = config.settings.extract_if(.., |name, _| start_key(name).is_some_and(Key::is_ignored)).map(|(name, _)| name);
-        let names = ignored.names.into_iter().chain(ignored.foreign.into_keys()).chain(unimplemented).collect();
+        let unimplemented = config
+            .settings
+            .extract_if(.., |name, _| start_key(name).is_some_and(Key::is_ignored))
+            .map(|(name, _)| name);
+        let names = ignored
+            .names
+            .into_iter()
+            .chain(ignored.foreign.into_keys())
+            .chain(unimplemented)
+            .collect();
         Ok((config.settings, names))
     }
 }

@@ -1,21 +1,27 @@
-//! Decides whether a legacy, vendor or misspelled key in a properties file or the environment can be ignored.
+//! Decides whether a legacy, vendor or misspelled key in a properties file or the environment can
+//! be ignored.
 
 use klog::config::{Scope, keys, start_key};
 
 /// Prefixes of components that klog does not run. Their credentials protect nothing in the broker.
-const ABSENT_COMPONENTS: &str = "zookeeper. confluent.balancer. confluent.license confluent.metrics. confluent.monitoring. \
-    confluent.schema.registry. confluent.support. confluent.telemetry. confluent.basic.auth. cruise.control. kafka.rest. \
-    password.encoder. delegation.token. remote.log. rsm.config. rlmm.config. schema.registry. producer. consumer.";
-/// Client properties that are common in broker configs. `Ignored::into_warnings` compares them with the listeners.
-const CLIENT_PROPERTIES: [&str; 3] = ["security.protocol", "sasl.mechanism", "sasl.inter.broker.protocol"];
+const ABSENT_COMPONENTS: &str = "zookeeper. confluent.balancer. confluent.license \
+     confluent.metrics. confluent.monitoring. confluent.schema.registry. confluent.support. \
+     confluent.telemetry. confluent.basic.auth. cruise.control. kafka.rest. password.encoder. \
+     delegation.token. remote.log. rsm.config. rlmm.config. schema.registry. producer. consumer.";
+/// Client properties that are common in broker configs. `Ignored::into_warnings` compares them with
+/// the listeners.
+const CLIENT_PROPERTIES: [&str; 3] =
+    ["security.protocol", "sasl.mechanism", "sasl.inter.broker.protocol"];
 /// A key is about security if one of its words starts with one of these.
-const SECURITY_STEMS: &str = "acl auth cert cipher credential encrypt fips jaas jwks jwt kerberos keystore ldap mtls oauth password \
-    principal rbac sasl scram secret secur ssl super tls truststore";
+const SECURITY_STEMS: &str = "acl auth cert cipher credential encrypt fips jaas jwks jwt kerberos \
+     keystore ldap mtls oauth password principal rbac sasl scram secret secur ssl super tls \
+     truststore";
 /// Keys without such a word that decide who can connect or what clients can do.
-const ACCESS_KEYS: &str = "listeners advertised.listeners host.name controller.listener.names inter.broker.listener.name \
-    connections.max.reauth.ms max.connections max.connections.per.ip max.connections.per.ip.overrides max.connection.creation.rate \
-    controller.quorum.voters delete.topic.enable alter.config.policy.class.name create.topic.policy.class.name \
-    client.quota.callback.class";
+const ACCESS_KEYS: &str = "listeners advertised.listeners host.name controller.listener.names \
+     inter.broker.listener.name connections.max.reauth.ms max.connections max.connections.per.ip \
+     max.connections.per.ip.overrides max.connection.creation.rate controller.quorum.voters \
+     delete.topic.enable alter.config.policy.class.name create.topic.policy.class.name \
+     client.quota.callback.class";
 
 /// Whether the key belongs to a component that klog does not run.
 pub fn is_of_absent_component(key: &str) -> bool {
@@ -34,23 +40,33 @@ pub fn check(key: &str) -> Result<(), String> {
     }
     match intended_key(key) {
         Some(intended) => Err(format!("unknown config (did you mean {intended}?)")),
-        None if key.starts_with("listener") || key.contains("protocol.map") || is_about_security(key) => {
-            Err("klog does not implement this config, and ignoring it could weaken security; correct it or remove it".to_owned())
+        None if key.starts_with("listener")
+            || key.contains("protocol.map")
+            || is_about_security(key) =>
+        {
+            Err("klog does not implement this config, and ignoring it could weaken security; \
+                 correct it or remove it"
+                .to_owned())
         }
         None => Ok(()),
     }
 }
 
 fn is_about_security(key: &str) -> bool {
-    key.split(['.', '_', '-']).any(|word| SECURITY_STEMS.split(' ').any(|stem| word.starts_with(stem)))
+    key.split(['.', '_', '-'])
+        .any(|word| SECURITY_STEMS.split(' ').any(|stem| word.starts_with(stem)))
 }
 
 /// The security key that differs from `key` only by separators and a typo or two.
 fn intended_key(key: &str) -> Option<&'static str> {
     let letters = |key: &str| key.replace(['.', '_', '-'], "");
     let typed = letters(key);
-    let candidates = keys(Scope::Broker).map(|key| key.name).filter(|name| is_about_security(name)).chain(ACCESS_KEYS.split(' '));
-    let (distance, name) = candidates.map(|name| (strsim::osa_distance(&typed, &letters(name)), name)).min()?;
+    let candidates = keys(Scope::Broker)
+        .map(|key| key.name)
+        .filter(|name| is_about_security(name))
+        .chain(ACCESS_KEYS.split(' '));
+    let (distance, name) =
+        candidates.map(|name| (strsim::osa_distance(&typed, &letters(name)), name)).min()?;
     (distance <= if typed.len() < 8 { 1 } else { 2 }).then_some(name)
 }
 
@@ -60,19 +76,31 @@ mod tests {
 
     #[test]
     fn legacy_and_vendor_keys_are_ignored() {
-        let harmless = "zookeeper.ssl.keystore.password confluent.metrics.reporter.sasl.jaas.config confluent.cluster.link.enable \
-            max.request.size inter.broker.protocol.version auto.create.topics listener.name.a.num.network.threads";
+        let harmless = "zookeeper.ssl.keystore.password \
+             confluent.metrics.reporter.sasl.jaas.config confluent.cluster.link.enable \
+             max.request.size inter.broker.protocol.version auto.create.topics \
+             listener.name.a.num.network.threads";
         for key in harmless.split(' ') {
             assert_eq!(check(key), Ok(()), "{key}");
         }
-        for key in ["confluent.authorizer.access.rule.providers", "ldap.user.search.base", "listener.name.a.max.connections"] {
+        for key in [
+            "confluent.authorizer.access.rule.providers",
+            "ldap.user.search.base",
+            "listener.name.a.max.connections",
+        ] {
             assert!(check(key).is_err(), "{key}");
         }
     }
 
     #[test]
     fn no_single_typo_hides_a_security_key() {
-        for key in ["authorizer.class.name", "ssl.client.auth", "sasl.enabled.mechanisms", "listeners", "connections.max.reauth.ms"] {
+        for key in [
+            "authorizer.class.name",
+            "ssl.client.auth",
+            "sasl.enabled.mechanisms",
+            "listeners",
+            "connections.max.reauth.ms",
+        ] {
             for at in 0..key.len() {
                 for replacement in ["", "q"] {
                     let typo = format!("{}{replacement}{}", &key[..at], &key[at + 1..]);

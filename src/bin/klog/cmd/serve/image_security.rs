@@ -11,36 +11,50 @@ use super::environment::Environment;
 use super::jaas_file::{self, PLAIN_MODULE};
 use crate::error::Failure;
 
-/// Bitnami's variables, without `KAFKA_`. Nodes authenticate with the cluster secret, so the controller's user has no effect.
-const BITNAMI: &str = "CLIENT_USERS CLIENT_PASSWORDS INTER_BROKER_USER INTER_BROKER_PASSWORD CONTROLLER_USER CONTROLLER_PASSWORD \
-    CERTIFICATE_PASSWORD TLS_TYPE TLS_TRUSTSTORE";
+/// Bitnami's variables, without `KAFKA_`. Nodes authenticate with the cluster secret, so the
+/// controller's user has no effect.
+const BITNAMI: &str = "CLIENT_USERS CLIENT_PASSWORDS INTER_BROKER_USER INTER_BROKER_PASSWORD \
+     CONTROLLER_USER CONTROLLER_PASSWORD CERTIFICATE_PASSWORD TLS_TYPE TLS_TRUSTSTORE";
 const JVM_OPTIONS: [&str; 3] = ["JAVA_TOOL_OPTIONS", "EXTRA_ARGS", "KAFKA_OPTS"];
-const JVM_TLS_RESTRICTIONS: [&str; 4] =
-    ["-Djdk.tls.server.", "-Djdk.tls.disabledAlgorithms", "-Djava.security.properties", "-Dcom.sun.net.ssl.checkRevocation=true"];
+const JVM_TLS_RESTRICTIONS: [&str; 4] = [
+    "-Djdk.tls.server.",
+    "-Djdk.tls.disabledAlgorithms",
+    "-Djava.security.properties",
+    "-Dcom.sun.net.ssl.checkRevocation=true",
+];
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
 /// Whether this is one of Bitnami's variables for users and certificates.
 pub fn reads(name: &str) -> bool {
     let Some(name) = name.trim_end_matches("_FILE").strip_prefix("KAFKA_") else { return false };
-    BITNAMI.split(' ').any(|known| known == name) || (name.starts_with("TLS_") && name.ends_with("_CLIENT_AUTH"))
+    BITNAMI.split(' ').any(|known| known == name)
+        || (name.starts_with("TLS_") && name.ends_with("_CLIENT_AUTH"))
 }
 
 /// Completes the configs of the SASL and TLS listeners. Returns the variables that had no effect.
 pub fn apply(environment: &Environment, config: &mut ServerConfig) -> Result<Vec<String>, Failure> {
-    let mut names: Vec<String> = config.listeners().iter().map(|listener| listener.name.to_ascii_lowercase()).collect();
+    let mut names: Vec<String> =
+        config.listeners().iter().map(|listener| listener.name.to_ascii_lowercase()).collect();
     let protocol = |name: &str| protocol_of(&config.settings, name).to_ascii_uppercase();
-    let sasl: Vec<String> = names.iter().filter(|name| protocol(name).starts_with("SASL_")).cloned().collect();
-    let controllers = config.settings.get("controller.listener.names").filter(|_| config.cluster.is_some());
+    let sasl: Vec<String> =
+        names.iter().filter(|name| protocol(name).starts_with("SASL_")).cloned().collect();
+    let controllers =
+        config.settings.get("controller.listener.names").filter(|_| config.cluster.is_some());
     names.extend(controllers.into_iter().flat_map(|list| items(list)).map(str::to_ascii_lowercase));
     names.retain(|name| protocol(name).ends_with("SSL"));
     let mut image = Image { environment, settings: &mut config.settings, used: BTreeSet::new() };
     sasl.iter().try_for_each(|listener| image.configure_sasl(listener))?;
     names.iter().try_for_each(|listener| image.configure_tls(listener))?;
-    let unused = environment.names().filter(|name| reads(name) && !image.used.contains(name.trim_end_matches("_FILE")));
+    let unused = environment
+        .names()
+        .filter(|name| reads(name) && !image.used.contains(name.trim_end_matches("_FILE")));
     let unused: Vec<String> = unused.map(str::to_owned).collect();
-    for name in unused.iter().filter(|name| name.ends_with("_CLIENT_AUTH") && *name != "KAFKA_TLS_CONTROLLER_CLIENT_AUTH") {
+    for name in unused.iter().filter(|name| {
+        name.ends_with("_CLIENT_AUTH") && *name != "KAFKA_TLS_CONTROLLER_CLIENT_AUTH"
+    }) {
         if environment.get(name)?.is_some_and(|value| value != "none") {
-            return Err(Failure::usage(format!("{name} applies to no listener that uses TLS")).hint("correct it or remove it"));
+            return Err(Failure::usage(format!("{name} applies to no listener that uses TLS"))
+                .hint("correct it or remove it"));
         }
     }
     Ok(unused)
@@ -64,12 +78,21 @@ impl Image<'_> {
     }
 
     fn jvm_options(&self) -> Result<Vec<String>, Failure> {
-        let all: Vec<Option<String>> = JVM_OPTIONS.iter().map(|name| self.environment.get(name)).collect::<Result<_, _>>()?;
-        Ok(all.iter().flatten().flat_map(|options| options.split_whitespace()).map(|option| option.replace(['"', '\''], "")).collect())
+        let all: Vec<Option<String>> =
+            JVM_OPTIONS.iter().map(|name| self.environment.get(name)).collect::<Result<_, _>>()?;
+        Ok(all
+            .iter()
+            .flatten()
+            .flat_map(|options| options.split_whitespace())
+            .map(|option| option.replace(['"', '\''], ""))
+            .collect())
     }
 
     fn config(&self, listener: &str, key: &str) -> Option<&str> {
-        self.settings.get(&format!("listener.name.{listener}.{key}")).or(self.settings.get(key)).map(String::as_str)
+        self.settings
+            .get(&format!("listener.name.{listener}.{key}"))
+            .or(self.settings.get(key))
+            .map(String::as_str)
     }
 
     fn set_default(&mut self, listener: &str, key: &str, value: &str) {
@@ -84,8 +107,14 @@ impl Image<'_> {
         }
         let mechanisms = self.config(listener, MECHANISMS).unwrap_or_default().to_ascii_uppercase();
         if mechanisms.contains("SCRAM") {
-            let is_inter_broker = self.config(listener, "sasl.mechanism.inter.broker.protocol").is_some_and(|name| name.contains("SCRAM"));
-            let users: Vec<String> = self.users(is_inter_broker)?.iter().map(|(name, password)| format!("{name}={password}")).collect();
+            let is_inter_broker = self
+                .config(listener, "sasl.mechanism.inter.broker.protocol")
+                .is_some_and(|name| name.contains("SCRAM"));
+            let users: Vec<String> = self
+                .users(is_inter_broker)?
+                .iter()
+                .map(|(name, password)| format!("{name}={password}"))
+                .collect();
             self.settings.entry("sasl.scram.initial.users".to_owned()).or_insert(users.join(" "));
         }
         let key = format!("plain.{JAAS}");
@@ -100,44 +129,71 @@ impl Image<'_> {
 
     fn plain_module(&mut self, listener: &str) -> Result<Option<String>, Failure> {
         let options = self.jvm_options()?;
-        let named = options.iter().rev().find_map(|option| option.strip_prefix("-Djava.security.auth.login.config="));
-        let named = named.map(|path| PathBuf::from(path.trim_start_matches('=').trim_start_matches("file:")));
+        let named = options
+            .iter()
+            .rev()
+            .find_map(|option| option.strip_prefix("-Djava.security.auth.login.config="));
+        let named = named
+            .map(|path| PathBuf::from(path.trim_start_matches('=').trim_start_matches("file:")));
         if let Some(path) = named.or_else(|| self.environment.bitnami_file("kafka_jaas.conf")) {
             let module = jaas_file::plain_module(&self.read(&path)?, listener);
-            return module.map(Some).map_err(|reason| Failure::usage(format!("invalid JAAS file {}: {reason}", path.display())));
+            return module.map(Some).map_err(|reason| {
+                Failure::usage(format!("invalid JAAS file {}: {reason}", path.display()))
+            });
         }
-        let is_inter_broker = self.config(listener, "inter.broker.listener.name").unwrap_or("INTERNAL").eq_ignore_ascii_case(listener);
+        let is_inter_broker = self
+            .config(listener, "inter.broker.listener.name")
+            .unwrap_or("INTERNAL")
+            .eq_ignore_ascii_case(listener);
         let escape = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
         let users = self.users(is_inter_broker)?;
-        let options: String = users.iter().map(|(name, password)| format!(" \"user_{}\"=\"{}\"", escape(name), escape(password))).collect();
+        let options: String = users
+            .iter()
+            .map(|(name, password)| format!(" \"user_{}\"=\"{}\"", escape(name), escape(password)))
+            .collect();
         Ok((!users.is_empty()).then(|| format!("{PLAIN_MODULE} required{options};")))
     }
 
     /// Bitnami's users and passwords. Unlike that image, klog has no default password.
     fn users(&mut self, with_inter_broker: bool) -> Result<Vec<(String, String)>, Failure> {
-        let split = |list: String| Vec::from_iter(list.replace([',', ';'], " ").split_whitespace().map(str::to_owned));
+        let split = |list: String| {
+            Vec::from_iter(list.replace([',', ';'], " ").split_whitespace().map(str::to_owned))
+        };
         let passwords = self.variable("KAFKA_CLIENT_PASSWORDS")?;
-        let names = self.variable("KAFKA_CLIENT_USERS")?.or(passwords.as_ref().map(|_| "user".to_owned()));
+        let names =
+            self.variable("KAFKA_CLIENT_USERS")?.or(passwords.as_ref().map(|_| "user".to_owned()));
         let [names, passwords] = [names, passwords].map(|list| split(list.unwrap_or_default()));
         if names.len() != passwords.len() {
-            return Err(Failure::usage("KAFKA_CLIENT_PASSWORDS must have one password for each user in KAFKA_CLIENT_USERS"));
+            return Err(Failure::usage(
+                "KAFKA_CLIENT_PASSWORDS must have one password for each user in KAFKA_CLIENT_USERS",
+            ));
         }
         let mut users: Vec<_> = names.into_iter().zip(passwords).collect();
         if with_inter_broker && let Some(password) = self.variable("KAFKA_INTER_BROKER_PASSWORD")? {
             if password.contains(char::is_whitespace) {
-                return Err(Failure::usage("KAFKA_INTER_BROKER_PASSWORD must not contain whitespace"));
+                return Err(Failure::usage(
+                    "KAFKA_INTER_BROKER_PASSWORD must not contain whitespace",
+                ));
             }
             // A client user of the same name comes later and wins.
-            users.insert(0, (self.variable("KAFKA_INTER_BROKER_USER")?.unwrap_or("user".to_owned()), password));
+            users.insert(
+                0,
+                (self.variable("KAFKA_INTER_BROKER_USER")?.unwrap_or("user".to_owned()), password),
+            );
         }
         Ok(users)
     }
 
     fn configure_tls(&mut self, listener: &str) -> Result<(), Failure> {
         let options = self.jvm_options()?;
-        if let Some(option) = JVM_TLS_RESTRICTIONS.iter().find(|prefix| options.iter().any(|option| option.starts_with(**prefix))) {
-            return Err(Failure::usage(format!("klog cannot apply the JVM option {option}…, and ignoring it could weaken TLS"))
-                .hint("remove it, and restrict TLS with ssl.enabled.protocols and ssl.cipher.suites"));
+        if let Some(option) = JVM_TLS_RESTRICTIONS
+            .iter()
+            .find(|prefix| options.iter().any(|option| option.starts_with(**prefix)))
+        {
+            return Err(Failure::usage(format!(
+                "klog cannot apply the JVM option {option}…, and ignoring it could weaken TLS"
+            ))
+            .hint("remove it, and restrict TLS with ssl.enabled.protocols and ssl.cipher.suites"));
         }
         if !self.environment.is_bitnami() {
             return Ok(());
@@ -145,10 +201,16 @@ impl Image<'_> {
         let own_name = format!("KAFKA_TLS_{}_CLIENT_AUTH", listener.to_ascii_uppercase());
         let own = self.variable(&own_name)?;
         if let Some(own) = &own {
-            self.settings.entry(format!("listener.name.{listener}.ssl.client.auth")).or_insert_with(|| own.clone());
+            self.settings
+                .entry(format!("listener.name.{listener}.ssl.client.auth"))
+                .or_insert_with(|| own.clone());
         }
         // The image defaults to mutual TLS, which Kafka does not apply to SASL_SSL listeners.
-        let default = if protocol_of(self.settings, listener).eq_ignore_ascii_case("SSL") { "required" } else { "none" };
+        let default = if protocol_of(self.settings, listener).eq_ignore_ascii_case("SSL") {
+            "required"
+        } else {
+            "none"
+        };
         let client_auth = self.variable("KAFKA_TLS_CLIENT_AUTH")?;
         self.set_default(listener, "ssl.client.auth", client_auth.as_deref().unwrap_or(default));
         let name = if own.is_some() { own_name.as_str() } else { "KAFKA_TLS_CLIENT_AUTH" };
@@ -165,39 +227,66 @@ impl Image<'_> {
     }
 
     fn find_stores(&mut self, listener: &str) -> Result<(), Failure> {
-        let is_pem = self.variable("KAFKA_TLS_TYPE")?.is_some_and(|kind| kind.eq_ignore_ascii_case("PEM"));
+        let is_pem =
+            self.variable("KAFKA_TLS_TYPE")?.is_some_and(|kind| kind.eq_ignore_ascii_case("PEM"));
         let environment = self.environment;
         let find = |name: &str| environment.bitnami_file(&format!("certs/kafka.{name}"));
         let truststore = self.variable("KAFKA_TLS_TRUSTSTORE_FILE")?.map(PathBuf::from);
         for key in ["ssl.truststore.location", "ssl.truststore.certificates"] {
-            if truststore.as_deref().zip(self.config(listener, key)).is_some_and(|(path, value)| path != Path::new(value)) {
+            if truststore
+                .as_deref()
+                .zip(self.config(listener, key))
+                .is_some_and(|(path, value)| path != Path::new(value))
+            {
                 return Err(conflict("KAFKA_TLS_TRUSTSTORE_FILE", key, listener));
             }
         }
-        if let Some(path) = truststore.or_else(|| find(if is_pem { "truststore.pem" } else { "truststore.jks" }))
+        if let Some(path) =
+            truststore.or_else(|| find(if is_pem { "truststore.pem" } else { "truststore.jks" }))
             && self.config(listener, "ssl.truststore.certificates").is_none()
         {
             self.set_default(listener, "ssl.truststore.location", &path.to_string_lossy());
         }
-        if ["ssl.keystore.location", "ssl.keystore.key"].iter().any(|key| self.config(listener, key).is_some()) {
+        if ["ssl.keystore.location", "ssl.keystore.key"]
+            .iter()
+            .any(|key| self.config(listener, key).is_some())
+        {
             return Ok(());
         }
         let require = |name: &str| {
             find(name).ok_or_else(|| {
-                Failure::usage(format!("listener {} uses TLS but has no keystore", listener.to_ascii_uppercase()))
-                    .hint(format!("mount /bitnami/kafka/config/certs/kafka.{name}, or set KAFKA_CFG_SSL_KEYSTORE_LOCATION"))
+                Failure::usage(format!(
+                    "listener {} uses TLS but has no keystore",
+                    listener.to_ascii_uppercase()
+                ))
+                .hint(format!(
+                    "mount /bitnami/kafka/config/certs/kafka.{name}, or set \
+                     KAFKA_CFG_SSL_KEYSTORE_LOCATION"
+                ))
             })
         };
         if is_pem {
-            self.set_default(listener, "ssl.keystore.certificate.chain", &self.read(&require("keystore.pem")?)?);
+            self.set_default(
+                listener,
+                "ssl.keystore.certificate.chain",
+                &self.read(&require("keystore.pem")?)?,
+            );
             self.set_default(listener, "ssl.keystore.key", &self.read(&require("keystore.key")?)?);
         } else {
-            self.set_default(listener, "ssl.keystore.location", &require("keystore.jks")?.to_string_lossy());
+            self.set_default(
+                listener,
+                "ssl.keystore.location",
+                &require("keystore.jks")?.to_string_lossy(),
+            );
         }
         Ok(())
     }
 }
 
 fn conflict(variable: &str, key: &str, listener: &str) -> Failure {
-    Failure::usage(format!("{variable} conflicts with {key} on listener {}", listener.to_ascii_uppercase())).hint("remove one of them")
+    Failure::usage(format!(
+        "{variable} conflicts with {key} on listener {}",
+        listener.to_ascii_uppercase()
+    ))
+    .hint("remove one of them")
 }

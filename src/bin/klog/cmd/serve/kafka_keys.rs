@@ -1,4 +1,5 @@
-//! Maps Kafka's configs for the node id, the data directory and the voters to the equivalent flags of `klog serve`.
+//! Maps Kafka's configs for the node id, the data directory and the voters to the equivalent flags
+//! of `klog serve`.
 
 use klog::config::Settings;
 
@@ -6,15 +7,25 @@ use crate::args::items;
 
 /// Returns the flag for `key`, with its value or the reason why klog does not support the value.
 ///
-/// Returns `None` for other keys, and for an old key whose newer name is in `configs`. Listeners are handled in `toolkit::listeners`,
-/// because their meaning depends on other keys.
-pub fn flag_of(key: &str, value: &str, configs: &Settings) -> Option<(&'static str, Result<String, String>)> {
+/// Returns `None` for other keys, and for an old key whose newer name is in `configs`. Listeners
+/// are handled in `toolkit::listeners`, because their meaning depends on other keys.
+pub fn flag_of(
+    key: &str,
+    value: &str,
+    configs: &Settings,
+) -> Option<(&'static str, Result<String, String>)> {
     Some(match key {
         "node.id" => ("node-id", Ok(value.to_owned())),
-        "broker.id" if value != "-1" && !configs.contains_key("node.id") => ("node-id", Ok(value.to_owned())),
+        "broker.id" if value != "-1" && !configs.contains_key("node.id") => {
+            ("node-id", Ok(value.to_owned()))
+        }
         "log.dirs" => ("data", single_item(value).map(str::to_owned)),
-        "log.dir" if !configs.contains_key("log.dirs") => ("data", single_item(value).map(str::to_owned)),
-        "controller.quorum.voters" if items(value).next().is_some() => ("peers", Ok(value.to_owned())),
+        "log.dir" if !configs.contains_key("log.dirs") => {
+            ("data", single_item(value).map(str::to_owned))
+        }
+        "controller.quorum.voters" if items(value).next().is_some() => {
+            ("peers", Ok(value.to_owned()))
+        }
         _ => return None,
     })
 }
@@ -34,7 +45,8 @@ mod tests {
     #[test]
     fn keys_map_to_flags() {
         let none = Settings::new();
-        let newer = Settings::from(["node.id", "log.dirs"].map(|key| (key.to_owned(), String::new())));
+        let newer =
+            Settings::from(["node.id", "log.dirs"].map(|key| (key.to_owned(), String::new())));
         for (key, value, configs, expected) in [
             ("broker.id", "2", &none, "node-id 2"),
             ("broker.id", "2", &newer, "nothing"),

@@ -14,7 +14,15 @@ use crate::error::Failure;
 use crate::output::Output;
 
 const FILTER_VARIABLE: &str = "KLOG_LOG";
-const TARGETS: [&str; 7] = ["klog", "klog::broker", "klog::metadata", "klog::group", "klog::raft", "klog::registry", "klog::request"];
+const TARGETS: [&str; 7] = [
+    "klog",
+    "klog::broker",
+    "klog::metadata",
+    "klog::group",
+    "klog::raft",
+    "klog::registry",
+    "klog::request",
+];
 /// Lines are dropped while this much is waiting for stderr.
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -34,7 +42,8 @@ struct Buffer {
     is_writing: bool,
 }
 
-/// Returns the filter from `--log-level`, `KLOG_LOG`, or `-v` and `-q`, in that order of precedence.
+/// Returns the filter from `--log-level`, `KLOG_LOG`, or `-v` and `-q`, in that order of
+/// precedence.
 pub fn filter(log_level: Option<&str>, out: Output) -> Result<Targets, Failure> {
     let default = match (out.verbose, out.quiet) {
         (true, _) => LevelFilter::DEBUG,
@@ -43,7 +52,10 @@ pub fn filter(log_level: Option<&str>, out: Output) -> Result<Targets, Failure> 
     };
     let (source, text) = match log_level {
         Some(text) => ("--log-level", text.to_owned()),
-        None => (FILTER_VARIABLE, std::env::var_os(FILTER_VARIABLE).unwrap_or_default().to_string_lossy().into_owned()),
+        None => (
+            FILTER_VARIABLE,
+            std::env::var_os(FILTER_VARIABLE).unwrap_or_default().to_string_lossy().into_owned(),
+        ),
     };
     let level = |text: &str| {
         let level = text.parse::<LevelFilter>().ok().filter(|_| !text.is_empty());
@@ -53,9 +65,14 @@ pub fn filter(log_level: Option<&str>, out: Output) -> Result<Targets, Failure> 
     for directive in text.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
         filter = match directive.split_once('=') {
             None => filter.with_default(level(directive)?),
-            Some((target, text)) if TARGETS.contains(&target) => filter.with_target(target, level(text)?),
+            Some((target, text)) if TARGETS.contains(&target) => {
+                filter.with_target(target, level(text)?)
+            }
             Some((target, _)) => {
-                return Err(Failure::usage(format!("invalid target '{target}' in {source}: expected one of {}", TARGETS.join(", "))));
+                return Err(Failure::usage(format!(
+                    "invalid target '{target}' in {source}: expected one of {}",
+                    TARGETS.join(", ")
+                )));
             }
         };
     }
@@ -67,14 +84,21 @@ impl Log {
     pub fn install(filter: Targets, is_json: bool) -> anyhow::Result<Arc<Log>> {
         let log = Arc::new(Log { is_json, ..Log::default() });
         let writer = Arc::clone(&log);
-        std::thread::Builder::new().name("klog-log".to_owned()).spawn(move || writer.drain()).context("cannot start the log thread")?;
+        std::thread::Builder::new()
+            .name("klog-log".to_owned())
+            .spawn(move || writer.drain())
+            .context("cannot start the log thread")?;
         let format = tracing_subscriber::fmt::layer().with_writer(Arc::clone(&log));
-        let format = if is_json { format.json().flatten_event(true).boxed() } else { format.boxed() };
-        tracing::subscriber::set_global_default(tracing_subscriber::registry().with(format).with(filter))?;
+        let format =
+            if is_json { format.json().flatten_event(true).boxed() } else { format.boxed() };
+        tracing::subscriber::set_global_default(
+            tracing_subscriber::registry().with(format).with(filter),
+        )?;
         let flushed = Arc::clone(&log);
         std::panic::set_hook(Box::new(move |panic| {
             let backtrace = std::backtrace::Backtrace::capture();
-            let backtrace = (backtrace.status() == std::backtrace::BacktraceStatus::Captured).then(|| backtrace.to_string());
+            let backtrace = (backtrace.status() == std::backtrace::BacktraceStatus::Captured)
+                .then(|| backtrace.to_string());
             let location = panic.location().map(ToString::to_string);
             let message = panic.payload_as_str().unwrap_or("no message");
             tracing::error!(target: "klog::broker", location, backtrace, "a thread panicked: {message}");
@@ -86,7 +110,9 @@ impl Log {
 
     /// Waits until stderr has taken all lines, or until a short timeout.
     pub fn flush_briefly(&self) {
-        drop(self.changed.wait_timeout_while(self.buffer(), FLUSH_TIMEOUT, |buffer| buffer.is_writing || !buffer.lines.is_empty()));
+        drop(self.changed.wait_timeout_while(self.buffer(), FLUSH_TIMEOUT, |buffer| {
+            buffer.is_writing || !buffer.lines.is_empty()
+        }));
     }
 
     fn buffer(&self) -> MutexGuard<'_, Buffer> {
@@ -96,9 +122,12 @@ impl Log {
 
     fn drain(&self) {
         loop {
-            let mut buffer =
-                self.changed.wait_while(self.buffer(), |buffer| buffer.lines.is_empty()).unwrap_or_else(PoisonError::into_inner);
-            let Buffer { lines, dropped_count, .. } = std::mem::replace(&mut *buffer, Buffer { is_writing: true, ..Buffer::default() });
+            let mut buffer = self
+                .changed
+                .wait_while(self.buffer(), |buffer| buffer.lines.is_empty())
+                .unwrap_or_else(PoisonError::into_inner);
+            let Buffer { lines, dropped_count, .. } =
+                std::mem::replace(&mut *buffer, Buffer { is_writing: true, ..Buffer::default() });
             drop(buffer);
             if dropped_count != 0 {
                 tracing::warn!(target: "klog::broker", count = dropped_count, "dropped log lines because stderr was not read fast enough");

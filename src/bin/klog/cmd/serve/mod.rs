@@ -33,18 +33,23 @@ use command::{LogFormat, ServeArgs};
 use environment::Environment;
 use logging::Log;
 
-/// The threads besides the workers: two for the quorum, and one each for the waker, the disk and the log.
+/// The threads besides the workers: two for the quorum, and one each for the waker, the disk and
+/// the log.
 const EXTRA_THREADS_MIN: usize = 5;
-/// How long a node that starts again in the same process waits for its ports and its data directory.
+/// How long a node that starts again in the same process waits for its ports and its data
+/// directory.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(path) = &ctx.connection.file {
-        return Err(Failure::usage("-F is for client properties").hint(format!("use '-c {path}' to load a broker config file")).into());
+        return Err(Failure::usage("-F is for client properties")
+            .hint(format!("use '-c {path}' to load a broker config file"))
+            .into());
     }
     let filter = logging::filter(args.log_level.as_deref(), ctx.out)?;
-    let (mut config, mut warnings) = server_config::load(&args, &Environment::new(std::env::vars_os()))?;
+    let (mut config, mut warnings) =
+        server_config::load(&args, &Environment::new(std::env::vars_os()))?;
     let configured = addresses::configured(&config, args.registry.registry_listen.as_deref());
     if let Some(address) = args.registry.registry_listen.as_mut().filter(|_| args.env) {
         addresses::widen(address, &configured);
@@ -60,8 +65,10 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     // Each connection and segment needs a descriptor, and the usual soft limit is low.
     klog::os::sys::raise_descriptor_limit();
-    // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the process.
-    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default()).context("cannot install the SIGXFSZ handler")?;
+    // With a handler, a write past `ulimit -f` fails as on a full disk instead of killing the
+    // process.
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())
+        .context("cannot install the SIGXFSZ handler")?;
     let workers_count = klog::broker::prepare_workers();
     klog::cluster::admit_launcher();
     klog::cluster::follow_owner();
@@ -71,11 +78,16 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
     for warning in warnings.into_iter().chain(server_config::unreachable_warning(&config)) {
         tracing::warn!(target: "klog::broker", "{warning}");
     }
-    let runtime = Builder::new_multi_thread().worker_threads(workers_count).enable_all().build().context("cannot start the runtime")?;
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(workers_count)
+        .enable_all()
+        .build()
+        .context("cannot start the runtime")?;
     let result = runtime.block_on(async {
         let mut signals = ShutdownSignals::new()?;
         let result = serve(config.clone(), registry, &mut signals, ctx.out, &log).await;
-        // Inherited sockets are closed by now, so only the parent process can start such a node again.
+        // Inherited sockets are closed by now, so only the parent process can start such a node
+        // again.
         if result.is_ok() || !Server::needs_restart(&config.data) || inherits_sockets(&config) {
             return result;
         }
@@ -83,7 +95,8 @@ fn run(mut args: ServeArgs, ctx: &Context) -> anyhow::Result<()> {
         let registry = EmbeddedRegistry::prepare(&args.registry, ctx, &config)?;
         serve(config, registry, &mut signals, ctx.out, &log).await
     });
-    // Do not wait for long disk work such as compaction. It ends as in a crash, which the next start recovers from.
+    // Do not wait for long disk work such as compaction. It ends as in a crash, which the next
+    // start recovers from.
     runtime.shutdown_background();
     if is_json && let Err(error) = &result {
         // The caller prints the error as text, which a JSON log collector may drop.
@@ -113,15 +126,26 @@ async fn serve(
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let url = registry.as_ref().map(|registry| &registry.url);
     let printed = if out.json {
-        let more = server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect_map();
+        let more = server
+            .listeners()
+            .skip(1)
+            .map(|(name, address)| (name, address.to_string()))
+            .collect_map();
         out.print_json(&json!({
             "id": id.get(), "address": address.to_string(), "data": data, "metrics": metrics, "more_listeners": more, "registry": url,
         }))
     } else {
         let metrics = metrics.map(|metrics| format!(", metrics {metrics}")).unwrap_or_default();
-        let more: String = server.listeners().skip(1).map(|(name, address)| format!(", {name} on {address}")).collect();
+        let more: String = server
+            .listeners()
+            .skip(1)
+            .map(|(name, address)| format!(", {name} on {address}"))
+            .collect();
         let url = url.map(|url| format!(", registry {url}")).unwrap_or_default();
-        out.line(format!("klog node {id} ready on {address} (data {}{more}{metrics}{url})", data.display()))
+        out.line(format!(
+            "klog node {id} ready on {address} (data {}{more}{metrics}{url})",
+            data.display()
+        ))
     };
     // The node keeps serving even if stdout is unusable.
     if let Err(error) = printed {
@@ -147,7 +171,8 @@ async fn serve(
     stopped.map_err(|error| anyhow::anyhow!("the node stopped without flushing all data: {error}"))
 }
 
-/// Starts the node. If it has just stopped to rejoin its cluster, waits for its own tasks to release the ports and the data directory.
+/// Starts the node. If it has just stopped to rejoin its cluster, waits for its own tasks to
+/// release the ports and the data directory.
 async fn start(config: ServerConfig) -> Result<Server, StartError> {
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
@@ -161,16 +186,21 @@ async fn start(config: ServerConfig) -> Result<Server, StartError> {
 }
 
 fn inherits_sockets(config: &ServerConfig) -> bool {
-    let clients = config.more_listeners.iter().map(|listener| &listener.listen).chain([&config.listen]);
+    let clients =
+        config.more_listeners.iter().map(|listener| &listener.listen).chain([&config.listen]);
     let internal = config.cluster.iter().map(|cluster| &cluster.internal_listen);
     clients.chain(internal).chain(&config.http).any(|address| address.starts_with("fd:"))
 }
 
 fn start_error(error: StartError) -> anyhow::Error {
     match &error {
-        StartError::Listen { error: cause, .. } if cause.kind() == std::io::ErrorKind::AddrInUse => {
+        StartError::Listen { error: cause, .. }
+            if cause.kind() == std::io::ErrorKind::AddrInUse =>
+        {
             Failure::failed("port_taken", error.to_string())
-                .hint("find the process with 'ss -ltnp', or use another port (0 selects a free one)")
+                .hint(
+                    "find the process with 'ss -ltnp', or use another port (0 selects a free one)",
+                )
                 .into()
         }
         _ => error.into(),

@@ -29,7 +29,11 @@ impl Mounts {
     /// Returns the host's path of a file in the container. No other file of the host is reachable.
     pub fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         match self.source_of(path) {
-            Mount::Bind(host) if host.metadata().is_ok_and(|metadata| !metadata.is_file() || metadata.len() > FILE_BYTES_MAX) => {
+            Mount::Bind(host)
+                if host.metadata().is_ok_and(|metadata| {
+                    !metadata.is_file() || metadata.len() > FILE_BYTES_MAX
+                }) =>
+            {
                 Err(io::Error::other("it is not a regular file of at most 1 MiB"))
             }
             Mount::Bind(host) => Ok(host),
@@ -45,7 +49,8 @@ impl Mounts {
 
     /// A file that cannot be inspected must fail when it is read, instead of being skipped.
     pub fn may_exist(&self, path: &Path) -> bool {
-        matches!(self.source_of(path), Mount::Inline(_)) || self.resolve(path).is_ok_and(|host| host.try_exists().unwrap_or(true))
+        matches!(self.source_of(path), Mount::Inline(_))
+            || self.resolve(path).is_ok_and(|host| host.try_exists().unwrap_or(true))
     }
 
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -59,14 +64,19 @@ impl Mounts {
         text::decode(&self.read(path)?)
     }
 
-    /// Returns the container's paths of the mounted files, and of the files directly in mounted directories.
+    /// Returns the container's paths of the mounted files, and of the files directly in mounted
+    /// directories.
     pub fn files(&self) -> Vec<PathBuf> {
         let mut files = Vec::new();
         for (target, mount) in &self.0 {
             match mount {
                 Mount::Bind(host) if host.is_dir() => {
                     let entries = host.read_dir().into_iter().flatten().flatten().take(ENTRIES_MAX);
-                    files.extend(entries.filter(|entry| entry.path().is_file()).map(|entry| target.join(entry.file_name())));
+                    files.extend(
+                        entries
+                            .filter(|entry| entry.path().is_file())
+                            .map(|entry| target.join(entry.file_name())),
+                    );
                 }
                 Mount::Bind(_) | Mount::Inline(_) | Mount::Opaque => files.push(target.clone()),
             }
@@ -86,10 +96,15 @@ impl Mounts {
             }
         }
         let absolute = self.0.iter().filter(|(target, _)| target.is_absolute());
-        let inside = absolute.filter_map(|(target, mount)| Some((target, mount, normal.strip_prefix(target).ok()?)));
+        let inside = absolute
+            .filter_map(|(target, mount)| Some((target, mount, normal.strip_prefix(target).ok()?)));
         match inside.max_by_key(|(target, ..)| target.components().count()) {
-            Some((_, Mount::Bind(host), rest)) => Mount::Bind(host.components().chain(rest.components()).collect()),
-            Some((_, inline @ Mount::Inline(_), rest)) if rest.as_os_str().is_empty() => inline.clone(),
+            Some((_, Mount::Bind(host), rest)) => {
+                Mount::Bind(host.components().chain(rest.components()).collect())
+            }
+            Some((_, inline @ Mount::Inline(_), rest)) if rest.as_os_str().is_empty() => {
+                inline.clone()
+            }
             Some(_) | None => Mount::Opaque,
         }
     }

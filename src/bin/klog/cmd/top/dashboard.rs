@@ -15,8 +15,8 @@ use crate::output::report::{count_of, format_size, list_of, or_dash};
 /// The state of a cluster at one moment, as far as its brokers responded.
 #[derive(Clone, Debug, Default)]
 pub struct Sample {
-    /// When the partition leaders were queried, relative to the sampler's start. Healthy leaders respond at once, even if the sample then
-    /// waits for others.
+    /// When the partition leaders were queried, relative to the sampler's start. Healthy leaders
+    /// respond at once, even if the sample then waits for others.
     pub at: Duration,
     /// When the group coordinators were queried.
     pub groups_at: Duration,
@@ -55,19 +55,27 @@ pub struct TopicSample {
 }
 
 impl TopicSample {
-    /// Returns whether every partition with a leader has a value for `field`. A leaderless partition cannot grow, but one whose leader did
-    /// not respond can.
+    /// Returns whether every partition with a leader has a value for `field`. A leaderless
+    /// partition cannot grow, but one whose leader did not respond can.
     fn is_complete(&self, field: fn(&PartitionSample) -> Option<i64>) -> bool {
-        self.partitions.iter().zip(&self.info.partitions).all(|(sample, partition)| field(sample).is_some() || partition.leader.is_none())
+        self.partitions
+            .iter()
+            .zip(&self.info.partitions)
+            .all(|(sample, partition)| field(sample).is_some() || partition.leader.is_none())
     }
 
-    /// Returns whether records were deleted since `before`. The change in size then does not measure the appended bytes.
+    /// Returns whether records were deleted since `before`. The change in size then does not
+    /// measure the appended bytes.
     fn has_shrunk(&self, before: Option<&TopicSample>) -> bool {
         let shrank = |(old, now): (&PartitionSample, &PartitionSample)| {
-            let has_moved = old.offsets.zip(now.offsets).is_some_and(|((old, _), (now, _))| old < now);
+            let has_moved =
+                old.offsets.zip(now.offsets).is_some_and(|((old, _), (now, _))| old < now);
             has_moved || old.bytes.zip(now.bytes).is_some_and(|(old, now)| now < old)
         };
-        before.is_some_and(|before| before.info.id == self.info.id && before.partitions.iter().zip(&self.partitions).any(shrank))
+        before.is_some_and(|before| {
+            before.info.id == self.info.id
+                && before.partitions.iter().zip(&self.partitions).any(shrank)
+        })
     }
 }
 
@@ -142,39 +150,78 @@ pub struct GroupRow {
     read_per_second: Option<f64>,
 }
 
-pub const NODE_HEADERS: &[&str] = &["node", "state", "role", "leader of", "in sync", "memory", "disk", "address"];
-pub const TOPIC_HEADERS: &[&str] = &["topic", "partitions", "in sync", "records", "records/s", "size", "bytes/s", "leaders"];
+pub const NODE_HEADERS: &[&str] =
+    &["node", "state", "role", "leader of", "in sync", "memory", "disk", "address"];
+pub const TOPIC_HEADERS: &[&str] =
+    &["topic", "partitions", "in sync", "records", "records/s", "size", "bytes/s", "leaders"];
 pub const GROUP_HEADERS: &[&str] = &["group", "state", "members", "lag", "read/s"];
 
 impl Dashboard {
     /// Builds the rows from `now`, with the rates since `before`.
     pub fn new(before: Option<&Sample>, now: &Sample) -> Dashboard {
-        let measured = before.map(|before| now.at.saturating_sub(before.at)).filter(|measured| !measured.is_zero());
+        let measured = before
+            .map(|before| now.at.saturating_sub(before.at))
+            .filter(|measured| !measured.is_zero());
         let seconds = measured.map(|measured| measured.as_secs_f64());
         let mut topics: Vec<TopicRow> = now
             .topics
             .values()
-            .map(|topic| TopicRow::new(before.and_then(|before| before.topics.get(&topic.info.name)), topic, seconds))
+            .map(|topic| {
+                TopicRow::new(
+                    before.and_then(|before| before.topics.get(&topic.info.name)),
+                    topic,
+                    seconds,
+                )
+            })
             .collect();
-        topics.order_by(|a, b| sort_key(b.records_per_second).total_cmp(&sort_key(a.records_per_second)).then_with(|| a.name.cmp(&b.name)));
-        let seconds = before.map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64()).filter(|seconds| *seconds > 0.0);
+        topics.order_by(|a, b| {
+            sort_key(b.records_per_second)
+                .total_cmp(&sort_key(a.records_per_second))
+                .then_with(|| a.name.cmp(&b.name))
+        });
+        let seconds = before
+            .map(|before| now.groups_at.saturating_sub(before.groups_at).as_secs_f64())
+            .filter(|seconds| *seconds > 0.0);
         let mut groups: Vec<GroupRow> = now
             .groups
             .iter()
-            .map(|(name, sample)| GroupRow::new(name, before.and_then(|before| before.groups.get(name)), sample, seconds))
+            .map(|(name, sample)| {
+                GroupRow::new(
+                    name,
+                    before.and_then(|before| before.groups.get(name)),
+                    sample,
+                    seconds,
+                )
+            })
             .collect();
         // A lag that is unknown or partial comes before the groups that have caught up.
         let rank = |lag: TotalLag| (lag.value().unwrap_or(0), lag.is_partial, lag.counted);
-        groups.order_by(|a, b| rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name)));
-        let is_complete =
-            |field| before.into_iter().chain([now]).flat_map(|sample| sample.topics.values()).all(|topic| topic.is_complete(field));
-        let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second)).filter(|_| is_complete(PartitionSample::end));
-        let has_shrunk = |(name, now): (&TopicName, &TopicSample)| now.has_shrunk(before.and_then(|before| before.topics.get(name)));
-        let is_known = is_complete(|partition| partition.bytes) && !now.topics.iter().any(has_shrunk);
-        let bytes_per_second = sum(topics.iter().map(|topic| topic.bytes_per_second)).filter(|_| is_known);
+        groups.order_by(|a, b| {
+            rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name))
+        });
+        let is_complete = |field| {
+            before
+                .into_iter()
+                .chain([now])
+                .flat_map(|sample| sample.topics.values())
+                .all(|topic| topic.is_complete(field))
+        };
+        let records_per_second = sum(topics.iter().map(|topic| topic.records_per_second))
+            .filter(|_| is_complete(PartitionSample::end));
+        let has_shrunk = |(name, now): (&TopicName, &TopicSample)| {
+            now.has_shrunk(before.and_then(|before| before.topics.get(name)))
+        };
+        let is_known =
+            is_complete(|partition| partition.bytes) && !now.topics.iter().any(has_shrunk);
+        let bytes_per_second =
+            sum(topics.iter().map(|topic| topic.bytes_per_second)).filter(|_| is_known);
         let nodes = match &now.local {
             Some(status) => status.nodes.iter().map(NodeRow::from_node).collect(),
-            None => now.brokers.iter().map(|(id, address)| NodeRow::from_broker(*id, address, now)).collect(),
+            None => now
+                .brokers
+                .iter()
+                .map(|(id, address)| NodeRow::from_broker(*id, address, now))
+                .collect(),
         };
         let mut dashboard = Dashboard {
             title: String::new(),
@@ -197,11 +244,15 @@ impl Dashboard {
             None => count_of(now.brokers.len() as u64, "broker"),
         };
         let Partitions { all_count, short_count, offline_count, .. } = self.partitions;
-        let offline = if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
+        let offline =
+            if offline_count == 0 { String::new() } else { format!(", {offline_count} offline") };
         let records = format_rate(self.records_per_second);
         let bytes = format_byte_rate(self.bytes_per_second);
         let all = count_of(all_count as u64, "partition");
-        format!("{cluster}  {all}, {short_count} under-replicated{offline}  {records} records/s  {bytes}")
+        format!(
+            "{cluster}  {all}, {short_count} under-replicated{offline}  {records} records/s  \
+             {bytes}"
+        )
     }
 
     /// Returns the output for `--json`.
@@ -221,7 +272,11 @@ impl Dashboard {
 
 impl NodeRow {
     fn from_node(node: &NodeStatus) -> NodeRow {
-        let counts = node.in_sync.map(|(synced, all)| ReplicaCounts { led: node.leader_of.unwrap_or(0), synced, all });
+        let counts = node.in_sync.map(|(synced, all)| ReplicaCounts {
+            led: node.leader_of.unwrap_or(0),
+            synced,
+            all,
+        });
         let state = state_of(node);
         NodeRow {
             id: node.node.id(),
@@ -285,19 +340,25 @@ impl TopicRow {
                 let earlier = before?.partitions.get(at)?;
                 Some((field(partition)? - field(earlier)?).max(0) as f64 / seconds?)
             });
-            sum(pairs).filter(|_| now.is_complete(field) && before.is_none_or(|before| before.is_complete(field)))
+            sum(pairs).filter(|_| {
+                now.is_complete(field) && before.is_none_or(|before| before.is_complete(field))
+            })
         };
-        let total =
-            |field: fn(&PartitionSample) -> Option<i64>| now.partitions.iter().map(field).try_fold(0, |sum, part| Some(sum + part?));
+        let total = |field: fn(&PartitionSample) -> Option<i64>| {
+            now.partitions.iter().map(field).try_fold(0, |sum, part| Some(sum + part?))
+        };
         let partitions = &now.info.partitions;
         TopicRow {
             name: now.info.name.to_string(),
             leaders: partitions.iter().map(|partition| partition.leader).collect(),
-            in_sync: partitions.iter().fold((0, 0), |(synced, all), p| (synced + p.in_sync.len(), all + p.replicas.len())),
+            in_sync: partitions.iter().fold((0, 0), |(synced, all), p| {
+                (synced + p.in_sync.len(), all + p.replicas.len())
+            }),
             records: total(|partition| partition.offsets.map(|(start, end)| (end - start).get())),
             records_per_second: rate_of(PartitionSample::end),
             bytes: total(|partition| partition.bytes),
-            bytes_per_second: rate_of(|partition| partition.bytes).filter(|_| !now.has_shrunk(before)),
+            bytes_per_second: rate_of(|partition| partition.bytes)
+                .filter(|_| !now.has_shrunk(before)),
         }
     }
 
@@ -325,9 +386,16 @@ impl TopicRow {
 }
 
 impl GroupRow {
-    fn new(name: &str, before: Option<&GroupSample>, now: &GroupSample, seconds: Option<f64>) -> GroupRow {
+    fn new(
+        name: &str,
+        before: Option<&GroupSample>,
+        now: &GroupSample,
+        seconds: Option<f64>,
+    ) -> GroupRow {
         // A partition's first commit does not show where consumption started.
-        let read = |(tp, offset): (&TopicPartition, &Offset)| Some((*offset - *before?.committed.get(tp)?).get().max(0) as f64 / seconds?);
+        let read = |(tp, offset): (&TopicPartition, &Offset)| {
+            Some((*offset - *before?.committed.get(tp)?).get().max(0) as f64 / seconds?)
+        };
         let read_per_second = now.committed.iter().filter_map(read).reduce(|sum, part| sum + part);
         GroupRow { name: name.to_owned(), sample: now.clone(), read_per_second }
     }
@@ -338,7 +406,9 @@ impl GroupRow {
             or_dash(self.sample.state.as_ref()),
             or_dash(self.sample.members),
             match self.sample.lag {
-                TotalLag { counted: Some(lag), uncounted: more @ 1.., .. } => format!("{lag} (+{more}?)"),
+                TotalLag { counted: Some(lag), uncounted: more @ 1.., .. } => {
+                    format!("{lag} (+{more}?)")
+                }
                 lag => or_dash(lag.value()),
             },
             format_rate(self.read_per_second),
@@ -399,20 +469,36 @@ pub mod tests {
             offline: Vec::new(),
         };
         let name = TopicName::new(name).unwrap();
-        let info = TopicInfo { name: name.clone(), id: None, internal: false, partitions: vec![partition] };
+        let info = TopicInfo {
+            name: name.clone(),
+            id: None,
+            internal: false,
+            partitions: vec![partition],
+        };
         let offsets = Some((Offset::new(0).unwrap(), Offset::new(end).unwrap()));
-        (name, TopicSample { info, partitions: vec![PartitionSample { offsets, bytes: Some(bytes) }] })
+        (
+            name,
+            TopicSample { info, partitions: vec![PartitionSample { offsets, bytes: Some(bytes) }] },
+        )
     }
 
     fn tp(partition: i32) -> TopicPartition {
-        TopicPartition { topic: TopicName::new("t").unwrap(), partition: PartitionIndex::new(partition).unwrap() }
+        TopicPartition {
+            topic: TopicName::new("t").unwrap(),
+            partition: PartitionIndex::new(partition).unwrap(),
+        }
     }
 
-    pub fn sample(seconds: u64, topics: Vec<(TopicName, TopicSample)>, groups: &[(&str, i64, i64)]) -> Sample {
+    pub fn sample(
+        seconds: u64,
+        topics: Vec<(TopicName, TopicSample)>,
+        groups: &[(&str, i64, i64)],
+    ) -> Sample {
         let group = |(name, lag, committed): &(&str, i64, i64)| {
             let committed = [(tp(0), Offset::new(*committed).unwrap())].into();
             let lag = TotalLag { counted: Some(*lag), ..TotalLag::default() };
-            let sample = GroupSample { state: Some("Stable".to_owned()), members: Some(1), lag, committed };
+            let sample =
+                GroupSample { state: Some("Stable".to_owned()), members: Some(1), lag, committed };
             ((*name).to_owned(), sample)
         };
         Sample {
@@ -431,8 +517,16 @@ pub mod tests {
 
     #[test]
     fn rates_are_growth_per_second() {
-        let before = sample(10, vec![topic("a", 100, 1000, &[1, 2]), topic("b", 5, 10, &[1])], &[("g", 60, 40)]);
-        let now = sample(12, vec![topic("a", 110, 3048, &[1, 2]), topic("b", 505, 10, &[1])], &[("g", 30, 80), ("h", 70, 0)]);
+        let before = sample(
+            10,
+            vec![topic("a", 100, 1000, &[1, 2]), topic("b", 5, 10, &[1])],
+            &[("g", 60, 40)],
+        );
+        let now = sample(
+            12,
+            vec![topic("a", 110, 3048, &[1, 2]), topic("b", 505, 10, &[1])],
+            &[("g", 30, 80), ("h", 70, 0)],
+        );
         let dashboard = Dashboard::new(Some(&before), &now);
         let topics: Vec<Vec<String>> = dashboard.topics.iter().map(TopicRow::cells).collect();
         assert_eq!(topics[0], ["b", "1", "1/2", "505", "250", "10 B", "0 B/s", "1"]);
@@ -440,8 +534,14 @@ pub mod tests {
         let groups: Vec<Vec<String>> = dashboard.groups.iter().map(GroupRow::cells).collect();
         assert_eq!(groups, [["h", "Stable", "1", "70", "-"], ["g", "Stable", "1", "30", "20"]]);
         assert_eq!(dashboard.nodes[0].cells(), ["1", "known", "-", "1", "1/1", "-", "-", "h:1"]);
-        assert_eq!(dashboard.nodes[1].cells(), ["2", "known", "controller", "0", "0/0", "-", "-", "h:2"]);
-        assert_eq!(dashboard.title, "2 brokers  2 partitions, 0 under-replicated  255 records/s  1.0 KiB/s");
+        assert_eq!(
+            dashboard.nodes[1].cells(),
+            ["2", "known", "controller", "0", "0/0", "-", "-", "h:2"]
+        );
+        assert_eq!(
+            dashboard.title,
+            "2 brokers  2 partitions, 0 under-replicated  255 records/s  1.0 KiB/s"
+        );
         assert_eq!(dashboard.json()["topics"][0]["records_per_second"], 250.0);
         assert_eq!(dashboard.json()["groups"][1]["read_per_second"], 20.0);
     }
@@ -452,9 +552,16 @@ pub mod tests {
         for (start, bytes) in [(50, 1010), (0, 900)] {
             let (name, mut now) = topic("a", 200, bytes, &[1]);
             now.partitions[0].offsets = Offset::new(start).zip(Offset::new(200));
-            let dashboard = Dashboard::new(Some(&before), &sample(1, vec![(name, now), topic("b", 1, 9, &[1])], &[]));
+            let dashboard = Dashboard::new(
+                Some(&before),
+                &sample(1, vec![(name, now), topic("b", 1, 9, &[1])], &[]),
+            );
             assert_eq!(
-                (dashboard.topics[0].bytes_per_second, dashboard.bytes_per_second, dashboard.records_per_second),
+                (
+                    dashboard.topics[0].bytes_per_second,
+                    dashboard.bytes_per_second,
+                    dashboard.records_per_second
+                ),
                 (None, None, Some(101.0))
             );
         }
@@ -465,7 +572,10 @@ pub mod tests {
         let before = sample(0, Vec::new(), &[("g", 0, 10)]);
         let mut now = sample(1, Vec::new(), &[("g", 0, 15)]);
         now.groups.get_mut("g").unwrap().committed.insert(tp(1), Offset::new(50_000).unwrap());
-        assert_eq!(GroupRow::new("g", before.groups.get("g"), &now.groups["g"], Some(1.0)).read_per_second, Some(5.0));
+        assert_eq!(
+            GroupRow::new("g", before.groups.get("g"), &now.groups["g"], Some(1.0)).read_per_second,
+            Some(5.0)
+        );
     }
 
     #[test]
@@ -473,11 +583,19 @@ pub mod tests {
         let (name, mut complete) = topic("a", 10, 0, &[1]);
         complete.info.partitions.push(complete.info.partitions[0].clone());
         complete.partitions.push(complete.partitions[0]);
-        let mut partial = TopicSample { partitions: vec![complete.partitions[0], PartitionSample::default()], ..complete.clone() };
+        let mut partial = TopicSample {
+            partitions: vec![complete.partitions[0], PartitionSample::default()],
+            ..complete.clone()
+        };
         let rates = |before: &TopicSample, now: &TopicSample| {
-            let at = |seconds, a: &TopicSample| sample(seconds, vec![(name.clone(), a.clone()), topic("b", 1, 0, &[1])], &[]);
+            let at = |seconds, a: &TopicSample| {
+                sample(seconds, vec![(name.clone(), a.clone()), topic("b", 1, 0, &[1])], &[])
+            };
             let dashboard = Dashboard::new(Some(&at(1, before)), &at(2, now));
-            (dashboard.topics.iter().find(|topic| topic.name == "a").unwrap().records_per_second, dashboard.records_per_second)
+            (
+                dashboard.topics.iter().find(|topic| topic.name == "a").unwrap().records_per_second,
+                dashboard.records_per_second,
+            )
         };
         assert_eq!([rates(&complete, &partial), rates(&partial, &complete)], [(None, None); 2]);
         partial.info.partitions[1].leader = None;
@@ -490,7 +608,8 @@ pub mod tests {
         let first_sample = Dashboard::new(None, &now);
         assert_eq!(first_sample.topics[0].cells()[4], "-");
         assert_eq!(first_sample.json()["records_per_second"], Value::Null);
-        // First a sample without responses, then a recreated topic with fewer records than the old one.
+        // First a sample without responses, then a recreated topic with fewer records than the old
+        // one.
         let full = now.clone();
         for topic in now.topics.values_mut() {
             topic.partitions = vec![PartitionSample::default()];
@@ -499,6 +618,9 @@ pub mod tests {
         assert_eq!(cells.drain(3..7).collect::<Vec<_>>(), ["-", "-", "-", "-"]);
         let shrunk = sample(13, vec![topic("a", 4, 0, &[1])], &[("g", 1, 0)]);
         let dashboard = Dashboard::new(Some(&full), &shrunk);
-        assert_eq!((dashboard.topics[0].cells()[4].as_str(), dashboard.groups[0].cells()[4].as_str()), ("0", "0"));
+        assert_eq!(
+            (dashboard.topics[0].cells()[4].as_str(), dashboard.groups[0].cells()[4].as_str()),
+            ("0", "0")
+        );
     }
 }

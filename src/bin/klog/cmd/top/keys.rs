@@ -111,20 +111,29 @@ async fn try_run(home: &Home, action: NodeAction, id: BrokerId) -> Result<(), Fa
         return klog::cluster::heal(home, &[]).await.map(drop).map_err(Failure::from);
     }
     let mut cluster = Cluster::open(home).await?;
-    let others: Vec<BrokerId> = cluster.state().ids().into_iter().filter(|other| *other != id).collect();
+    let others: Vec<BrokerId> =
+        cluster.state().ids().into_iter().filter(|other| *other != id).collect();
     let result = match action {
         NodeAction::Kill => cluster.kill(id),
         NodeAction::Pause => match cluster.pause(id) {
             Ok(()) => match cluster.let_clients_go(id).await {
                 // Only Linux can disconnect the clients. The node is paused anyway.
-                Err(klog::cluster::ClusterError::Io { source, .. }) if source.kind() == std::io::ErrorKind::Unsupported => Ok(()),
+                Err(klog::cluster::ClusterError::Io { source, .. })
+                    if source.kind() == std::io::ErrorKind::Unsupported =>
+                {
+                    Ok(())
+                }
                 result => result.map(drop),
             },
             Err(error) => Err(error),
         },
         NodeAction::Resume => cluster.resume(id).await,
         NodeAction::Stop => cluster.stop(&[id]).await.map(drop),
-        NodeAction::Start => match cluster.settle().await.and_then(|()| cluster.state().node(id).map(|node| node.alive().is_some())) {
+        NodeAction::Start => match cluster
+            .settle()
+            .await
+            .and_then(|()| cluster.state().node(id).map(|node| node.alive().is_some()))
+        {
             Ok(false) => cluster.start(&[id], &program).await.map(drop),
             Ok(true) => Ok(()),
             Err(error) => Err(error),

@@ -27,7 +27,9 @@ use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::process::signals::{self, Shutdown};
 use crate::session::{self, Session};
-use dashboard::{Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, Sample, TOPIC_HEADERS, TopicRow};
+use dashboard::{
+    Dashboard, GROUP_HEADERS, GroupRow, NODE_HEADERS, NodeRow, Sample, TOPIC_HEADERS, TopicRow,
+};
 use keys::Action;
 use sampler::{Sampler, TopicFilter};
 use screen::{Screen, UiState};
@@ -35,8 +37,11 @@ use screen::{Screen, UiState};
 /// Over a shorter interval, rates would be mostly measurement noise.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// One stalled node must not delay the data from the others.
-const SHORT_TIMEOUTS: &[(&str, &str)] =
-    &[("socket.connection.setup.timeout.ms", "1000"), ("request.timeout.ms", "1000"), ("default.api.timeout.ms", "2000")];
+const SHORT_TIMEOUTS: &[(&str, &str)] = &[
+    ("socket.connection.setup.timeout.ms", "1000"),
+    ("request.timeout.ms", "1000"),
+    ("default.api.timeout.ms", "2000"),
+];
 
 #[derive(clap::Args)]
 struct TopArgs {
@@ -65,25 +70,30 @@ pub fn command() -> Subcommand {
     Subcommand::new("top", "Monitor throughput, consumer lag, leaders and node status", run)
         .details(
             "Shows a live view if stdout is a terminal, and one snapshot otherwise.\n\n\
-             Record rates count appended records. Byte rates measure how fast the leader replicas grow on disk, and are unknown while \
-             records are being deleted. Lag is measured to the last stable offset. (+N?) counts the records in partitions for which a \
-             group has no committed offset.\n\n\
-             Press t or g to focus the topics or groups, and scroll with Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. / \
-             filters by name, and ? lists all keys.\n\n\
-             Press q or Ctrl-C to quit. In a local cluster, select a node with Up, Down or a digit, then press:\n\
-             k  to kill it\n\
-             p  to pause it\n\
-             r  to resume it\n\
-             x  to stop it gracefully\n\
-             s  to start it\n\
-             i  to isolate it from the other nodes\n\
+             Record rates count appended records. Byte rates measure how fast the leader replicas \
+             grow on disk, and are unknown while records are being deleted. Lag is measured to \
+             the last stable offset. (+N?) counts the records in partitions for which a group has \
+             no committed offset.\n\nPress t or g to focus the topics or groups, and scroll with \
+             Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. / filters by name, and ? \
+             lists all keys.\n\nPress q or Ctrl-C to quit. In a local cluster, select a node with \
+             Up, Down or a digit, then press:\n\
+             k  to kill it\np  to pause it\n\
+             r  to resume it\nx  to stop it gracefully\n\
+             s  to start it\ni  to isolate it from the other nodes\n\
              h  to heal all network faults",
         )
         .examples(&[
             ("klog top", "Monitor the current profile's brokers, or the running local cluster"),
-            ("klog top --json -t orders --interval 5s", "Measure one topic for five seconds and print the result as JSON"),
+            (
+                "klog top --json -t orders --interval 5s",
+                "Measure one topic for five seconds and print the result as JSON",
+            ),
         ])
-        .acls(&[(Resource::Topic, "describe"), (Resource::Group, "describe"), (Resource::Cluster, "describe")])
+        .acls(&[
+            (Resource::Topic, "describe"),
+            (Resource::Group, "describe"),
+            (Resource::Cluster, "describe"),
+        ])
         .scope(Scope::Brokers)
 }
 
@@ -95,14 +105,28 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let filter = topic_filter(&args)?;
     let selector = TopicSelector::new(&args.topic, args.regex)?;
-    let session =
-        Session::open_parallel(session::config_with(ctx, session::CommandProperties { defaults: SHORT_TIMEOUTS, required: &[] })?)?;
-    let can_draw = io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
+    let session = Session::open_parallel(session::config_with(
+        ctx,
+        session::CommandProperties { defaults: SHORT_TIMEOUTS, required: &[] },
+    )?)?;
+    let can_draw =
+        io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb");
     let live = !out.json && !args.once && can_draw;
-    // The live view can wait for a topic to appear. In a snapshot, a missing topic must not be mistaken for an idle one.
-    let missing = if selector.is_empty() || live { Vec::new() } else { selector.find(&session, filter.internal)?.1 };
+    // The live view can wait for a topic to appear. In a snapshot, a missing topic must not be
+    // mistaken for an idle one.
+    let missing = if selector.is_empty() || live {
+        Vec::new()
+    } else {
+        selector.find(&session, filter.internal)?.1
+    };
     let client = session.client.clone();
-    let sampler = Sampler { home: find_local_cluster(&client), client, filter, started: Instant::now(), groups: Default::default() };
+    let sampler = Sampler {
+        home: find_local_cluster(&client),
+        client,
+        filter,
+        started: Instant::now(),
+        groups: Default::default(),
+    };
     let result = match live {
         true => session.block_on(watch(sampler, interval, out)),
         false => session.block_on(snapshot(sampler, interval, missing, out)),
@@ -113,17 +137,25 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn topic_filter(args: &TopArgs) -> Result<TopicFilter, Failure> {
-    let texts: Vec<String> = args.topic.iter().map(|name| if args.regex { name.clone() } else { regex::escape(name) }).collect();
+    let texts: Vec<String> = args
+        .topic
+        .iter()
+        .map(|name| if args.regex { name.clone() } else { regex::escape(name) })
+        .collect();
     // An internal topic that is named exactly needs no `-i`.
     let internal = args.internal || (!args.topic.is_empty() && !args.regex);
-    Ok(TopicFilter { patterns: patterns(&texts)?.into_iter().map(|(_, pattern)| pattern).collect(), internal })
+    Ok(TopicFilter {
+        patterns: patterns(&texts)?.into_iter().map(|(_, pattern)| pattern).collect(),
+        internal,
+    })
 }
 
 /// Returns the local cluster that the client's brokers belong to, if any.
 fn find_local_cluster(client: &Client) -> Option<Home> {
     let known = client.cluster();
     let from_environment = Home::pick(None).ok();
-    let all = cluster::names().unwrap_or_default().into_iter().filter_map(|name| Home::named(&name).ok());
+    let all =
+        cluster::names().unwrap_or_default().into_iter().filter_map(|name| Home::named(&name).ok());
     from_environment.into_iter().chain(all).find(|home| {
         let Ok(state) = Cluster::peek(home) else { return false };
         let mut running = state.nodes.iter().filter(|node| node.alive().is_some());
@@ -131,7 +163,12 @@ fn find_local_cluster(client: &Client) -> Option<Home> {
     })
 }
 
-async fn snapshot(mut sampler: Sampler, interval: Duration, missing: Vec<Missing>, out: Output) -> anyhow::Result<()> {
+async fn snapshot(
+    mut sampler: Sampler,
+    interval: Duration,
+    missing: Vec<Missing>,
+    out: Output,
+) -> anyhow::Result<()> {
     let mut shutdown = Shutdown::install(out)?;
     let sampled = async {
         let before = sampler.sample().await;
@@ -154,9 +191,15 @@ async fn snapshot(mut sampler: Sampler, interval: Duration, missing: Vec<Missing
         out.info(&dashboard.title);
         out.table(NODE_HEADERS, &dashboard.nodes.iter().map(NodeRow::cells).collect::<Vec<_>>())?;
         out.line("")?;
-        out.table(TOPIC_HEADERS, &dashboard.topics.iter().map(TopicRow::cells).collect::<Vec<_>>())?;
+        out.table(
+            TOPIC_HEADERS,
+            &dashboard.topics.iter().map(TopicRow::cells).collect::<Vec<_>>(),
+        )?;
         out.line("")?;
-        out.table(GROUP_HEADERS, &dashboard.groups.iter().map(GroupRow::cells).collect::<Vec<_>>())?;
+        out.table(
+            GROUP_HEADERS,
+            &dashboard.groups.iter().map(GroupRow::cells).collect::<Vec<_>>(),
+        )?;
         dashboard.problems.iter().for_each(|problem| out.warn(problem));
     }
     if dashboard.problems.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
@@ -169,7 +212,9 @@ async fn watch(mut sampler: Sampler, interval: Duration, out: Output) -> anyhow:
     let mut screen = Screen::open()?;
     let (events_sender, mut events) = mpsc::channel(16);
     // This thread ends with the process, or when the terminal closes.
-    std::thread::Builder::new().spawn(move || while event::read().is_ok_and(|event| events_sender.blocking_send(event).is_ok()) {})?;
+    std::thread::Builder::new().spawn(move || {
+        while event::read().is_ok_and(|event| events_sender.blocking_send(event).is_ok()) {}
+    })?;
     let (samples_sender, mut samples) = mpsc::channel(1);
     let mut tasks = JoinSet::new();
     tasks.spawn(

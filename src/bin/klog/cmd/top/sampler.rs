@@ -1,11 +1,12 @@
-//! Samples a cluster's brokers, topics and groups, and the processes of a local cluster. A failed request is recorded as a problem, and the
-//! rest of the sample stays valid.
+//! Samples a cluster's brokers, topics and groups, and the processes of a local cluster. A failed
+//! request is recorded as a problem, and the rest of the sample stays valid.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use klog::client::{
-    Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, Isolation, TopicInfo, Topics, concurrently,
+    Admin, Client, ClientError, CommittedOffset, ErrorCode, GroupInfo, GroupKind, Isolation,
+    TopicInfo, Topics, concurrently,
 };
 use klog::cluster::{Cluster, Home, NodeState, Status};
 use klog::toolkit::groups::GroupState;
@@ -34,13 +35,15 @@ pub struct Sampler {
     pub filter: TopicFilter,
     /// The origin of the samples' times.
     pub started: Instant,
-    /// The groups from the last successful listing. They are still described if a later listing fails.
+    /// The groups from the last successful listing. They are still described if a later listing
+    /// fails.
     pub groups: BTreeSet<String>,
 }
 
 impl TopicFilter {
     fn matches(&self, topic: &TopicInfo) -> bool {
-        let is_selected = self.patterns.is_empty() || self.patterns.iter().any(|pattern| pattern.is_match(topic.name.as_str()));
+        let is_selected = self.patterns.is_empty()
+            || self.patterns.iter().any(|pattern| pattern.is_match(topic.name.as_str()));
         is_selected && (self.internal || !topic.internal)
     }
 }
@@ -49,10 +52,15 @@ impl Sampler {
     pub async fn sample(&mut self) -> Sample {
         // Do not take the cluster's lock, because a hanging node start may hold it.
         let state = self.home.as_ref().and_then(|home| Cluster::peek(home).ok());
-        let stopped: Vec<BrokerId> =
-            state.iter().flat_map(|state| &state.nodes).filter(|node| node.alive().is_none()).map(NodeState::id).collect();
+        let stopped: Vec<BrokerId> = state
+            .iter()
+            .flat_map(|state| &state.nodes)
+            .filter(|node| node.alive().is_none())
+            .map(NodeState::id)
+            .collect();
         let local = async { Some(Status::of(state.as_ref()?).await) };
-        let (local, (mut sample, problems)) = tokio::join!(local, sample_brokers(&self.client, &self.filter, &stopped, self.started));
+        let (local, (mut sample, problems)) =
+            tokio::join!(local, sample_brokers(&self.client, &self.filter, &stopped, self.started));
         sample.local = local;
         sample.problems = problems;
         if !sample.brokers.is_empty() {
@@ -65,15 +73,24 @@ impl Sampler {
         match self.client.admin().list_groups().await {
             Ok((listed, failed)) => {
                 self.groups = listed.into_iter().map(|listing| listing.group).collect();
-                sample.problems.extend(failed.values().filter(|error| !error.is_unsupported()).map(|error| format!("groups: {error}")));
+                sample.problems.extend(
+                    failed
+                        .values()
+                        .filter(|error| !error.is_unsupported())
+                        .map(|error| format!("groups: {error}")),
+                );
             }
             Err(error) => sample.problems.push(format!("groups: {error}")),
         }
         let admin = self.client.admin();
         sample.groups_at = self.started.elapsed();
-        let found = concurrently(self.groups.clone().into_iter().map(|group| describe(&admin, group))).await;
-        // A principal with Describe on the cluster sees all groups, including those that it may not describe. That is not a problem.
-        let is_reportable = |error: &&ClientError| error.code() != Some(ErrorCode::GroupAuthorizationFailed);
+        let found =
+            concurrently(self.groups.clone().into_iter().map(|group| describe(&admin, group)))
+                .await;
+        // A principal with Describe on the cluster sees all groups, including those that it may not
+        // describe. That is not a problem.
+        let is_reportable =
+            |error: &&ClientError| error.code() != Some(ErrorCode::GroupAuthorizationFailed);
         sample.problems.extend(
             found
                 .iter()
@@ -87,13 +104,25 @@ impl Sampler {
     }
 }
 
-/// Samples the brokers, topics, offsets and sizes, and also returns the problems. The nodes in `stopped` are known not to be running.
-async fn sample_brokers(client: &Client, filter: &TopicFilter, stopped: &[BrokerId], started: Instant) -> (Sample, Vec<String>) {
+/// Samples the brokers, topics, offsets and sizes, and also returns the problems. The nodes in
+/// `stopped` are known not to be running.
+async fn sample_brokers(
+    client: &Client,
+    filter: &TopicFilter,
+    stopped: &[BrokerId],
+    started: Instant,
+) -> (Sample, Vec<String>) {
     let mut cluster = match client.admin().live_metadata(Topics::All).await {
         Ok(cluster) => cluster,
-        Err(error) => return (Sample { at: started.elapsed(), ..Sample::default() }, vec![error.to_string()]),
+        Err(error) => {
+            return (
+                Sample { at: started.elapsed(), ..Sample::default() },
+                vec![error.to_string()],
+            );
+        }
     };
-    // Without a quorum, the metadata cannot change and still lists stopped nodes as leaders and in sync.
+    // Without a quorum, the metadata cannot change and still lists stopped nodes as leaders and in
+    // sync.
     for partition in cluster.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
         partition.leader.take_if(|leader| stopped.contains(leader));
         partition.in_sync = partition.synced().filter(|id| !stopped.contains(id)).collect();
@@ -101,24 +130,39 @@ async fn sample_brokers(client: &Client, filter: &TopicFilter, stopped: &[Broker
     let mut sample = Sample {
         at: started.elapsed(),
         controller: cluster.controller,
-        brokers: cluster.brokers.iter().map(|(id, broker)| (*id, broker.address.clone())).collect_map(),
+        brokers: cluster
+            .brokers
+            .iter()
+            .map(|(id, broker)| (*id, broker.address.clone()))
+            .collect_map(),
         ..Sample::default()
     };
     for partition in cluster.topics.values().flat_map(|topic| &topic.partitions) {
         sample.partitions.all_count += 1;
-        sample.partitions.short_count += usize::from(partition.in_sync.len() < partition.replicas.len());
+        sample.partitions.short_count +=
+            usize::from(partition.in_sync.len() < partition.replicas.len());
         sample.partitions.offline_count += usize::from(partition.is_leaderless());
-        let mut counts = |id: BrokerId, count: fn(&mut ReplicaCounts)| count(sample.counts.entry(id).or_default());
+        let mut counts = |id: BrokerId, count: fn(&mut ReplicaCounts)| {
+            count(sample.counts.entry(id).or_default())
+        };
         partition.leader.iter().for_each(|id| counts(*id, |counts| counts.led += 1));
         partition.in_sync.iter().for_each(|id| counts(*id, |counts| counts.synced += 1));
         partition.replicas.iter().for_each(|id| counts(*id, |counts| counts.all += 1));
     }
-    let topics: Vec<&TopicInfo> = cluster.topics.values().filter(|topic| filter.matches(topic)).collect();
+    let topics: Vec<&TopicInfo> =
+        cluster.topics.values().filter(|topic| filter.matches(topic)).collect();
     // A request for a leaderless partition would be retried until it times out.
-    let led: Vec<TopicPartition> =
-        topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| topic.tp(p))).collect();
+    let led: Vec<TopicPartition> = topics
+        .iter()
+        .flat_map(|topic| {
+            topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| topic.tp(p))
+        })
+        .collect();
     let admin = client.admin();
-    let (ends, sizes) = tokio::join!(Watermarks::fetch(&admin, &led, Isolation::ReadUncommitted), sizes(&admin, &topics));
+    let (ends, sizes) = tokio::join!(
+        Watermarks::fetch(&admin, &led, Isolation::ReadUncommitted),
+        sizes(&admin, &topics)
+    );
     let mut problems = Vec::new();
     let ends = ends.unwrap_or_else(|error| {
         problems.push(format!("offsets: {error}"));
@@ -141,7 +185,10 @@ async fn sample_brokers(client: &Client, filter: &TopicFilter, stopped: &[Broker
 }
 
 /// Returns the size of each partition on its leader, in bytes.
-async fn sizes(admin: &Admin, topics: &[&TopicInfo]) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+async fn sizes(
+    admin: &Admin,
+    topics: &[&TopicInfo],
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let (dirs, _) = admin.describe_log_dirs().await?;
     let mut sizes: BTreeMap<(BrokerId, &TopicPartition), i64> = BTreeMap::new();
     for dir in &dirs {
@@ -174,7 +221,8 @@ struct GroupDescription {
 
 async fn describe(admin: &Admin, group: String) -> (String, GroupDescription) {
     let names = [group.clone()];
-    let (info, committed) = tokio::join!(admin.describe_groups(&names), admin.group_offsets(&group, None));
+    let (info, committed) =
+        tokio::join!(admin.describe_groups(&names), admin.group_offsets(&group, None));
     let info = info.ok().and_then(|each| each.into_iter().next()).and_then(|(_, info)| info.ok());
     let (committed, share) = match info.as_ref().filter(|info| info.kind == GroupKind::Share) {
         Some(info) => match GroupState::with_offsets(admin, info.clone()).await {
@@ -183,12 +231,17 @@ async fn describe(admin: &Admin, group: String) -> (String, GroupDescription) {
         },
         None => (committed, None),
     };
-    let (committed, problem) = committed.map_or_else(|error| (BTreeMap::new(), Some(error)), |committed| (committed, None));
+    let (committed, problem) = committed
+        .map_or_else(|error| (BTreeMap::new(), Some(error)), |committed| (committed, None));
     (group, GroupDescription { info, committed, share, problem })
 }
 
-async fn lags(client: &Client, groups: Vec<(String, GroupDescription)>) -> Result<BTreeMap<String, GroupSample>, ClientError> {
-    let members = groups.iter().flat_map(|(_, description)| &description.info).flat_map(|info| &info.members);
+async fn lags(
+    client: &Client,
+    groups: Vec<(String, GroupDescription)>,
+) -> Result<BTreeMap<String, GroupSample>, ClientError> {
+    let members =
+        groups.iter().flat_map(|(_, description)| &description.info).flat_map(|info| &info.members);
     let tps = groups
         .iter()
         .flat_map(|(_, description)| description.committed.keys())
@@ -202,9 +255,15 @@ async fn lags(client: &Client, groups: Vec<(String, GroupDescription)>) -> Resul
         GroupSample {
             state: description.info.as_ref().map(|info| info.state.clone()),
             members: description.info.as_ref().and_then(GroupInfo::members_count),
-            lag: description.share.as_ref().map_or_else(|| lags.total(members, &description.committed), |share| share.total_lag(&lags)),
+            lag: description.share.as_ref().map_or_else(
+                || lags.total(members, &description.committed),
+                |share| share.total_lag(&lags),
+            ),
             committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect_map(),
         }
     };
-    Ok(groups.iter().map(|(name, description)| (name.clone(), to_sample(description))).collect_map())
+    Ok(groups
+        .iter()
+        .map(|(name, description)| (name.clone(), to_sample(description)))
+        .collect_map())
 }

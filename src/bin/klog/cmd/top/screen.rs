@@ -20,7 +20,8 @@ const SPACING: usize = 2;
 /// One row of the screen.
 type Line = (String, Style);
 
-/// The terminal in raw mode on its alternate screen. Dropping it restores the terminal, and so does a panic before it prints.
+/// The terminal in raw mode on its alternate screen. Dropping it restores the terminal, and so does
+/// a panic before it prints.
 pub struct Screen {
     /// The terminal's columns and rows at the last draw.
     size: (u16, u16),
@@ -30,7 +31,8 @@ pub struct Screen {
 /// The state that the user's keys control.
 #[derive(Clone, Debug, Default)]
 pub struct UiState {
-    /// The selected row of the node table. There is none at first, so that keys meant for the shell cannot act on a node.
+    /// The selected row of the node table. There is none at first, so that keys meant for the shell
+    /// cannot act on a node.
     pub selected: Option<usize>,
     /// True for a local cluster.
     pub has_node_actions: bool,
@@ -65,7 +67,12 @@ impl Screen {
         let mut changes = Vec::new();
         for ((text, style), row) in lines.iter().zip(0..) {
             if self.shown.get(usize::from(row)) != lines.get(usize::from(row)) {
-                queue!(changes, cursor::MoveTo(0, row), Clear(ClearType::UntilNewLine), PrintStyledContent(style.apply(text)))?;
+                queue!(
+                    changes,
+                    cursor::MoveTo(0, row),
+                    Clear(ClearType::UntilNewLine),
+                    PrintStyledContent(style.apply(text))
+                )?;
             }
         }
         self.shown = lines;
@@ -101,34 +108,77 @@ fn render(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> V
 fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: usize) -> Vec<Line> {
     let view = &ui.view;
     let plain = Style::new();
-    // The title, the message and the key help take four rows. Topics get two thirds of what the nodes leave.
+    // The title, the message and the key help take four rows. Topics get two thirds of what the
+    // nodes leave.
     let tables_height = height.saturating_sub(4);
     let nodes_height = tables_height.min(dashboard.nodes.len() + 2);
-    let groups_height = if dashboard.groups.is_empty() { 0 } else { (tables_height - nodes_height + 1) / 3 };
+    let groups_height =
+        if dashboard.groups.is_empty() { 0 } else { (tables_height - nodes_height + 1) / 3 };
     let topics_height = tables_height - nodes_height - groups_height;
 
     let header_style = |table| if view.focus == table { plain.bold() } else { plain.dim() };
     let health_style = |is_healthy: bool| if is_healthy { plain } else { plain.dark_red() };
-    let is_shown = |(cells, _): &(Vec<String>, Style)| cells.first().is_some_and(|name| view.shows(name));
+    let is_shown =
+        |(cells, _): &(Vec<String>, Style)| cells.first().is_some_and(|name| view.shows(name));
     let mut lines = vec![(elide(&visible(&dashboard.title), width), plain.bold()), Line::default()];
     let rows = dashboard.nodes.iter().enumerate().map(|(index, node)| {
         let is_selected = ui.has_node_actions && Some(index) == ui.selected;
-        (node.cells(), if is_selected { health_style(node.is_healthy).reverse() } else { health_style(node.is_healthy) })
+        (
+            node.cells(),
+            if is_selected {
+                health_style(node.is_healthy).reverse()
+            } else {
+                health_style(node.is_healthy)
+            },
+        )
     });
-    lines.extend(table((width, nodes_height), NODE_HEADERS, plain.dim(), rows.collect(), &Scroll::default()));
-    let rows = dashboard.topics.iter().map(|topic| (topic.cells(), health_style(topic.in_sync.0 == topic.in_sync.1))).filter(is_shown);
-    lines.extend(table((width, topics_height), TOPIC_HEADERS, header_style(Focus::Topics), rows.collect(), &view.topics));
-    let lag_style = |lag: TotalLag| if lag.is_partial || lag.counted > Some(0) { plain.dark_yellow() } else { plain };
-    let rows = dashboard.groups.iter().map(|group| (group.cells(), lag_style(group.sample.lag))).filter(is_shown);
-    lines.extend(table((width, groups_height), GROUP_HEADERS, header_style(Focus::Groups), rows.collect(), &view.groups));
+    lines.extend(table(
+        (width, nodes_height),
+        NODE_HEADERS,
+        plain.dim(),
+        rows.collect(),
+        &Scroll::default(),
+    ));
+    let rows = dashboard
+        .topics
+        .iter()
+        .map(|topic| (topic.cells(), health_style(topic.in_sync.0 == topic.in_sync.1)))
+        .filter(is_shown);
+    lines.extend(table(
+        (width, topics_height),
+        TOPIC_HEADERS,
+        header_style(Focus::Topics),
+        rows.collect(),
+        &view.topics,
+    ));
+    let lag_style = |lag: TotalLag| {
+        if lag.is_partial || lag.counted > Some(0) { plain.dark_yellow() } else { plain }
+    };
+    let rows = dashboard
+        .groups
+        .iter()
+        .map(|group| (group.cells(), lag_style(group.sample.lag)))
+        .filter(is_shown);
+    lines.extend(table(
+        (width, groups_height),
+        GROUP_HEADERS,
+        header_style(Focus::Groups),
+        rows.collect(),
+        &view.groups,
+    ));
 
-    let messages: Vec<&str> =
-        [&ui.message].into_iter().chain(&dashboard.problems).map(String::as_str).filter(|messages| !messages.is_empty()).collect();
+    let messages: Vec<&str> = [&ui.message]
+        .into_iter()
+        .chain(&dashboard.problems)
+        .map(String::as_str)
+        .filter(|messages| !messages.is_empty())
+        .collect();
     let key_help = match visible(&view.filter) {
         filter if view.is_editing_filter => format!("/{filter}_  Enter confirm  Esc clear"),
         filter if !filter.is_empty() => format!("filter: {filter}  Esc clear  ? help  q quit"),
         _ if ui.has_node_actions && view.focus == Focus::Nodes => {
-            "↑ ↓ node  k kill  s start  p pause  r resume  t topics  / filter  ? help  q quit".to_owned()
+            "↑ ↓ node  k kill  s start  p pause  r resume  t topics  / filter  ? help  q quit"
+                .to_owned()
         }
         _ => "↑ ↓ scroll  t topics  g groups  / filter  ? help  q quit".to_owned(),
     };
@@ -136,20 +186,33 @@ fn dashboard_lines(dashboard: &Dashboard, ui: &UiState, width: usize, height: us
     lines
 }
 
-/// Returns the `height` lines of a table with columns sized to their contents. A column that does not fit is omitted or visibly elided,
-/// because a truncated number reads as a different number.
-fn table(size: (usize, usize), headers: &[&str], header_style: Style, rows: Vec<(Vec<String>, Style)>, scroll: &Scroll) -> Vec<Line> {
+/// Returns the `height` lines of a table with columns sized to their contents. A column that does
+/// not fit is omitted or visibly elided, because a truncated number reads as a different number.
+fn table(
+    size: (usize, usize),
+    headers: &[&str],
+    header_style: Style,
+    rows: Vec<(Vec<String>, Style)>,
+    scroll: &Scroll,
+) -> Vec<Line> {
     let (width, height) = size;
     let all_count = rows.len();
     let space = height.saturating_sub(1);
-    let window = scroll.window(all_count, if all_count <= space { space } else { space.saturating_sub(1) });
+    let window =
+        scroll.window(all_count, if all_count <= space { space } else { space.saturating_sub(1) });
     let fitting = rows.into_iter().take(window.end).skip(window.start);
-    let rows: Vec<(Vec<String>, Style)> = fitting.map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style)).collect();
+    let rows: Vec<(Vec<String>, Style)> = fitting
+        .map(|(cells, style)| (cells.iter().map(|cell| visible(cell)).collect(), style))
+        .collect();
     let more_count = all_count - rows.len();
     let column_width = |(index, header): (usize, &&str)| {
-        rows.iter().filter_map(|(cells, _)| cells.get(index)).map(|cell| cell.width()).fold(header.len(), usize::max)
+        rows.iter()
+            .filter_map(|(cells, _)| cells.get(index))
+            .map(|cell| cell.width())
+            .fold(header.len(), usize::max)
     };
-    let widths = fit_columns(&headers.iter().enumerate().map(column_width).collect::<Vec<_>>(), width);
+    let widths =
+        fit_columns(&headers.iter().enumerate().map(column_width).collect::<Vec<_>>(), width);
     let join = |cells: &[String]| -> String {
         let padded = |(cell, width): (&String, &usize)| {
             let cell = elide(cell, *width);
@@ -157,7 +220,10 @@ fn table(size: (usize, usize), headers: &[&str], header_style: Style, rows: Vec<
         };
         cells.iter().zip(&widths).map(padded).collect()
     };
-    let mut lines = vec![(join(&headers.iter().map(|header| header.to_uppercase()).collect::<Vec<_>>()), header_style)];
+    let mut lines = vec![(
+        join(&headers.iter().map(|header| header.to_uppercase()).collect::<Vec<_>>()),
+        header_style,
+    )];
     lines.extend(rows.iter().map(|(cells, style)| (join(cells), *style)));
     lines.resize(height, Line::default());
     if let Some(last) = lines.last_mut().filter(|_| more_count > 0 && space > 0) {
@@ -170,8 +236,8 @@ fn table(size: (usize, usize), headers: &[&str], header_style: Style, rows: Vec<
     lines
 }
 
-/// Returns the widths of the columns that fit. The first column, with the names, shrinks to at least half of `space`. The last takes what
-/// remains.
+/// Returns the widths of the columns that fit. The first column, with the names, shrinks to at
+/// least half of `space`. The last takes what remains.
 fn fit_columns(ideal: &[usize], space: usize) -> Vec<usize> {
     /// A narrower last column would be useless.
     const LAST_MIN: usize = 8;
@@ -183,7 +249,8 @@ fn fit_columns(ideal: &[usize], space: usize) -> Vec<usize> {
     for (index, width) in others.iter().enumerate() {
         remaining = remaining.saturating_sub(SPACING);
         if *width > remaining {
-            widths.extend((index + 1 == others.len() && remaining >= LAST_MIN).then_some(remaining));
+            widths
+                .extend((index + 1 == others.len() && remaining >= LAST_MIN).then_some(remaining));
             break;
         }
         widths.push(*width);
@@ -226,14 +293,21 @@ mod tests {
     use super::*;
 
     fn lines(dashboard: &Dashboard, ui: &UiState, width: u16, height: u16) -> Vec<String> {
-        render(dashboard, ui, width.into(), height.into()).iter().map(|(text, _)| text.trim_end().to_owned()).collect()
+        render(dashboard, ui, width.into(), height.into())
+            .iter()
+            .map(|(text, _)| text.trim_end().to_owned())
+            .collect()
     }
 
     #[test]
     fn draws_all_tables() {
         let before = sample(1, vec![topic("orders", 100, 1000, &[1, 2])], &[("billing", 60, 40)]);
         let now = sample(2, vec![topic("orders", 110, 3048, &[1])], &[("billing", 50, 60)]);
-        let ui = UiState { has_node_actions: true, message: "node 2 was killed".to_owned(), ..UiState::default() };
+        let ui = UiState {
+            has_node_actions: true,
+            message: "node 2 was killed".to_owned(),
+            ..UiState::default()
+        };
         let shown = lines(&Dashboard::new(Some(&before), &now), &ui, 100, 16);
         let expected = [
             "2 brokers  1 partition, 0 under-replicated  10 records/s  2.0 KiB/s",
@@ -259,7 +333,8 @@ mod tests {
         assert_eq!(lines(&dashboard, &ui, 100, 16)[14], "node 2 was killed; no broker answers");
     }
 
-    /// The test runs itself in a child process on a pseudo-terminal, and the child panics while the screen is open.
+    /// The test runs itself in a child process on a pseudo-terminal, and the child panics while the
+    /// screen is open.
     #[test]
     fn panic_restores_the_terminal_before_printing() {
         const PANICS: &str = "KLOG_TEST_PANICS";
@@ -296,18 +371,35 @@ mod tests {
             printed.find("\x1b[?2004h").unwrap() < printed.find("\x1b[?2004l").unwrap(),
             "bracketed paste is enabled and then disabled: {printed:?}"
         );
-        assert!(entered < restored && restored < printed.find("on purpose").unwrap(), "{printed:?}");
+        assert!(
+            entered < restored && restored < printed.find("on purpose").unwrap(),
+            "{printed:?}"
+        );
     }
 
     #[test]
     fn truncation_is_always_visible() {
-        let topics = (1..=9).map(|number| topic(&format!("com.example.payments.settlement.events.v{number}"), 1_234_567, 1, &[1, 2]));
-        let dashboard = Dashboard::new(None, &sample(1, topics.collect(), &[("注文処理グループ", 1, 1)]));
+        let topics = (1..=9).map(|number| {
+            topic(
+                &format!("com.example.payments.settlement.events.v{number}"),
+                1_234_567,
+                1,
+                &[1, 2],
+            )
+        });
+        let dashboard =
+            Dashboard::new(None, &sample(1, topics.collect(), &[("注文処理グループ", 1, 1)]));
         for width in 20..140 {
             let shown = lines(&dashboard, &UiState::default(), width, 17);
             let has = |words: &str| shown.iter().any(|line| line.contains(words));
-            assert!(has(".v1") && has(".v2") && has("… and 5 more") && has("123") == has("1234567"), "{shown:#?}");
-            assert!(has("注") && has("プ") && (width < 80 || has("1234567") && has("理")), "{shown:#?}");
+            assert!(
+                has(".v1") && has(".v2") && has("… and 5 more") && has("123") == has("1234567"),
+                "{shown:#?}"
+            );
+            assert!(
+                has("注") && has("プ") && (width < 80 || has("1234567") && has("理")),
+                "{shown:#?}"
+            );
         }
     }
 
@@ -316,7 +408,10 @@ mod tests {
         let topics = (0..50).map(|number| topic(&format!("t{number:02}"), 1, 1, &[1, 2])).collect();
         let dashboard = Dashboard::new(None, &sample(1, topics, &[("g", 1, 1)]));
         for (width, height) in [(1, 1), (20, 3), (40, 10), (300, 100)] {
-            assert_eq!(lines(&dashboard, &UiState::default(), width, height).len(), usize::from(height));
+            assert_eq!(
+                lines(&dashboard, &UiState::default(), width, height).len(),
+                usize::from(height)
+            );
         }
     }
 }

@@ -63,30 +63,43 @@ impl View {
         name.to_lowercase().contains(&self.filter.to_lowercase())
     }
 
-    /// Returns whether the event was handled. The help page and the filter prompt take every letter, so that none acts on a node.
+    /// Returns whether the event was handled. The help page and the filter prompt take every
+    /// letter, so that none acts on a node.
     pub fn handle(&mut self, event: &Event, can_select_nodes: bool) -> bool {
         let code = match event {
             Event::Paste(text) if self.is_editing_filter => {
                 self.filter.push_str(text.trim());
                 return true;
             }
-            Event::Key(key) if key.kind != KeyEventKind::Release && (key.modifiers - KeyModifiers::SHIFT).is_empty() => key.code,
+            Event::Key(key)
+                if key.kind != KeyEventKind::Release
+                    && (key.modifiers - KeyModifiers::SHIFT).is_empty() =>
+            {
+                key.code
+            }
             _ => return false,
         };
-        let Scroll { first, page_len } = if self.focus == Focus::Groups { &self.groups } else { &self.topics };
+        let Scroll { first, page_len } =
+            if self.focus == Focus::Groups { &self.groups } else { &self.topics };
         match code {
             _ if self.shows_help => self.shows_help = false,
             KeyCode::Char(letter) if self.is_editing_filter => self.filter.push(letter),
             KeyCode::Backspace if self.is_editing_filter => _ = self.filter.pop(),
             KeyCode::Enter => self.is_editing_filter = false,
             KeyCode::Esc | KeyCode::Char('/') => {
-                *self = View { focus: self.focus, is_editing_filter: code != KeyCode::Esc, ..View::default() }
+                *self = View {
+                    focus: self.focus,
+                    is_editing_filter: code != KeyCode::Esc,
+                    ..View::default()
+                }
             }
             KeyCode::Char('?') => self.shows_help = true,
             KeyCode::Char('n') => self.focus = Focus::Nodes,
             KeyCode::Char('t') => self.focus = Focus::Topics,
             KeyCode::Char('g') => self.focus = Focus::Groups,
-            KeyCode::Up | KeyCode::Down if can_select_nodes && self.focus == Focus::Nodes => return false,
+            KeyCode::Up | KeyCode::Down if can_select_nodes && self.focus == Focus::Nodes => {
+                return false;
+            }
             KeyCode::Up => first.update(|row| row.saturating_sub(1)),
             KeyCode::Down => first.update(|row| row.saturating_add(1)),
             KeyCode::PageUp => first.update(|row| row.saturating_sub(page_len.get())),

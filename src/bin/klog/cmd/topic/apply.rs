@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use klog::client::{
-    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic, TopicInfo, Topics,
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource,
+    NewTopic, TopicInfo, Topics,
 };
 use klog::cluster::{Topic, declared_topics};
 use klog::config::Scope as ConfigScope;
@@ -26,10 +27,12 @@ use crate::output::Output;
 use crate::output::report::{Report, count_of, list_of, or_dash};
 use crate::session::Session;
 
-/// A schema registry creates this topic itself, so files rarely declare it. Without it, records that use a schema cannot be decoded.
+/// A schema registry creates this topic itself, so files rarely declare it. Without it, records
+/// that use a schema cannot be decoded.
 const SCHEMAS_TOPIC: &str = "_schemas";
 
-/// The desired topics. A property that the file omits is left unchanged, or gets the broker's default.
+/// The desired topics. A property that the file omits is left unchanged, or gets the broker's
+/// default.
 type Declared = BTreeMap<TopicName, Topic>;
 
 /// One change in the plan.
@@ -87,13 +90,16 @@ struct ApplyArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("apply", "Create or update topics to match a YAML file", run)
         .details(
-            "File format:\n\
-             topics: {NAME: {partitions: N, replicas: N, configs: {KEY: VALUE}}}\n\n\
-             Only differences are applied. Anything that the file omits is left unchanged unless --prune is given. The command asks for \
-             confirmation before it prunes, lowers a replication factor, or changes retention or cleanup.policy in a way that deletes \
+            "File format:\ntopics: {NAME: {partitions: N, replicas: N, configs: {KEY: VALUE}}}\n\n\
+             Only differences are applied. Anything that the file omits is left unchanged unless \
+             --prune is given. The command asks for confirmation before it prunes, lowers a \
+             replication factor, or changes retention or cleanup.policy in a way that deletes \
              records.",
         )
-        .examples(&[("klog topic apply -f topics.yaml --dry-run", "Show the plan and have the brokers validate it")])
+        .examples(&[(
+            "klog topic apply -f topics.yaml --dry-run",
+            "Show the plan and have the brokers validate it",
+        )])
         .acls(&[(Resource::Topic, "create alter alter-configs"), (Resource::Cluster, "alter")])
         .topic_acl_note("; --prune also needs 'delete'")
 }
@@ -117,12 +123,16 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let configs = session.block_on(configs(&session.client, &cluster, &declared))?;
     let cordoned = match declares_replicas {
-        true => session.block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied())),
+        true => session
+            .block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied())),
         false => BTreeSet::new(),
     };
     let steps = plan(&declared, &cluster, &cordoned, &configs, prune);
     if steps.is_empty() {
-        out.info(format!("no changes: topics already match {}", if path == "-" { "stdin" } else { path }));
+        out.info(format!(
+            "no changes: topics already match {}",
+            if path == "-" { "stdin" } else { path }
+        ));
     }
     let mut report = Report::new(out, "steps", &["topic", "what", "from", "to", "result"]);
     confirm(&session, &steps, args.confirm.yes)?;
@@ -135,7 +145,10 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         {
             report.fail(
                 step.object(),
-                Failure::failed("not_deleted", format!("topic '{topic}' was not deleted because an earlier step failed")),
+                Failure::failed(
+                    "not_deleted",
+                    format!("topic '{topic}' was not deleted because an earlier step failed"),
+                ),
             );
             continue;
         }
@@ -147,7 +160,10 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         for step in &group {
             match (&outcome, step) {
                 (_, Step::Impossible { topic, reason }) => {
-                    report.fail(step.object(), Failure::failed("impossible", format!("topic '{topic}': {reason}")));
+                    report.fail(
+                        step.object(),
+                        Failure::failed("impossible", format!("topic '{topic}': {reason}")),
+                    );
                 }
                 (Ok(result), _) => step.add(&mut report, result),
                 (Err(error), _) => report.fail(step.object(), crate::error::classify(error)),
@@ -174,7 +190,9 @@ pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result
     let cluster = client.metadata(Topics::All).await?;
     let configs = configs(client, &cluster, &declared).await?;
     let line = |step: &Step| match step.columns() {
-        (what, from, Some(to)) => format!("topic '{}' ({what}: from {} to {to})", step.topic(), or_dash(from)),
+        (what, from, Some(to)) => {
+            format!("topic '{}' ({what}: from {} to {to})", step.topic(), or_dash(from))
+        }
         (what, _, None) => format!("topic '{}' ({what})", step.topic()),
     };
     // The broker may not know a topic that was just created.
@@ -188,11 +206,15 @@ pub async fn differences(client: &Client, described: &[Topic]) -> anyhow::Result
 fn read(path: &str) -> anyhow::Result<Declared> {
     let mut bytes = Vec::new();
     let text = match path {
-        "-" => std::io::stdin().read_to_end(&mut bytes).and_then(|_| klog::config::text::decode(&bytes)),
+        "-" => std::io::stdin()
+            .read_to_end(&mut bytes)
+            .and_then(|_| klog::config::text::decode(&bytes)),
         path => klog::config::text::read(path),
     }
     .with_context(|| path.to_owned())?;
-    Ok(by_name(&declared_topics(&text).map_err(|problem| Failure::usage(format!("{path}: {problem}")))?)?)
+    Ok(by_name(
+        &declared_topics(&text).map_err(|problem| Failure::usage(format!("{path}: {problem}")))?,
+    )?)
 }
 
 fn by_name(topics: &[Topic]) -> Result<Declared, TopicNameError> {
@@ -200,9 +222,14 @@ fn by_name(topics: &[Topic]) -> Result<Declared, TopicNameError> {
 }
 
 /// Fetches the configs of the declared topics that exist.
-async fn configs(client: &Client, cluster: &Cluster, declared: &Declared) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
+async fn configs(
+    client: &Client,
+    cluster: &Cluster,
+    declared: &Declared,
+) -> anyhow::Result<BTreeMap<String, Vec<ConfigEntry>>> {
     let existing = declared.keys().filter(|name| cluster.topics.contains_key(*name));
-    let resources: Vec<ConfigResource> = existing.map(|name| ConfigResource::topic(name.as_str())).collect();
+    let resources: Vec<ConfigResource> =
+        existing.map(|name| ConfigResource::topic(name.as_str())).collect();
     let mut configs = BTreeMap::new();
     for (resource, entries) in client.admin().describe_configs(&resources, false).await? {
         configs.insert(resource.name, entries?);
@@ -224,15 +251,26 @@ fn plan(
             None => steps.push(Step::Create(new_topic(name, wanted))),
             Some(topic) => {
                 steps.extend(partitions_step(topic, wanted));
-                steps.extend(config_steps(name, wanted, configs.get(name.as_str()).map_or(&[], Vec::as_slice), prune));
+                steps.extend(config_steps(
+                    name,
+                    wanted,
+                    configs.get(name.as_str()).map_or(&[], Vec::as_slice),
+                    prune,
+                ));
                 steps.extend(replicas_step(cluster, cordoned, topic, wanted));
             }
         }
     }
     if prune {
-        let is_prunable =
-            |topic: &TopicInfo| !topic.internal && topic.name.as_str() != SCHEMAS_TOPIC && !topic.name.as_str().starts_with(LEDGER_PREFIX);
-        let extra = cluster.topics.values().filter(|topic| is_prunable(topic) && !declared.contains_key(&topic.name));
+        let is_prunable = |topic: &TopicInfo| {
+            !topic.internal
+                && topic.name.as_str() != SCHEMAS_TOPIC
+                && !topic.name.as_str().starts_with(LEDGER_PREFIX)
+        };
+        let extra = cluster
+            .topics
+            .values()
+            .filter(|topic| is_prunable(topic) && !declared.contains_key(&topic.name));
         steps.extend(extra.map(|topic| Step::Delete { topic: topic.name.clone() }));
     }
     steps
@@ -256,14 +294,26 @@ fn partitions_step(topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
         true => Step::Grow { topic, from, to },
         false => Step::Impossible {
             topic,
-            reason: format!("cannot shrink from {} to {to}", count_of(u64::from(from.unsigned_abs()), "partition")),
+            reason: format!(
+                "cannot shrink from {} to {to}",
+                count_of(u64::from(from.unsigned_abs()), "partition")
+            ),
         },
     })
 }
 
-fn replicas_step(cluster: &Cluster, cordoned: &BTreeSet<BrokerId>, topic: &TopicInfo, wanted: &Topic) -> Option<Step> {
+fn replicas_step(
+    cluster: &Cluster,
+    cordoned: &BTreeSet<BrokerId>,
+    topic: &TopicInfo,
+    wanted: &Topic,
+) -> Option<Step> {
     let to = usize::try_from(wanted.replicas?).ok()?;
-    let from = topic.partitions.iter().map(|partition| partition.replicas.len()).find(|from| *from != to)?;
+    let from = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len())
+        .find(|from| *from != to)?;
     let name = topic.name.clone();
     Some(match reassignment::plan_replication_factor(cluster, topic, to, cordoned) {
         Ok(_) => Step::Replicas { topic: name, from, to },
@@ -271,7 +321,12 @@ fn replicas_step(cluster: &Cluster, cordoned: &BTreeSet<BrokerId>, topic: &Topic
     })
 }
 
-fn config_steps(topic: &TopicName, wanted: &Topic, entries: &[ConfigEntry], prune: bool) -> Vec<Step> {
+fn config_steps(
+    topic: &TopicName,
+    wanted: &Topic,
+    entries: &[ConfigEntry],
+    prune: bool,
+) -> Vec<Step> {
     let mut steps = Vec::new();
     for (name, value) in &wanted.configs {
         let entry = entries.iter().find(|entry| entry.name == *name);
@@ -279,28 +334,50 @@ fn config_steps(topic: &TopicName, wanted: &Topic, entries: &[ConfigEntry], prun
         // An inherited value changes with the broker config, so set it even if it is equal now.
         let is_own = entry.is_some_and(|entry| entry.source == ConfigSource::Topic);
         if !is_own || !now.as_ref().is_some_and(|now| values_equal(name, now, value)) {
-            let retains_less = now.as_ref().is_some_and(|now| retains_less(policy_of(entries), name, value, now));
-            steps.push(Step::Set { topic: topic.clone(), name: name.clone(), from: now, to: value.clone(), retains_less });
+            let retains_less =
+                now.as_ref().is_some_and(|now| retains_less(policy_of(entries), name, value, now));
+            steps.push(Step::Set {
+                topic: topic.clone(),
+                name: name.clone(),
+                from: now,
+                to: value.clone(),
+                retains_less,
+            });
         }
     }
-    let own = entries.iter().filter(|entry| entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name));
+    let own = entries.iter().filter(|entry| {
+        entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name)
+    });
     for entry in own.filter(|_| prune) {
         let retains_less = may_retain_less(policy_of(entries), entry, &AlterOp::Delete);
-        steps.push(Step::Unset { topic: topic.clone(), name: entry.name.clone(), from: entry.value.clone(), retains_less });
+        steps.push(Step::Unset {
+            topic: topic.clone(),
+            name: entry.name.clone(),
+            from: entry.value.clone(),
+            retains_less,
+        });
     }
     steps
 }
 
-/// Groups the steps by request. The config changes of one topic share a request, which makes them atomic.
+/// Groups the steps by request. The config changes of one topic share a request, which makes them
+/// atomic.
 fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
     let mut groups: Vec<Vec<Step>> = Vec::new();
     let config_topic = |step: &Step| match step {
         Step::Set { topic, .. } | Step::Unset { topic, .. } => Some(topic.clone()),
-        Step::Create(_) | Step::Grow { .. } | Step::Replicas { .. } | Step::Delete { .. } | Step::Impossible { .. } => None,
+        Step::Create(_)
+        | Step::Grow { .. }
+        | Step::Replicas { .. }
+        | Step::Delete { .. }
+        | Step::Impossible { .. } => None,
     };
     for step in steps {
         let topic = config_topic(&step);
-        match groups.last_mut().filter(|group| topic.is_some() && group.first().and_then(config_topic) == topic) {
+        match groups
+            .last_mut()
+            .filter(|group| topic.is_some() && group.first().and_then(config_topic) == topic)
+        {
             Some(group) => group.push(step),
             None => groups.push(vec![step]),
         }
@@ -311,10 +388,17 @@ fn by_request(steps: Vec<Step>) -> Vec<Vec<Step>> {
 /// Asks for confirmation if any step removes data, configs or replicas.
 fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
     let out = session.out;
-    let removals = steps.iter().filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. })).count();
-    let less_retention: BTreeSet<&str> = steps.iter().filter(|step| step.retains_less()).map(Step::topic).collect();
-    let fewer_replicas: Vec<&str> =
-        steps.iter().filter(|step| matches!(step, Step::Replicas { from, to, .. } if to < from)).map(Step::topic).collect();
+    let removals = steps
+        .iter()
+        .filter(|step| matches!(step, Step::Delete { .. } | Step::Unset { .. }))
+        .count();
+    let less_retention: BTreeSet<&str> =
+        steps.iter().filter(|step| step.retains_less()).map(Step::topic).collect();
+    let fewer_replicas: Vec<&str> = steps
+        .iter()
+        .filter(|step| matches!(step, Step::Replicas { from, to, .. } if to < from))
+        .map(Step::topic)
+        .collect();
     if removals == 0 && less_retention.is_empty() && fewer_replicas.is_empty() {
         return Ok(());
     }
@@ -323,15 +407,25 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
         let rows: Vec<Vec<String>> = steps.iter().map(|step| step.row("planned")).collect();
         out.table(&["topic", "what", "from", "to", "result"], &rows)?;
     }
-    let deleted: Vec<&str> =
-        steps.iter().filter_map(|step| if let Step::Delete { topic } = step { Some(topic.as_str()) } else { None }).collect();
+    let deleted: Vec<&str> = steps
+        .iter()
+        .filter_map(
+            |step| if let Step::Delete { topic } = step { Some(topic.as_str()) } else { None },
+        )
+        .collect();
     let unset_count = removals - deleted.len();
     let questions = [
         (!deleted.is_empty()).then(|| format!("Delete {} and all records?", deleted.join(", "))),
-        (!less_retention.is_empty())
-            .then(|| format!("Reduce retention of {}, which may delete existing records?", list_of(less_retention))),
-        (!fewer_replicas.is_empty()).then(|| format!("Reduce the replication factor of {}?", list_of(fewer_replicas))),
-        (unset_count > 0).then(|| format!("Remove {}?", count_of(unset_count as u64, "config override"))),
+        (!less_retention.is_empty()).then(|| {
+            format!(
+                "Reduce retention of {}, which may delete existing records?",
+                list_of(less_retention)
+            )
+        }),
+        (!fewer_replicas.is_empty())
+            .then(|| format!("Reduce the replication factor of {}?", list_of(fewer_replicas))),
+        (unset_count > 0)
+            .then(|| format!("Remove {}?", count_of(unset_count as u64, "config override"))),
     ];
     let question = questions.into_iter().flatten().collect::<Vec<_>>().join(" ");
     if out.dry_run {
@@ -343,14 +437,27 @@ fn confirm(session: &Session, steps: &[Step], yes: bool) -> anyhow::Result<()> {
 }
 
 /// Sends one request, or validates it in a dry run. Returns the text for the result column.
-fn perform(session: &Session, steps: &[Step], dry_run: bool, report: &mut Report) -> anyhow::Result<&'static str> {
+fn perform(
+    session: &Session,
+    steps: &[Step],
+    dry_run: bool,
+    report: &mut Report,
+) -> anyhow::Result<&'static str> {
     let admin = session.client.admin();
     let Some(first) = steps.first() else { return Ok("done") };
-    let config_error = |error| error::from_config_request(error, Some(ConfigScope::Topic), steps.iter().flat_map(Step::configs));
+    let config_error = |error| {
+        error::from_config_request(
+            error,
+            Some(ConfigScope::Topic),
+            steps.iter().flat_map(Step::configs),
+        )
+    };
     match first {
         Step::Impossible { .. } => {}
         Step::Create(topic) => {
-            for (_, outcome) in session.block_on(admin.create_topics(std::slice::from_ref(topic), dry_run))? {
+            for (_, outcome) in
+                session.block_on(admin.create_topics(std::slice::from_ref(topic), dry_run))?
+            {
                 outcome.map_err(config_error)?;
             }
             if !dry_run {
@@ -367,24 +474,43 @@ fn perform(session: &Session, steps: &[Step], dry_run: bool, report: &mut Report
         Step::Replicas { topic, to, .. } if !dry_run => {
             // Plan again, to include the partitions that an earlier step added.
             let (cluster, _) = session.block_on(admin.after_reassignments())?;
-            let now = cluster.topics.get(topic).ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
-            let cordoned = session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
-            let changes: Vec<ReplicaChange> = reassignment::plan_replication_factor(&cluster, now, *to, &cordoned)?
-                .into_iter()
-                .filter(|change| change.from != change.to)
-                .collect();
+            let now = cluster
+                .topics
+                .get(topic)
+                .ok_or_else(|| ClientError::UnknownTopic { topic: topic.clone() })?;
+            let cordoned =
+                session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
+            let changes: Vec<ReplicaChange> =
+                reassignment::plan_replication_factor(&cluster, now, *to, &cordoned)?
+                    .into_iter()
+                    .filter(|change| change.from != change.to)
+                    .collect();
             if replicas::start(session, &changes, report)?.len() < changes.len() {
-                return Err(Failure::failed("not_moved", format!("topic '{topic}': some partition reassignments did not start")).into());
+                return Err(Failure::failed(
+                    "not_moved",
+                    format!("topic '{topic}': some partition reassignments did not start"),
+                )
+                .into());
             }
             return Ok("moving");
         }
         Step::Set { topic, .. } | Step::Unset { topic, .. } => {
             let changes: Vec<AlterConfig> = steps.iter().filter_map(Step::change).collect();
-            session.block_on(admin.alter_configs(&ConfigResource::topic(topic.as_str()), &changes, dry_run)).map_err(config_error)?;
+            session
+                .block_on(admin.alter_configs(
+                    &ConfigResource::topic(topic.as_str()),
+                    &changes,
+                    dry_run,
+                ))
+                .map_err(config_error)?;
         }
         Step::Delete { topic } if !dry_run => {
-            for (_, outcome) in session.block_on(admin.delete_topics(std::slice::from_ref(topic)))? {
-                outcome.or_else(|error| if delete::is_already_deleted(&error) { Ok(()) } else { Err(error) })?;
+            for (_, outcome) in
+                session.block_on(admin.delete_topics(std::slice::from_ref(topic)))?
+            {
+                outcome.or_else(|error| {
+                    if delete::is_already_deleted(&error) { Ok(()) } else { Err(error) }
+                })?;
             }
         }
         Step::Replicas { .. } | Step::Delete { .. } => {}
@@ -396,15 +522,24 @@ impl Step {
     /// Returns the configs that this step sets.
     fn configs(&self) -> Vec<(&str, &str)> {
         match self {
-            Step::Create(topic) => topic.configs.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
+            Step::Create(topic) => {
+                topic.configs.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+            }
             Step::Set { name, to, .. } => vec![(name, to)],
-            Step::Grow { .. } | Step::Replicas { .. } | Step::Unset { .. } | Step::Delete { .. } | Step::Impossible { .. } => Vec::new(),
+            Step::Grow { .. }
+            | Step::Replicas { .. }
+            | Step::Unset { .. }
+            | Step::Delete { .. }
+            | Step::Impossible { .. } => Vec::new(),
         }
     }
 
     /// Returns whether this step makes the brokers delete records that they would otherwise retain.
     fn retains_less(&self) -> bool {
-        matches!(self, Step::Set { retains_less: true, .. } | Step::Unset { retains_less: true, .. })
+        matches!(
+            self,
+            Step::Set { retains_less: true, .. } | Step::Unset { retains_less: true, .. }
+        )
     }
 
     fn topic(&self) -> &str {
@@ -421,9 +556,17 @@ impl Step {
 
     fn change(&self) -> Option<AlterConfig> {
         match self {
-            Step::Set { name, to, .. } => Some(AlterConfig { name: name.clone(), op: AlterOp::Set(to.clone()) }),
-            Step::Unset { name, .. } => Some(AlterConfig { name: name.clone(), op: AlterOp::Delete }),
-            Step::Create(_) | Step::Grow { .. } | Step::Replicas { .. } | Step::Delete { .. } | Step::Impossible { .. } => None,
+            Step::Set { name, to, .. } => {
+                Some(AlterConfig { name: name.clone(), op: AlterOp::Set(to.clone()) })
+            }
+            Step::Unset { name, .. } => {
+                Some(AlterConfig { name: name.clone(), op: AlterOp::Delete })
+            }
+            Step::Create(_)
+            | Step::Grow { .. }
+            | Step::Replicas { .. }
+            | Step::Delete { .. }
+            | Step::Impossible { .. } => None,
         }
     }
 
@@ -432,8 +575,13 @@ impl Step {
         let some = |text: &dyn ToString| Some(text.to_string());
         match self {
             Step::Create(topic) => {
-                let count = |number: Option<i64>, what: &str| number.map(|number| format!("{number} {what}"));
-                let counts = [count(topic.partitions.map(i64::from), "partitions"), count(topic.replicas.map(i64::from), "replicas")];
+                let count = |number: Option<i64>, what: &str| {
+                    number.map(|number| format!("{number} {what}"))
+                };
+                let counts = [
+                    count(topic.partitions.map(i64::from), "partitions"),
+                    count(topic.replicas.map(i64::from), "replicas"),
+                ];
                 let configs = topic.configs.iter().map(|(name, value)| format!("{name}={value}"));
                 let all: Vec<String> = counts.into_iter().flatten().chain(configs).collect();
                 ("create".to_owned(), None, Some(all.join(", ")).filter(|all| !all.is_empty()))

@@ -4,12 +4,16 @@ use std::time::{Duration, Instant};
 
 use klog::client::{AlterConfig, AlterOp, ConfigEntry, ConfigResource, ConfigSource};
 use klog::config::Scope as ConfigScope;
-use klog::toolkit::topic_config::{affects_retention, may_retain_less, policy_of, retains_less, value_after, values_equal};
+use klog::toolkit::topic_config::{
+    affects_retention, may_retain_less, policy_of, retains_less, value_after, values_equal,
+};
 use serde_json::json;
 
 use super::DETAILS_TIMEOUT;
 use crate::args::{self, KeyValue, items};
-use crate::cmd::config_entry::{assigned_values, config_json, display_value, note_ineffective_configs, source_name};
+use crate::cmd::config_entry::{
+    assigned_values, config_json, display_value, note_ineffective_configs, source_name,
+};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
@@ -54,47 +58,84 @@ struct UnsetArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::group("config", "Show and change topic configs")
-        .examples(&[("klog topic config set orders cleanup.policy=compact", "Enable log compaction")])
+        .examples(&[(
+            "klog topic config set orders cleanup.policy=compact",
+            "Enable log compaction",
+        )])
         .acls(&[(Resource::Topic, "describe alter-configs")])
-        .subcommands([get_command(), set_command(), unset_command(), append_command(), subtract_command()])
+        .subcommands([
+            get_command(),
+            set_command(),
+            unset_command(),
+            append_command(),
+            subtract_command(),
+        ])
 }
 
 fn get_command() -> Subcommand {
     Subcommand::new("get", "Show config values and their sources", get)
-        .examples(&[("klog topic config get orders retention.ms", "Show the retention time and where it is set")])
+        .examples(&[(
+            "klog topic config get orders retention.ms",
+            "Show the retention time and where it is set",
+        )])
         .acls(&[(Resource::Topic, "describe describe-configs"), (Resource::Cluster, "describe")])
 }
 
 fn set_command() -> Subcommand {
     Subcommand::new("set", "Set topic configs", |args, ctx| apply(args, ctx, AlterOp::Set))
-        .examples(&[("klog topic config set orders retention.ms=3600000", "Retain records for one hour")])
+        .examples(&[(
+            "klog topic config set orders retention.ms=3600000",
+            "Retain records for one hour",
+        )])
 }
 
 fn unset_command() -> Subcommand {
-    Subcommand::new("unset", "Reset topic configs to their defaults", unset)
-        .examples(&[("klog topic config unset orders retention.ms", "Use the broker's default retention")])
+    Subcommand::new("unset", "Reset topic configs to their defaults", unset).examples(&[(
+        "klog topic config unset orders retention.ms",
+        "Use the broker's default retention",
+    )])
 }
 
 fn append_command() -> Subcommand {
-    Subcommand::new("append", "Add values to list configs", |args, ctx| apply(args, ctx, AlterOp::Append))
-        .examples(&[("klog topic config append orders cleanup.policy=compact", "Add compaction to the cleanup policy")])
+    Subcommand::new("append", "Add values to list configs", |args, ctx| {
+        apply(args, ctx, AlterOp::Append)
+    })
+    .examples(&[(
+        "klog topic config append orders cleanup.policy=compact",
+        "Add compaction to the cleanup policy",
+    )])
 }
 
 fn subtract_command() -> Subcommand {
-    Subcommand::new("subtract", "Remove values from list configs", |args, ctx| apply(args, ctx, AlterOp::Subtract))
-        .examples(&[("klog topic config subtract orders cleanup.policy=delete", "Stop deleting segments by age or size")])
+    Subcommand::new("subtract", "Remove values from list configs", |args, ctx| {
+        apply(args, ctx, AlterOp::Subtract)
+    })
+    .examples(&[(
+        "klog topic config subtract orders cleanup.policy=delete",
+        "Stop deleting segments by age or size",
+    )])
 }
 
 fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
-    show(&session.topic_configs(&args.topic)?, ctx.out, &args.topic, &Vec::from_iter(args.key.iter().map(String::as_str)))
+    show(
+        &session.topic_configs(&args.topic)?,
+        ctx.out,
+        &args.topic,
+        &Vec::from_iter(args.key.iter().map(String::as_str)),
+    )
 }
 
 /// Prints the configs in `keys`, or all if it is empty.
 fn show(entries: &[ConfigEntry], out: Output, topic: &str, keys: &[&str]) -> anyhow::Result<()> {
     let mut report = Report::new(out, "configs", &["setting", "value", "source"]);
-    for entry in entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str())) {
-        report.add(vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()], config_json(entry));
+    for entry in
+        entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
+    {
+        report.add(
+            vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned()],
+            config_json(entry),
+        );
     }
     for key in keys.iter().filter(|key| !entries.iter().any(|entry| entry.name == **key)) {
         report.fail(json!({ "name": key }), unknown_config(topic, key));
@@ -108,12 +149,14 @@ fn unknown_config(topic: &str, key: &str) -> Failure {
 }
 
 fn apply(args: SetArgs, ctx: &Context, op: fn(String) -> AlterOp) -> anyhow::Result<()> {
-    let changes: Vec<_> = args.value.into_iter().map(|(name, value)| AlterConfig { name, op: op(value) }).collect();
+    let changes: Vec<_> =
+        args.value.into_iter().map(|(name, value)| AlterConfig { name, op: op(value) }).collect();
     alter(ctx, &args.topic, &changes, args.dry_run)
 }
 
 fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
-    let changes: Vec<_> = args.key.into_iter().map(|name| AlterConfig { name, op: AlterOp::Delete }).collect();
+    let changes: Vec<_> =
+        args.key.into_iter().map(|name| AlterConfig { name, op: AlterOp::Delete }).collect();
     alter(ctx, &args.topic, &changes, args.dry_run)
 }
 
@@ -121,12 +164,27 @@ fn unset(args: UnsetArgs, ctx: &Context) -> anyhow::Result<()> {
 fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> anyhow::Result<()> {
     let out = ctx.out;
     let session = Session::open_current(ctx)?;
-    let before = if changes.iter().any(|change| affects_retention(&change.name)) { session.topic_configs(topic).ok() } else { None };
+    let before = if changes.iter().any(|change| affects_retention(&change.name)) {
+        session.topic_configs(topic).ok()
+    } else {
+        None
+    };
     session
-        .block_on(session.client.admin().alter_configs(&ConfigResource::topic(topic), changes, dry_run))
-        .map_err(|error| error::from_config_request(error, Some(ConfigScope::Topic), assigned_values(changes)))?;
-    let described = session.block_on(session.client.admin().configs_of(ConfigResource::topic(topic), true));
-    note_ineffective_configs(described.as_deref().unwrap_or_default(), out, assigned_values(changes));
+        .block_on(session.client.admin().alter_configs(
+            &ConfigResource::topic(topic),
+            changes,
+            dry_run,
+        ))
+        .map_err(|error| {
+            error::from_config_request(error, Some(ConfigScope::Topic), assigned_values(changes))
+        })?;
+    let described =
+        session.block_on(session.client.admin().configs_of(ConfigResource::topic(topic), true));
+    note_ineffective_configs(
+        described.as_deref().unwrap_or_default(),
+        out,
+        assigned_values(changes),
+    );
     if dry_run {
         return show_plan(&described?, out, topic, changes);
     }
@@ -137,23 +195,40 @@ fn alter(ctx: &Context, topic: &str, changes: &[AlterConfig], dry_run: bool) -> 
         }
         entries => entries?,
     };
-    // Brokers apply the change at different times. Poll, so that an old value is not shown as the result.
+    // Brokers apply the change at different times. Poll, so that an old value is not shown as the
+    // result.
     let deadline = Instant::now() + DETAILS_TIMEOUT;
     while !changes.iter().all(|change| is_applied(change, &entries)) && Instant::now() < deadline {
         session.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
         entries = session.topic_configs(topic)?;
     }
     if !changes.iter().all(|change| is_applied(change, &entries)) {
-        out.info("the config was changed, but the broker reports another value: it normalized the value or has not applied it yet");
+        out.info(
+            "the config was changed, but the broker reports another value: it normalized the \
+             value or has not applied it yet",
+        );
     }
     for ConfigEntry { name, value, .. } in before.into_iter().flatten() {
         let was = value.unwrap_or_default();
-        let now = entries.iter().find(|entry| entry.name == name).and_then(|entry| entry.value.as_deref());
-        if !is_inactive(&entries, &name) && now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was)) {
-            out.info(format!("this change may soon delete existing records of topic '{topic}' ({name} was {was})"));
+        let now = entries
+            .iter()
+            .find(|entry| entry.name == name)
+            .and_then(|entry| entry.value.as_deref());
+        if !is_inactive(&entries, &name)
+            && now.is_some_and(|now| retains_less(policy_of(&entries), &name, now, &was))
+        {
+            out.info(format!(
+                "this change may soon delete existing records of topic '{topic}' ({name} was \
+                 {was})"
+            ));
         }
     }
-    show(&entries, out, topic, &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>())
+    show(
+        &entries,
+        out,
+        topic,
+        &changes.iter().map(|change| change.name.as_str()).collect::<Vec<_>>(),
+    )
 }
 
 /// Returns whether `name` is a retention limit on a compact-only topic, which ignores it.
@@ -162,7 +237,12 @@ fn is_inactive(entries: &[ConfigEntry], name: &str) -> bool {
 }
 
 /// Prints the current and the planned values.
-fn show_plan(entries: &[ConfigEntry], out: Output, topic: &str, changes: &[AlterConfig]) -> anyhow::Result<()> {
+fn show_plan(
+    entries: &[ConfigEntry],
+    out: Output,
+    topic: &str,
+    changes: &[AlterConfig],
+) -> anyhow::Result<()> {
     let mut report = Report::new(out, "configs", &["setting", "value", "source", "would be"]);
     for change in changes {
         let Some(entry) = entries.iter().find(|entry| entry.name == change.name) else {
@@ -171,7 +251,9 @@ fn show_plan(entries: &[ConfigEntry], out: Output, topic: &str, changes: &[Alter
         };
         let to = value_after(entry, &change.op);
         let mut object = config_json(entry);
-        if !is_inactive(entries, &entry.name) && may_retain_less(policy_of(entries), entry, &change.op) {
+        if !is_inactive(entries, &entry.name)
+            && may_retain_less(policy_of(entries), entry, &change.op)
+        {
             out.info(format!(
                 "this change might delete existing records of topic '{topic}' ({} is currently {})",
                 entry.name,
@@ -180,12 +262,21 @@ fn show_plan(entries: &[ConfigEntry], out: Output, topic: &str, changes: &[Alter
         }
         object["to"] = json!(to);
         let to = to.unwrap_or_else(|| "(the brokers')".to_owned());
-        report.add(vec![entry.name.clone(), display_value(entry), source_name(entry.source).to_owned(), to], object);
+        report.add(
+            vec![
+                entry.name.clone(),
+                display_value(entry),
+                source_name(entry.source).to_owned(),
+                to,
+            ],
+            object,
+        );
     }
     report.finish()
 }
 
-/// Returns whether `entries` reflect the change. This can be a false negative if the broker normalized the value.
+/// Returns whether `entries` reflect the change. This can be a false negative if the broker
+/// normalized the value.
 fn is_applied(change: &AlterConfig, entries: &[ConfigEntry]) -> bool {
     let Some(entry) = entries.iter().find(|entry| entry.name == change.name) else { return true };
     let now = entry.value.as_deref().unwrap_or_default();

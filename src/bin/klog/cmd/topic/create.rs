@@ -49,30 +49,49 @@ struct CreateArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("create", "Create topics", run)
         .examples(&[
-            ("klog topic create orders invoices -p 6 -r 3", "Create two topics, each with six partitions and replication factor 3"),
-            ("klog topic create users -r 3 -c cleanup.policy=compact -c min.insync.replicas=2", "Create a compacted topic"),
+            (
+                "klog topic create orders invoices -p 6 -r 3",
+                "Create two topics, each with six partitions and replication factor 3",
+            ),
+            (
+                "klog topic create users -r 3 -c cleanup.policy=compact -c min.insync.replicas=2",
+                "Create a compacted topic",
+            ),
         ])
         .acls(&[(Resource::Topic, "create describe")])
 }
 
 fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
-    let CreateArgs { topic: names, partitions, replicas, config, assign, if_not_exists, dry_run } = args;
+    let CreateArgs { topic: names, partitions, replicas, config, assign, if_not_exists, dry_run } =
+        args;
     if assign.is_some() && (partitions.is_some() || replicas.is_some()) {
-        return Err(Failure::usage("--assign already sets the partition count and replication factor; omit -p and -r").into());
+        return Err(Failure::usage(
+            "--assign already sets the partition count and replication factor; omit -p and -r",
+        )
+        .into());
     }
     let out = ctx.out;
     let assignment = assign.unwrap_or_default();
     let configs = BTreeMap::from_iter(config);
-    let topic =
-        |name: &str| NewTopic { name: name.to_owned(), partitions, replicas, assignment: assignment.clone(), configs: configs.clone() };
+    let topic = |name: &str| NewTopic {
+        name: name.to_owned(),
+        partitions,
+        replicas,
+        assignment: assignment.clone(),
+        configs: configs.clone(),
+    };
     let topics: Vec<NewTopic> = args::unique(&names).into_iter().map(topic).collect();
     let config_pairs = || configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
 
     let session = Session::open(ctx)?;
     let mut report = Report::new(out, "topics", &["topic", "partitions", "replicas", "result"]);
     let outcomes = session.block_on(session.client.admin().create_topics(&topics, dry_run))?;
-    // Wait until all brokers know the topics, so that the next command finds them. A slow broker causes only a warning.
-    let created = outcomes.iter().filter(|(_, outcome)| outcome.is_ok() && !dry_run).filter_map(|(name, _)| TopicName::new(name).ok());
+    // Wait until all brokers know the topics, so that the next command finds them. A slow broker
+    // causes only a warning.
+    let created = outcomes
+        .iter()
+        .filter(|(_, outcome)| outcome.is_ok() && !dry_run)
+        .filter_map(|(name, _)| TopicName::new(name).ok());
     session.block_on(concurrently(created.map(async |name| {
         if let Err(error) = session.client.wait_for_topic(&name, 1).await {
             out.warn(format!("topic '{name}' was created but is not ready yet: {error}"));
@@ -85,16 +104,26 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
         match outcome {
             Ok(topic) => {
                 let result = if dry_run { "could be created" } else { "created" };
-                let row = vec![name.clone(), or_dash(topic.partitions), or_dash(topic.replicas), result.to_owned()];
+                let row = vec![
+                    name.clone(),
+                    or_dash(topic.partitions),
+                    or_dash(topic.replicas),
+                    result.to_owned(),
+                ];
                 let id = topic.id.map(|id| id.to_string());
-                let object =
-                    json!({ "name": name, "id": id, "partitions": topic.partitions, "replicas": topic.replicas, "created": !dry_run });
+                let object = json!({ "name": name, "id": id, "partitions": topic.partitions, "replicas": topic.replicas, "created": !dry_run });
                 report.add(row, object);
             }
             Err(error) if if_not_exists && error.code() == Some(ErrorCode::TopicAlreadyExists) => {
-                report.add(vec![name.clone(), "-".into(), "-".into(), "exists".into()], json!({ "name": name, "created": false }));
+                report.add(
+                    vec![name.clone(), "-".into(), "-".into(), "exists".into()],
+                    json!({ "name": name, "created": false }),
+                );
             }
-            Err(error) => report.fail(json!({ "name": name }), error::from_config_request(error, Some(ConfigScope::Topic), config_pairs())),
+            Err(error) => report.fail(
+                json!({ "name": name }),
+                error::from_config_request(error, Some(ConfigScope::Topic), config_pairs()),
+            ),
         }
     }
     report.finish()

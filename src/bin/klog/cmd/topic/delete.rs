@@ -30,7 +30,10 @@ struct DeleteArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("delete", "Delete topics and all their records", run)
-        .examples(&[("klog topic delete -r 'test-.*' --dry-run", "Show which topics would be deleted")])
+        .examples(&[(
+            "klog topic delete -r 'test-.*' --dry-run",
+            "Show which topics would be deleted",
+        )])
         .acls(&[(Resource::Topic, "delete")])
 }
 
@@ -45,20 +48,39 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let is_internal = names.iter().any(TopicName::is_internal);
     if args.confirm.dry_run {
         if is_internal {
-            out.info("deleting an internal topic would also delete committed offsets or transaction state");
+            out.info(
+                "deleting an internal topic would also delete committed offsets or transaction \
+                 state",
+            );
         }
         for name in &names {
-            report.add(vec![name.to_string(), "would be deleted".into()], json!({ "name": name.as_str(), "deleted": false }));
+            report.add(
+                vec![name.to_string(), "would be deleted".into()],
+                json!({ "name": name.as_str(), "deleted": false }),
+            );
         }
     } else if !names.is_empty() {
         let list = names.iter().map(TopicName::as_str).collect::<Vec<_>>().join(", ");
-        let warning = if is_internal { " This also deletes committed offsets or transaction state." } else { "" };
+        let warning = if is_internal {
+            " This also deletes committed offsets or transaction state."
+        } else {
+            ""
+        };
         let topics = names.iter().map(TopicName::as_str).collect();
-        session.confirm_for_topics(&format!("Delete {list} and all records?{warning}"), args.confirm.yes, &topics)?;
+        session.confirm_for_topics(
+            &format!("Delete {list} and all records?{warning}"),
+            args.confirm.yes,
+            &topics,
+        )?;
         for (name, outcome) in session.block_on(session.client.admin().delete_topics(&names))? {
             match outcome {
-                Ok(()) => report.add(vec![name.to_string(), "deleted".into()], json!({ "name": name.as_str(), "deleted": true })),
-                Err(error) if if_exists && is_already_deleted(&error) => add_missing(&mut report, name.as_str()),
+                Ok(()) => report.add(
+                    vec![name.to_string(), "deleted".into()],
+                    json!({ "name": name.as_str(), "deleted": true }),
+                ),
+                Err(error) if if_exists && is_already_deleted(&error) => {
+                    add_missing(&mut report, name.as_str())
+                }
                 Err(error) => report.fail(json!({ "name": name.as_str() }), error),
             }
         }
@@ -67,18 +89,23 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         match missing.failure.code == "unknown_topic" {
             true if if_exists => add_missing(&mut report, &missing.name),
             // Replace the usual hint, which suggests creating the topic.
-            true => report.fail(json!({ "name": missing.name }), missing.failure.hint("list topics with 'klog topic list'")),
+            true => report.fail(
+                json!({ "name": missing.name }),
+                missing.failure.hint("list topics with 'klog topic list'"),
+            ),
             false => report.fail(json!({ "name": missing.name }), missing.failure),
         }
     }
     report.finish()
 }
 
-/// Whether a DeleteTopics error means that another client deleted the topic after this command found it.
+/// Whether a DeleteTopics error means that another client deleted the topic after this command
+/// found it.
 pub(super) fn is_already_deleted(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::UnknownTopicOrPartition)
 }
 
 fn add_missing(report: &mut Report, name: &str) {
-    report.add(vec![name.to_owned(), "not there".into()], json!({ "name": name, "deleted": false }));
+    report
+        .add(vec![name.to_owned(), "not there".into()], json!({ "name": name, "deleted": false }));
 }

@@ -21,7 +21,8 @@ use crate::output::Output;
 pub struct FilterArgs {
     /// Start offset, @TIME or range [default: start]
     ///
-    /// 'klog consume --help' lists the positions. The range never extends past the current end of a partition.
+    /// 'klog consume --help' lists the positions. The range never extends past the current end of a
+    /// partition.
     #[arg(short, long, value_name = "POSITION")]
     offset: Option<String>,
     /// Filter by key (k:), value (v:), header (h:NAME:)
@@ -31,12 +32,14 @@ pub struct FilterArgs {
     grep: Vec<String>,
     /// Select the records for which EXPR is true
     ///
-    /// The input is the same as for 'klog consume --jq'. A record is selected if a result is neither false nor null. It is never changed.
+    /// The input is the same as for 'klog consume --jq'. A record is selected if a result is
+    /// neither false nor null. It is never changed.
     #[arg(long, value_name = "EXPR")]
     jq: Option<String>,
     /// Decode records for --grep and --jq
     ///
-    /// 'klog consume --help' lists the deserializers. The records are still written with their original bytes.
+    /// 'klog consume --help' lists the deserializers. The records are still written with their
+    /// original bytes.
     #[arg(short = 's', long, value_name = "TYPE")]
     deserializer: Vec<String>,
     /// Schema registry for -s
@@ -59,19 +62,38 @@ pub struct Filter {
 
 impl Filter {
     pub fn new(args: &FilterArgs, ctx: &Context) -> anyhow::Result<Filter> {
-        let range_at = |ms| args.offset.as_deref().map_or(Ok(OffsetRange { from: None, to: None }), |text| parse_range(text, ms));
+        let range_at = |ms| {
+            args.offset
+                .as_deref()
+                .map_or(Ok(OffsetRange { from: None, to: None }), |text| parse_range(text, ms))
+        };
         let range = range_at(now_ms())?;
         if [range.from, range.to].contains(&Some(OffsetExpr::Stored)) {
-            return Err(Failure::usage("invalid offset 'stored': only groups have committed offsets").into());
+            return Err(Failure::usage(
+                "invalid offset 'stored': only groups have committed offsets",
+            )
+            .into());
         }
-        let reads_keys = args.jq.is_some() || args.grep.iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"));
-        let decoding = (!args.deserializer.is_empty())
-            .then(|| DecodingOptions::parse(&args.deserializer, args.registry.as_deref(), reads_keys, args.jq.is_some(), ctx));
+        let reads_keys = args.jq.is_some()
+            || args.grep.iter().any(|filter| filter.trim_start_matches('!').starts_with("k:"));
+        let decoding = (!args.deserializer.is_empty()).then(|| {
+            DecodingOptions::parse(
+                &args.deserializer,
+                args.registry.as_deref(),
+                reads_keys,
+                args.jq.is_some(),
+                ctx,
+            )
+        });
         Ok(Filter {
             range,
             has_relative_time: range_at(now_ms() - 1000).ok() != Some(range),
             hash: hash(args, range),
-            grep: args.grep.iter().map(|filter| RecordFilter::parse(filter)).collect::<Result<_, _>>()?,
+            grep: args
+                .grep
+                .iter()
+                .map(|filter| RecordFilter::parse(filter))
+                .collect::<Result<_, _>>()?,
             jq: args.jq.as_deref().map(JqFilter::parse).transpose()?,
             decoding: decoding.transpose()?,
             out: ctx.out,
@@ -81,7 +103,11 @@ impl Filter {
     /// Returns `None` if the offsets alone decide which records are selected.
     pub fn predicate(&self) -> Option<Box<Predicate<'_>>> {
         let reads_contents = !self.grep.is_empty() || self.jq.is_some();
-        if !reads_contents && ![self.range.from, self.range.to].iter().any(|bound| matches!(bound, Some(OffsetExpr::Time(_)))) {
+        if !reads_contents
+            && ![self.range.from, self.range.to]
+                .iter()
+                .any(|bound| matches!(bound, Some(OffsetExpr::Time(_))))
+        {
             return None;
         }
         let times = TimeFilter::bounded(self.range);
@@ -89,7 +115,9 @@ impl Filter {
         Some(Box::new(move |view: &RecordView<'_>| {
             let selected = match &mut decoder {
                 _ if !times.contains(view.timestamp) => Ok(false),
-                Some(decoder) => decoder.decode(view, Embed::Value, |view, embed| self.matches(view, embed)).flatten(),
+                Some(decoder) => decoder
+                    .decode(view, Embed::Value, |view, embed| self.matches(view, embed))
+                    .flatten(),
                 None => self.matches(view, Embed::Value),
             };
             selected.map_err(|failure| ToolError {
@@ -106,8 +134,14 @@ impl Filter {
         }
         let Some(jq) = &self.jq else { return Ok(true) };
         let results = jq.run(view, embed).map_err(|reason| {
-            Failure::failed("jq_failed", format!("--jq failed at {}-{}, offset {}: {reason}", view.topic, view.partition, view.offset))
-                .hint("to skip such records, use --jq 'try (EXPR)'")
+            Failure::failed(
+                "jq_failed",
+                format!(
+                    "--jq failed at {}-{}, offset {}: {reason}",
+                    view.topic, view.partition, view.offset
+                ),
+            )
+            .hint("to skip such records, use --jq 'try (EXPR)'")
         })?;
         Ok(results.iter().any(JqResult::is_true))
     }
@@ -119,7 +153,8 @@ fn hash(args: &FilterArgs, range: OffsetRange) -> Option<u64> {
         return None;
     }
     // The same text is another time in another time zone.
-    let times = [range.from, range.to].map(|bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None });
+    let times = [range.from, range.to]
+        .map(|bound| if let Some(OffsetExpr::Time(ms)) = bound { Some(ms) } else { None });
     let mut lists = [args.grep.clone(), args.deserializer.clone()];
     lists.iter_mut().for_each(|list| list.sort());
     Some(SipHasher::new().hash(json!([args.offset, times, lists, args.jq]).to_string().as_bytes()))

@@ -35,7 +35,10 @@ enum NewCount {
 
 pub fn command() -> Subcommand {
     Subcommand::new("grow", "Add partitions to a topic", run)
-        .details("Changing the partition count changes which partition a key maps to. Existing records are not moved.")
+        .details(
+            "Changing the partition count changes which partition a key maps to. Existing records \
+             are not moved.",
+        )
         .examples(&[
             ("klog topic grow orders 12", "Increase the partition count to 12"),
             ("klog topic grow orders +2", "Add two partitions"),
@@ -50,25 +53,48 @@ fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
     let assignment = args.assign.unwrap_or_default();
 
     let session = Session::open_current(ctx)?;
-    let before = i32::try_from(session.block_on(session.client.refresh_topic(&topic, false))?.partitions.len())?;
+    let before = i32::try_from(
+        session.block_on(session.client.refresh_topic(&topic, false))?.partitions.len(),
+    )?;
     let count = match args.to {
         NewCount::Total(count) => count,
-        NewCount::Additional(count) => before.checked_add(count).ok_or_else(|| invalid_count(&format!("+{count}")))?,
+        NewCount::Additional(count) => {
+            before.checked_add(count).ok_or_else(|| invalid_count(&format!("+{count}")))?
+        }
     };
-    session.block_on(session.client.admin().create_partitions(&topic, count, &assignment, dry_run))?;
+    session.block_on(session.client.admin().create_partitions(
+        &topic,
+        count,
+        &assignment,
+        dry_run,
+    ))?;
     // Wait until all brokers know the partitions, so that the next command finds them.
-    if !dry_run && let Err(error) = session.block_on(session.client.wait_for_topic(&topic, usize::try_from(count)?)) {
-        out.warn(format!("partitions were added to topic '{topic}' but are not ready yet: {error}"));
+    if !dry_run
+        && let Err(error) =
+            session.block_on(session.client.wait_for_topic(&topic, usize::try_from(count)?))
+    {
+        out.warn(format!(
+            "partitions were added to topic '{topic}' but are not ready yet: {error}"
+        ));
     }
     let mut report = Report::new(out, "topics", &["topic", "before", "after", "result"]);
     let result = if dry_run { "could grow" } else { "grown" };
     let row = vec![topic.to_string(), before.to_string(), count.to_string(), result.to_owned()];
-    report.add(row, json!({ "name": topic.as_str(), "before": before, "partitions": count, "grown": !dry_run }));
+    report.add(
+        row,
+        json!({ "name": topic.as_str(), "before": before, "partitions": count, "grown": !dry_run }),
+    );
     report.finish()
 }
 
 fn parse_count(text: &str) -> Result<NewCount, Failure> {
-    let count = text.strip_prefix('+').unwrap_or(text).parse().ok().filter(|count| *count > 0).ok_or_else(|| invalid_count(text))?;
+    let count = text
+        .strip_prefix('+')
+        .unwrap_or(text)
+        .parse()
+        .ok()
+        .filter(|count| *count > 0)
+        .ok_or_else(|| invalid_count(text))?;
     Ok(if text.starts_with('+') { NewCount::Additional(count) } else { NewCount::Total(count) })
 }
 

@@ -34,14 +34,18 @@ struct ListArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("list", "List topics with record counts and sizes", run)
         .details(
-            "Record counts are computed from offsets, so they include transaction markers, aborted records and records removed by \
-             compaction. Sizes include all replicas.",
+            "Record counts are computed from offsets, so they include transaction markers, \
+             aborted records and records removed by compaction. Sizes include all replicas.",
         )
         .examples(&[
             ("klog topic list -r 'order.*'", "List the topics whose names start with 'order'"),
             ("klog topic list --names --no-headers", "Print one name per line"),
         ])
-        .acls(&[(Resource::Topic, "describe"), (Resource::Group, "describe"), (Resource::Cluster, "describe")])
+        .acls(&[
+            (Resource::Topic, "describe"),
+            (Resource::Group, "describe"),
+            (Resource::Cluster, "describe"),
+        ])
 }
 
 fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -51,14 +55,19 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let (topics, missing) = selector.find(&session, args.internal)?;
     if args.names {
         let mut report = Report::new(out, "topics", &["topic"]);
-        topics.iter().for_each(|topic| report.add(vec![topic.name.to_string()], json!({ "name": topic.name.as_str() })));
-        missing.into_iter().for_each(|missing| report.fail(json!({ "name": missing.name }), missing.failure));
+        topics.iter().for_each(|topic| {
+            report.add(vec![topic.name.to_string()], json!({ "name": topic.name.as_str() }))
+        });
+        missing
+            .into_iter()
+            .for_each(|missing| report.fail(json!({ "name": missing.name }), missing.failure));
         return report.finish();
     }
     let reassignments = Reassignments::fetch(&session, &topics, DETAILS_TIMEOUT);
     let counts = record_counts(&session, &topics, out);
     let sizes = sizes(&session, &topics, out);
-    let mut report = Report::new(out, "topics", &["topic", "partitions", "replicas", "records", "size"]);
+    let mut report =
+        Report::new(out, "topics", &["topic", "partitions", "replicas", "records", "size"]);
     for topic in &topics {
         let replicas = reassignments.replication_factor(topic);
         let records = counts.get(&topic.name).copied();
@@ -85,14 +94,19 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
 /// Returns the number of offsets in each topic whose partitions all responded.
 fn record_counts(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeMap<TopicName, u64> {
     // Skip topics with a leaderless partition, whose request would only time out.
-    let has_leaders = |topic: &&TopicInfo| topic.partitions.iter().all(|partition| partition.leader.is_some());
-    let all: Vec<TopicPartition> = topics.iter().filter(has_leaders).flat_map(partitions_of).collect();
+    let has_leaders =
+        |topic: &&TopicInfo| topic.partitions.iter().all(|partition| partition.leader.is_some());
+    let all: Vec<TopicPartition> =
+        topics.iter().filter(has_leaders).flat_map(partitions_of).collect();
     let request = |spec| all.iter().map(|tp| (tp.clone(), spec)).collect::<Vec<_>>();
     let admin = session.client.admin().within(DETAILS_TIMEOUT);
     let starts = request(OffsetSpec::Earliest);
     let ends = request(OffsetSpec::Latest);
     let responses = session.block_on(async {
-        tokio::join!(admin.list_offsets(&starts, Isolation::ReadUncommitted), admin.list_offsets(&ends, Isolation::ReadUncommitted))
+        tokio::join!(
+            admin.list_offsets(&starts, Isolation::ReadUncommitted),
+            admin.list_offsets(&ends, Isolation::ReadUncommitted)
+        )
     });
     let (Ok(starts), Ok(ends)) = responses else {
         out.debug("cannot get record counts");
@@ -101,7 +115,9 @@ fn record_counts(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeM
     let mut counts: BTreeMap<TopicName, Option<u64>> = BTreeMap::new();
     for ((tp, start), (_, end)) in starts.iter().zip(&ends) {
         let count = match (start, end) {
-            (Ok(start), Ok(end)) => start.offset.zip(end.offset).map(|(start, end)| (end - start).get().max(0) as u64),
+            (Ok(start), Ok(end)) => {
+                start.offset.zip(end.offset).map(|(start, end)| (end - start).get().max(0) as u64)
+            }
             (Ok(_) | Err(_), Ok(_) | Err(_)) => None,
         };
         let sum = counts.entry(tp.topic.clone()).or_insert(Some(0));
@@ -116,7 +132,8 @@ fn partitions_of(topic: &TopicInfo) -> impl Iterator<Item = TopicPartition> + '_
 
 /// Returns the size of all replicas of each topic whose brokers all responded.
 fn sizes(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeMap<TopicName, u64> {
-    let described = session.block_on(session.client.admin().within(DETAILS_TIMEOUT).describe_log_dirs());
+    let described =
+        session.block_on(session.client.admin().within(DETAILS_TIMEOUT).describe_log_dirs());
     let (dirs, failed) = match described {
         Ok(described) => described,
         Err(error) => {
@@ -127,11 +144,17 @@ fn sizes(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeMap<Topic
     for (broker, error) in &failed {
         out.debug(format!("cannot get topic sizes from broker {broker}: {error}"));
     }
-    let responded: BTreeSet<BrokerId> = dirs.iter().map(|dir| dir.broker).filter(|broker| !failed.contains_key(broker)).collect();
+    let responded: BTreeSet<BrokerId> =
+        dirs.iter().map(|dir| dir.broker).filter(|broker| !failed.contains_key(broker)).collect();
     // Some hosted services list no replicas.
-    let all_responded = |replicas: &[BrokerId]| !replicas.is_empty() && replicas.iter().all(|id| responded.contains(id));
-    let is_complete = |topic: &&TopicInfo| topic.partitions.iter().all(|partition| all_responded(&partition.replicas));
-    let mut sizes: BTreeMap<TopicName, u64> = topics.iter().filter(is_complete).map(|topic| (topic.name.clone(), 0)).collect_map();
+    let all_responded = |replicas: &[BrokerId]| {
+        !replicas.is_empty() && replicas.iter().all(|id| responded.contains(id))
+    };
+    let is_complete = |topic: &&TopicInfo| {
+        topic.partitions.iter().all(|partition| all_responded(&partition.replicas))
+    };
+    let mut sizes: BTreeMap<TopicName, u64> =
+        topics.iter().filter(is_complete).map(|topic| (topic.name.clone(), 0)).collect_map();
     for partition in dirs.iter().flat_map(|dir| &dir.partitions) {
         if let Some(size) = sizes.get_mut(&partition.tp.topic) {
             *size += u64::try_from(partition.bytes).unwrap_or(0);

@@ -33,7 +33,10 @@ const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 pub fn command() -> Subcommand {
     Subcommand::group("topic", "Create, inspect, alter and delete topics")
         .examples(&[
-            ("klog topic create orders -p 6 -c retention.ms=3600000", "Create a topic with six partitions and one hour of retention"),
+            (
+                "klog topic create orders -p 6 -c retention.ms=3600000",
+                "Create a topic with six partitions and one hour of retention",
+            ),
             ("klog topic list", "List topics with record counts and sizes"),
         ])
         .scope(Scope::Brokers)
@@ -59,7 +62,9 @@ pub fn command() -> Subcommand {
 /// Parses an offset expression that does not depend on a group.
 fn parse_position(text: &str) -> Result<OffsetExpr, Failure> {
     match parse_offset(text, now_ms())? {
-        OffsetExpr::Stored => Err(Failure::usage("invalid offset 'stored': only groups have committed offsets")),
+        OffsetExpr::Stored => {
+            Err(Failure::usage("invalid offset 'stored': only groups have committed offsets"))
+        }
         position => Ok(position),
     }
 }

@@ -34,26 +34,41 @@ struct OffsetsArgs {
     epoch: Option<LeaderEpoch>,
     /// Isolation level [default: uncommitted]
     ///
-    /// The end offset is the high watermark for 'uncommitted', and the last stable offset for 'committed'.
+    /// The end offset is the high watermark for 'uncommitted', and the last stable offset for
+    /// 'committed'.
     #[arg(long, value_name = "LEVEL", default_value = "uncommitted", value_parser = args::choice(args::ISOLATION_LEVELS))]
     isolation: Isolation,
 }
 
 pub fn command() -> Subcommand {
     Subcommand::new("offsets", "Show start and end offsets, or look up offsets by time", run)
-        .examples(&[("klog topic offsets orders -o @-1h", "Also show the first offset of the last hour")])
-        .acls(&[(Resource::Topic, "describe"), (Resource::Group, "describe"), (Resource::Cluster, "describe")])
+        .examples(&[(
+            "klog topic offsets orders -o @-1h",
+            "Also show the first offset of the last hour",
+        )])
+        .acls(&[
+            (Resource::Topic, "describe"),
+            (Resource::Group, "describe"),
+            (Resource::Cluster, "describe"),
+        ])
 }
 
 fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
-    let (out, OffsetsArgs { topic: names, partitions, offset: positions, epoch, isolation }) = (ctx.out, args);
+    let (out, OffsetsArgs { topic: names, partitions, offset: positions, epoch, isolation }) =
+        (ctx.out, args);
 
     let session = Session::open(ctx)?;
-    let mut report =
-        Report::new(out, "partitions", &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"]);
+    let mut report = Report::new(
+        out,
+        "partitions",
+        &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"],
+    );
     let topics = args::unique(&names);
-    let found =
-        session.block_on(concurrently(topics.iter().map(|topic| offsets::list_partitions(&session.client, topic, partitions.as_ref()))));
+    let found = session.block_on(concurrently(
+        topics
+            .iter()
+            .map(|topic| offsets::list_partitions(&session.client, topic, partitions.as_ref())),
+    ));
     let all: Vec<TopicPartition> = found.iter().flatten().flatten().cloned().collect();
     let mut watermarks = session.watermarks_at(&all, isolation)?;
     // Partitions whose end offset request failed are skipped, so that they do not time out again.
@@ -61,10 +76,14 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut lookups: Vec<(String, BTreeMap<TopicPartition, Option<i64>>)> = Vec::new();
     for (label, position) in &positions {
         let found = session.resolve_offsets(*position, &watermarks)?;
-        lookups.push((label.clone(), found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect_map()));
+        lookups.push((
+            label.clone(),
+            found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect_map(),
+        ));
     }
     if let Some(epoch) = epoch {
-        let request: Vec<(TopicPartition, LeaderEpoch)> = watermarks.partitions().map(|tp| (tp.clone(), epoch)).collect();
+        let request: Vec<(TopicPartition, LeaderEpoch)> =
+            watermarks.partitions().map(|tp| (tp.clone(), epoch)).collect();
         let mut found = BTreeMap::new();
         for (tp, end) in session.block_on(session.client.admin().ends_of_epochs(&request))? {
             match end {
@@ -76,7 +95,9 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     for (topic, tps) in topics.iter().zip(found) {
         match tps {
-            Ok(tps) => tps.iter().for_each(|tp| add_row(&mut report, tp, &watermarks, newest.get(tp), &lookups)),
+            Ok(tps) => tps
+                .iter()
+                .for_each(|tp| add_row(&mut report, tp, &watermarks, newest.get(tp), &lookups)),
             Err(error) => report.fail(json!({ "topic": topic }), error),
         }
     }
@@ -118,11 +139,18 @@ fn add_row(
     report.add(row, object);
 }
 
-/// Fetches the record with the largest timestamp of each partition. Skips brokers that do not support this lookup.
-fn newest(session: &Session, watermarks: &mut Watermarks) -> anyhow::Result<BTreeMap<TopicPartition, ListedOffset>> {
-    let request: Vec<(TopicPartition, OffsetSpec)> = watermarks.partitions().map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
+/// Fetches the record with the largest timestamp of each partition. Skips brokers that do not
+/// support this lookup.
+fn newest(
+    session: &Session,
+    watermarks: &mut Watermarks,
+) -> anyhow::Result<BTreeMap<TopicPartition, ListedOffset>> {
+    let request: Vec<(TopicPartition, OffsetSpec)> =
+        watermarks.partitions().map(|tp| (tp.clone(), OffsetSpec::MaxTimestamp)).collect();
     let mut found = BTreeMap::new();
-    for (tp, listed) in session.block_on(session.client.admin().list_offsets(&request, Isolation::ReadUncommitted))? {
+    for (tp, listed) in session
+        .block_on(session.client.admin().list_offsets(&request, Isolation::ReadUncommitted))?
+    {
         match listed {
             Ok(listed) => drop(found.insert(tp, listed)),
             Err(ClientError::Unsupported { .. }) => {}
@@ -138,5 +166,6 @@ fn parse_labelled_position(text: &str) -> Result<(String, OffsetExpr), Failure> 
 }
 
 fn parse_epoch(text: &str) -> Result<LeaderEpoch, Box<dyn std::error::Error + Send + Sync>> {
-    Ok(LeaderEpoch::new(args::integer(text)?).ok_or_else(|| Failure::usage("invalid --epoch: expected 0 or greater"))?)
+    Ok(LeaderEpoch::new(args::integer(text)?)
+        .ok_or_else(|| Failure::usage("invalid --epoch: expected 0 or greater"))?)
 }

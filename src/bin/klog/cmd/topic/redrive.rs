@@ -43,26 +43,36 @@ struct RedriveArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("redrive", "Send dead letters back to their original topics", run)
         .details(
-            "The original topic and partition come from the error headers of Spring Kafka, Spring Cloud Stream, Quarkus, Kafka \
-             Connect, Kafka Streams or a share group. The last failure wins. \
-             A record that goes to another topic is partitioned by its key. Keys, values \
-             and user headers keep their bytes, the error headers are removed, and the timestamp is the current time. If a dead letter \
-             has only headers, its original is fetched by offset.\n\n\
-             If the key of a record has a newer value or a tombstone in a compacted target, the record is held back and the command \
-             fails after it has sent the others. --overwrite sends such records too.\n\n\
-             The command first checks all selected records up to the current end offsets, and prints their number by target and error. \
-             The offsets that it sends are stored in the compacted topic __klog-redrive-TOPIC, in the same transactions as the records, \
-             and every later run skips them. A new run fences an active one. Consumers with isolation.level=read_committed therefore get \
-             each record once, even if a run is killed. Other consumers also get the records of aborted transactions.",
+            "The original topic and partition come from the error headers of Spring Kafka, Spring \
+             Cloud Stream, Quarkus, Kafka Connect, Kafka Streams or a share group. The last \
+             failure wins. A record that goes to another topic is partitioned by its key. Keys, \
+             values and user headers keep their bytes, the error headers are removed, and the \
+             timestamp is the current time. If a dead letter has only headers, its original is \
+             fetched by offset.\n\nIf the key of a record has a newer value or a tombstone in a \
+             compacted target, the record is held back and the command fails after it has sent \
+             the others. --overwrite sends such records too.\n\n\
+             The command first checks all selected records up to the current end offsets, and \
+             prints their number by target and error. The offsets that it sends are stored in the \
+             compacted topic __klog-redrive-TOPIC, in the same transactions as the records, and \
+             every later run skips them. A new run fences an active one. Consumers with \
+             isolation.level=read_committed therefore get each record once, even if a run is \
+             killed. Other consumers also get the records of aborted transactions.",
         )
         .examples(&[
-            ("klog topic redrive orders-dlt --dry-run", "Count the dead letters by target and error"),
-            ("klog topic redrive orders-dlt -o @-1h --grep 'h:kafka_dlt-exception-message:timed out'", "Send back recent timeouts"),
+            (
+                "klog topic redrive orders-dlt --dry-run",
+                "Count the dead letters by target and error",
+            ),
+            (
+                "klog topic redrive orders-dlt -o @-1h --grep \
+                 'h:kafka_dlt-exception-message:timed out'",
+                "Send back recent timeouts",
+            ),
         ])
         .acls(&[(Resource::Topic, "read write create describe-configs"), (Resource::Txn, "write")])
         .topic_acl_note(
-            " ('read' on the dead letters, their originals and compacted targets, 'write describe-configs' on the targets, and \
-             'read write create' on __klog-redrive-TOPIC)",
+            " ('read' on the dead letters, their originals and compacted targets, 'write \
+             describe-configs' on the targets, and 'read write create' on __klog-redrive-TOPIC)",
         )
         .complete("to", Names::Topics)
 }
@@ -84,13 +94,22 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         overwrite: args.overwrite,
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
-    let error_of = |count: &RedriveCount| Some(count.error.clone()).filter(|error| !error.is_empty());
+    let error_of =
+        |count: &RedriveCount| Some(count.error.clone()).filter(|error| !error.is_empty());
     if !out.json && !plan.counts.is_empty() {
-        let row = |count: &RedriveCount| vec![count.target.to_string(), count.records.to_string(), or_dash(error_of(count))];
-        out.table(&["target", "records", "error"], &plan.counts.iter().map(row).collect::<Vec<_>>())?;
+        let row = |count: &RedriveCount| {
+            vec![count.target.to_string(), count.records.to_string(), or_dash(error_of(count))]
+        };
+        out.table(
+            &["target", "records", "error"],
+            &plan.counts.iter().map(row).collect::<Vec<_>>(),
+        )?;
     }
     if !out.json && plan.already_sent > 0 {
-        out.info(format!("skipping {} that earlier runs sent; --again includes them", count_of(plan.already_sent, "record")));
+        out.info(format!(
+            "skipping {} that earlier runs sent; --again includes them",
+            count_of(plan.already_sent, "record")
+        ));
     }
 
     let mut outcome = plan.outcome_before_sending();
@@ -99,33 +118,60 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     } else if args.confirm.dry_run {
         "nothing was changed (--dry-run)".to_owned()
     } else {
-        let also_read = if plan.also_read.is_empty() { String::new() } else { format!(", reading {} too", list_of(&plan.also_read)) };
-        session.confirm(&format!("Send {} from {topic}{also_read}?", count_of(plan.records(), "record")), args.confirm.yes)?;
+        let also_read = if plan.also_read.is_empty() {
+            String::new()
+        } else {
+            format!(", reading {} too", list_of(&plan.also_read))
+        };
+        session.confirm(
+            &format!("Send {} from {topic}{also_read}?", count_of(plan.records(), "record")),
+            args.confirm.yes,
+        )?;
         let shutdown = Shutdown::install(out)?;
         let start_time = Instant::now();
         let mut progress = out.progress("sent", Some(plan.records()), Unit::Records);
-        outcome = plan.send(session.endpoint(), Some(shutdown.token.clone()), &mut |count| progress.set(count), &out)?;
+        outcome = plan.send(
+            session.endpoint(),
+            Some(shutdown.token.clone()),
+            &mut |count| progress.set(count),
+            &out,
+        )?;
         progress.clear();
         if outcome.already_sent > plan.already_sent {
-            out.info(format!("another run has sent {} since the preview", count_of(outcome.already_sent - plan.already_sent, "record")));
+            out.info(format!(
+                "another run has sent {} since the preview",
+                count_of(outcome.already_sent - plan.already_sent, "record")
+            ));
         }
-        format!("sent {} from {topic} in {:.2} s", count_of(outcome.sent, "record"), start_time.elapsed().as_secs_f64())
+        format!(
+            "sent {} from {topic} in {:.2} s",
+            count_of(outcome.sent, "record"),
+            start_time.elapsed().as_secs_f64()
+        )
     };
-    let hint =
-        if args.again { "with --again, another run repeats the records that this one sent" } else { "run the command again to resume" };
+    let hint = if args.again {
+        "with --again, another run repeats the records that this one sent"
+    } else {
+        "run the command again to resume"
+    };
     let mut failures = Vec::new();
     if !outcome.is_complete {
         failures.push(Failure::interrupted("interrupted before all records were sent").hint(hint));
     }
     if outcome.held_back > 0 {
-        let message = format!("held back {} that may replace newer state in a compacted topic", count_of(outcome.held_back, "record"));
-        failures.push(Failure::failed("newer_state", message).hint("use --overwrite to send such records, or --to for another topic"));
+        let message = format!(
+            "held back {} that may replace newer state in a compacted topic",
+            count_of(outcome.held_back, "record")
+        );
+        failures.push(
+            Failure::failed("newer_state", message)
+                .hint("use --overwrite to send such records, or --to for another topic"),
+        );
     }
     if out.json {
         let count = |count: &RedriveCount| json!({ "target": count.target.as_str(), "records": count.records, "error": error_of(count) });
         let selected: Vec<_> = plan.counts.iter().map(count).collect();
-        let mut object =
-            json!({ "topic": topic.as_str(), "selected": selected, "sent": outcome.sent, "already_sent": outcome.already_sent });
+        let mut object = json!({ "topic": topic.as_str(), "selected": selected, "sent": outcome.sent, "already_sent": outcome.already_sent });
         if !plan.also_read.is_empty() {
             object["also_read"] = plan.also_read.iter().map(TopicName::as_str).collect();
         }
@@ -144,12 +190,14 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     if failures.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) }
 }
 
-/// The records share their transactions with the ledger, so the user's `acks` and `enable.idempotence` cannot apply.
+/// The records share their transactions with the ledger, so the user's `acks` and
+/// `enable.idempotence` cannot apply.
 fn connect(ctx: &Context) -> anyhow::Result<Session> {
     let mut config = super::copy::client_config(ctx)?;
     let producer = &mut config.client.producer;
     if !producer.is_idempotent() {
-        ctx.out.warn("ignoring acks and enable.idempotence: a redrive always writes in transactions");
+        ctx.out
+            .warn("ignoring acks and enable.idempotence: a redrive always writes in transactions");
         producer.acks = Acks::All;
         producer.idempotence = true;
     }

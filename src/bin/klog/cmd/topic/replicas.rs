@@ -22,7 +22,8 @@ use crate::session::Session;
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The hint for a reassignment that the command stopped waiting for.
-const STILL_RUNNING_HINT: &str = "the reassignment continues; check it with 'klog topic replicas' or revert it with --cancel";
+const STILL_RUNNING_HINT: &str =
+    "the reassignment continues; check it with 'klog topic replicas' or revert it with --cancel";
 
 #[derive(clap::Args)]
 struct ReplicasArgs {
@@ -77,13 +78,17 @@ pub fn command() -> Subcommand {
     Subcommand::new("replicas", "Change the replication factor or reassign partitions", run)
         .details(
             "Without -r, --on, --assign or --cancel, lists the reassignments in progress.\n\n\
-             Existing replicas stay in place if possible, and new ones go to the brokers with the fewest replicas. The command waits for \
-             the reassignments to finish. After --timeout it reports which brokers it is waiting for, and the reassignments continue in \
-             the background.",
+             Existing replicas stay in place if possible, and new ones go to the brokers with the \
+             fewest replicas. The command waits for the reassignments to finish. After --timeout \
+             it reports which brokers it is waiting for, and the reassignments continue in the \
+             background.",
         )
         .examples(&[
             ("klog topic replicas orders -r 3", "Change the replication factor to 3"),
-            ("klog topic replicas orders --on 2,3 --dry-run", "Show the plan for reassigning the topic to brokers 2 and 3"),
+            (
+                "klog topic replicas orders --on 2,3 --dry-run",
+                "Show the plan for reassigning the topic to brokers 2 and 3",
+            ),
         ])
         .acls(&[(Resource::Topic, "describe"), (Resource::Cluster, "alter")])
 }
@@ -94,40 +99,63 @@ fn run(args: ReplicasArgs, ctx: &Context) -> anyhow::Result<()> {
     let partitions = &args.partitions;
     let selector = TopicSelector::new(&args.topic, args.regex)?;
     if selector.is_empty() && !matches!(action, Action::Show) {
-        return Err(Failure::usage("no topic specified").hint("use 'klog topic replicas TOPIC -r N'").into());
+        return Err(Failure::usage("no topic specified")
+            .hint("use 'klog topic replicas TOPIC -r N'")
+            .into());
     }
     let session = Session::open_current(ctx)?;
     let (topics, missing) = selector.find(&session, true)?;
-    let wanted = |partition: &PartitionInfo| partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition.index.get()));
-    let mut report = Report::new(out, "partitions", &["topic", "partition", "from", "to", "result"]);
-    for missing in missing.into_iter().chain(selector.missing_partitions(&topics, partitions.as_ref())) {
+    let wanted = |partition: &PartitionInfo| {
+        partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition.index.get()))
+    };
+    let mut report =
+        Report::new(out, "partitions", &["topic", "partition", "from", "to", "result"]);
+    for missing in
+        missing.into_iter().chain(selector.missing_partitions(&topics, partitions.as_ref()))
+    {
         report.fail(json!({ "topic": missing.name }), missing.failure);
     }
-    let tps: Vec<TopicPartition> =
-        topics.iter().flat_map(|topic| topic.partitions.iter().filter(|p| wanted(p)).map(|partition| topic.tp(partition))).collect();
+    let tps: Vec<TopicPartition> = topics
+        .iter()
+        .flat_map(|topic| {
+            topic.partitions.iter().filter(|p| wanted(p)).map(|partition| topic.tp(partition))
+        })
+        .collect();
     match action {
         Action::Show => show(&session, &tps, &mut report)?,
         Action::Cancel => cancel(&session, &tps, args.confirm, &mut report)?,
         Action::Assign(_) | Action::Spread { .. } => {
-            let (cluster, moving) = session.block_on(session.client.admin().after_reassignments())?;
+            let (cluster, moving) =
+                session.block_on(session.client.admin().after_reassignments())?;
             let cordoned = match action {
-                Action::Spread { .. } => session.block_on(session.client.admin().cordoned_brokers(cluster.brokers.keys().copied())),
+                Action::Spread { .. } => session.block_on(
+                    session.client.admin().cordoned_brokers(cluster.brokers.keys().copied()),
+                ),
                 Action::Show | Action::Cancel | Action::Assign(_) => BTreeSet::new(),
             };
             let mut changes = Vec::new();
-            for topic in topics.iter().map(|topic| cluster.topics.get(&topic.name).unwrap_or(topic)) {
+            for topic in topics.iter().map(|topic| cluster.topics.get(&topic.name).unwrap_or(topic))
+            {
                 for change in plan(&cluster, &cordoned, topic, &action, &wanted)? {
                     match moving.iter().find(|moving| moving.tp == change.tp) {
-                        Some(moving) => changes.push(ReplicaChange { from: moving.origin(), ..change }),
-                        None if change.from == change.to => add_row(&mut report, &change, "as it is"),
+                        Some(moving) => {
+                            changes.push(ReplicaChange { from: moving.origin(), ..change })
+                        }
+                        None if change.from == change.to => {
+                            add_row(&mut report, &change, "as it is")
+                        }
                         None => changes.push(change),
                     }
                 }
             }
-            let added = changes.iter().flat_map(|change| change.to.iter().filter(|id| !change.from.contains(id)));
-            for id in added.filter(|id| !cluster.brokers.contains_key(id)).collect::<BTreeSet<_>>() {
+            let added = changes
+                .iter()
+                .flat_map(|change| change.to.iter().filter(|id| !change.from.contains(id)));
+            for id in added.filter(|id| !cluster.brokers.contains_key(id)).collect::<BTreeSet<_>>()
+            {
                 out.warn(format!(
-                    "broker {id} is not available: the reassignment waits if it is down, and is rejected if it does not exist"
+                    "broker {id} is not available: the reassignment waits if it is down, and is \
+                     rejected if it does not exist"
                 ));
             }
             execute(&session, &changes, &args, &mut report)?;
@@ -141,7 +169,9 @@ fn parse_action(args: &ReplicasArgs) -> Result<Action, Failure> {
         (false, None, false) => Ok(Action::Show),
         (true, None, false) => Ok(Action::Cancel),
         (false, Some(assignment), false) => Ok(Action::Assign(assignment.clone())),
-        (false, None, true) => Ok(Action::Spread { count: args.replicas, on: args.on.clone().unwrap_or_default() }),
+        (false, None, true) => {
+            Ok(Action::Spread { count: args.replicas, on: args.on.clone().unwrap_or_default() })
+        }
         _ => Err(Failure::usage("--cancel, --assign and -r/--on are mutually exclusive")),
     }
 }
@@ -154,7 +184,8 @@ fn parse_replication_factor(text: &str) -> Result<usize, Box<dyn std::error::Err
 }
 
 fn parse_brokers(list: &str) -> Result<BrokerIds, InvalidValue> {
-    let ids: Option<BrokerIds> = list.split(',').map(|id| id.trim().parse().ok().and_then(BrokerId::new)).collect();
+    let ids: Option<BrokerIds> =
+        list.split(',').map(|id| id.trim().parse().ok().and_then(BrokerId::new)).collect();
     ids.ok_or_else(|| InvalidValue::new("expected broker ids").hint("use a list such as 1,2,3"))
 }
 
@@ -165,17 +196,28 @@ fn plan(
     action: &Action,
     wanted: &impl Fn(&PartitionInfo) -> bool,
 ) -> Result<Vec<ReplicaChange>, Failure> {
-    let partitions: Vec<&PartitionInfo> = topic.partitions.iter().filter(|partition| wanted(partition)).collect();
+    let partitions: Vec<&PartitionInfo> =
+        topic.partitions.iter().filter(|partition| wanted(partition)).collect();
     let mut changes = Vec::new();
     match action {
         Action::Show | Action::Cancel => {}
         Action::Assign(lists) => {
             if lists.len() != partitions.len() {
-                let text = format!("--assign has {} lists for {} partitions of topic '{}'", lists.len(), partitions.len(), topic.name);
-                return Err(Failure::usage(text).hint("give one replica list per partition, or select partitions with -p"));
+                let text = format!(
+                    "--assign has {} lists for {} partitions of topic '{}'",
+                    lists.len(),
+                    partitions.len(),
+                    topic.name
+                );
+                return Err(Failure::usage(text)
+                    .hint("give one replica list per partition, or select partitions with -p"));
             }
             for (partition, to) in partitions.iter().zip(lists) {
-                changes.push(ReplicaChange { tp: topic.tp(partition), from: partition.replicas.clone(), to: to.clone() });
+                changes.push(ReplicaChange {
+                    tp: topic.tp(partition),
+                    from: partition.replicas.clone(),
+                    to: to.clone(),
+                });
             }
         }
         Action::Spread { count, on } => {
@@ -187,15 +229,28 @@ fn plan(
 
 fn show(session: &Session, tps: &[TopicPartition], report: &mut Report) -> anyhow::Result<()> {
     for moving in session.block_on(session.client.admin().list_reassignments(Some(tps)))? {
-        add_row(report, &ReplicaChange { tp: moving.tp.clone(), from: moving.origin(), to: moving.target() }, "moving");
+        add_row(
+            report,
+            &ReplicaChange { tp: moving.tp.clone(), from: moving.origin(), to: moving.target() },
+            "moving",
+        );
     }
     Ok(())
 }
 
-fn cancel(session: &Session, tps: &[TopicPartition], flags: ConfirmArgs, report: &mut Report) -> anyhow::Result<()> {
+fn cancel(
+    session: &Session,
+    tps: &[TopicPartition],
+    flags: ConfirmArgs,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let moving = session.block_on(admin.list_reassignments(Some(tps)))?;
-    let revert = |moving: &Reassignment| ReplicaChange { tp: moving.tp.clone(), from: moving.replicas.clone(), to: moving.origin() };
+    let revert = |moving: &Reassignment| ReplicaChange {
+        tp: moving.tp.clone(),
+        from: moving.replicas.clone(),
+        to: moving.origin(),
+    };
     let changes: Vec<ReplicaChange> = moving.iter().map(revert).collect();
     if changes.is_empty() {
         session.out.info("no reassignments in progress");
@@ -205,7 +260,12 @@ fn cancel(session: &Session, tps: &[TopicPartition], flags: ConfirmArgs, report:
         changes.iter().for_each(|change| add_row(report, change, "would be taken back"));
         return Ok(());
     }
-    confirm(session, &format!("Cancel {}?", count_of(changes.len() as u64, "reassignment")), &changes, flags.yes)?;
+    confirm(
+        session,
+        &format!("Cancel {}?", count_of(changes.len() as u64, "reassignment")),
+        &changes,
+        flags.yes,
+    )?;
     let request: Vec<_> = changes.iter().map(|change| (change.tp.clone(), None)).collect();
     for (change, (_, outcome)) in changes.iter().zip(session.block_on(admin.reassign(&request))?) {
         match outcome {
@@ -216,12 +276,24 @@ fn cancel(session: &Session, tps: &[TopicPartition], flags: ConfirmArgs, report:
     Ok(())
 }
 
-fn confirm(session: &Session, question: &str, changes: &[ReplicaChange], yes: bool) -> Result<(), Failure> {
+fn confirm(
+    session: &Session,
+    question: &str,
+    changes: &[ReplicaChange],
+    yes: bool,
+) -> Result<(), Failure> {
     let before = session.client.cluster();
-    session.confirm_for_topics(question, yes, &changes.iter().map(|change| change.tp.topic.as_str()).collect())?;
+    session.confirm_for_topics(
+        question,
+        yes,
+        &changes.iter().map(|change| change.tp.topic.as_str()).collect(),
+    )?;
     let now = session.client.cluster();
     let has_moved = |change: &&ReplicaChange| {
-        before.partition(&change.tp).zip(now.partition(&change.tp)).is_some_and(|(old, new)| old.replicas != new.replicas)
+        before
+            .partition(&change.tp)
+            .zip(now.partition(&change.tp))
+            .is_some_and(|(old, new)| old.replicas != new.replicas)
     };
     match changes.iter().find(has_moved).filter(|_| !yes) {
         Some(change) => Err(Failure::outdated(&format!("the replicas of {} changed", change.tp))),
@@ -229,7 +301,12 @@ fn confirm(session: &Session, question: &str, changes: &[ReplicaChange], yes: bo
     }
 }
 
-fn execute(session: &Session, changes: &[ReplicaChange], args: &ReplicasArgs, report: &mut Report) -> anyhow::Result<()> {
+fn execute(
+    session: &Session,
+    changes: &[ReplicaChange],
+    args: &ReplicasArgs,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let out = session.out;
     let timeout = args.timeout;
     if args.confirm.dry_run {
@@ -239,7 +316,12 @@ fn execute(session: &Session, changes: &[ReplicaChange], args: &ReplicasArgs, re
     if changes.is_empty() {
         return Ok(());
     }
-    confirm(session, &format!("Reassign {}?", count_of(changes.len() as u64, "partition")), changes, args.confirm.yes)?;
+    confirm(
+        session,
+        &format!("Reassign {}?", count_of(changes.len() as u64, "partition")),
+        changes,
+        args.confirm.yes,
+    )?;
     // Handle signals from here on, to tell the user that the reassignments continue.
     let shutdown = Shutdown::install(out)?;
     let started = start(session, changes, report)?;
@@ -249,17 +331,25 @@ fn execute(session: &Session, changes: &[ReplicaChange], args: &ReplicasArgs, re
     }
     let pending = wait_for(session, &started, out, timeout, &shutdown)?;
     let pending_for = |change: &ReplicaChange| pending.iter().find(|moving| moving.tp == change.tp);
-    let diverted = find_diverted(session, started.iter().filter(|change| pending_for(change).is_none()).collect())?;
+    let diverted = find_diverted(
+        session,
+        started.iter().filter(|change| pending_for(change).is_none()).collect(),
+    )?;
     for change in &started {
         match pending_for(change) {
             Some(moving) => report.fail(object(change), timeout_failure(session, moving, timeout)),
             None if diverted.contains(&change) => {
                 let text = format!(
-                    "{} was not reassigned to {}: the reassignment was cancelled or replaced, or the topic was deleted",
+                    "{} was not reassigned to {}: the reassignment was cancelled or replaced, or \
+                     the topic was deleted",
                     change.tp,
                     list_of(&change.to)
                 );
-                report.fail(object(change), Failure::failed("not_moved", text).hint("show its replicas with 'klog topic describe'"));
+                report.fail(
+                    object(change),
+                    Failure::failed("not_moved", text)
+                        .hint("show its replicas with 'klog topic describe'"),
+                );
             }
             None => add_row(report, change, "moved"),
         }
@@ -268,7 +358,10 @@ fn execute(session: &Session, changes: &[ReplicaChange], args: &ReplicasArgs, re
 }
 
 /// Returns the finished reassignments whose partitions do not have the requested replicas.
-fn find_diverted<'a>(session: &Session, mut finished: Vec<&'a ReplicaChange>) -> Result<Vec<&'a ReplicaChange>, ClientError> {
+fn find_diverted<'a>(
+    session: &Session,
+    mut finished: Vec<&'a ReplicaChange>,
+) -> Result<Vec<&'a ReplicaChange>, ClientError> {
     let start_time = Instant::now();
     loop {
         let cluster = session.block_on(session.client.metadata(Topics::All))?;
@@ -282,10 +375,17 @@ fn find_diverted<'a>(session: &Session, mut finished: Vec<&'a ReplicaChange>) ->
 }
 
 /// Starts reassignments, and reports those that are rejected. Returns those that started.
-pub fn start(session: &Session, changes: &[ReplicaChange], report: &mut Report) -> anyhow::Result<Vec<ReplicaChange>> {
-    let request: Vec<_> = changes.iter().map(|change| (change.tp.clone(), Some(change.to.clone()))).collect();
+pub fn start(
+    session: &Session,
+    changes: &[ReplicaChange],
+    report: &mut Report,
+) -> anyhow::Result<Vec<ReplicaChange>> {
+    let request: Vec<_> =
+        changes.iter().map(|change| (change.tp.clone(), Some(change.to.clone()))).collect();
     let mut started = Vec::new();
-    for (change, (_, outcome)) in changes.iter().zip(session.block_on(session.client.admin().reassign(&request))?) {
+    for (change, (_, outcome)) in
+        changes.iter().zip(session.block_on(session.client.admin().reassign(&request))?)
+    {
         match outcome {
             Ok(()) => started.push(change.clone()),
             Err(error) => report.fail(object(change), error),
@@ -294,7 +394,8 @@ pub fn start(session: &Session, changes: &[ReplicaChange], report: &mut Report) 
     Ok(started)
 }
 
-/// Waits for the reassignments, and returns those still in progress after the timeout. A signal is an error.
+/// Waits for the reassignments, and returns those still in progress after the timeout. A signal is
+/// an error.
 fn wait_for(
     session: &Session,
     changes: &[ReplicaChange],
@@ -306,10 +407,15 @@ fn wait_for(
     let mut progress = out.progress("reassigned", Some(tps.len() as u64), Unit::Partitions);
     let start_time = Instant::now();
     loop {
-        let Some(pending) = session.block_on(shutdown.clone().run_until_requested(session.client.admin().list_reassignments(Some(&tps))))
-        else {
+        let Some(pending) = session.block_on(
+            shutdown
+                .clone()
+                .run_until_requested(session.client.admin().list_reassignments(Some(&tps))),
+        ) else {
             progress.clear();
-            return Err(Failure::interrupted("interrupted before the reassignment completed").hint(STILL_RUNNING_HINT).into());
+            return Err(Failure::interrupted("interrupted before the reassignment completed")
+                .hint(STILL_RUNNING_HINT)
+                .into());
         };
         let pending = pending?;
         progress.set((tps.len() - pending.len().min(tps.len())) as u64);
@@ -324,14 +430,24 @@ fn wait_for(
 fn timeout_failure(session: &Session, moving: &Reassignment, timeout: Duration) -> Failure {
     if session.client.cluster().partition(&moving.tp).is_some_and(PartitionInfo::is_leaderless) {
         let text = format!("{} has no leader to replicate from", moving.tp);
-        return Failure::failed("not_done", text).hint(format!("restart a broker that has its records; {STILL_RUNNING_HINT}"));
+        return Failure::failed("not_done", text)
+            .hint(format!("restart a broker that has its records; {STILL_RUNNING_HINT}"));
     }
-    let awaited: Vec<&BrokerId> = moving.adding.iter().filter(|id| !moving.removing.contains(id)).collect();
+    let awaited: Vec<&BrokerId> =
+        moving.adding.iter().filter(|id| !moving.removing.contains(id)).collect();
     let text = match awaited.is_empty() {
-        true => format!("{}: reassignment still in progress after {} s", moving.tp, timeout.as_secs()),
-        false => format!("{}: broker {} has not joined the ISR after {} s", moving.tp, list_of(awaited), timeout.as_secs()),
+        true => {
+            format!("{}: reassignment still in progress after {} s", moving.tp, timeout.as_secs())
+        }
+        false => format!(
+            "{}: broker {} has not joined the ISR after {} s",
+            moving.tp,
+            list_of(awaited),
+            timeout.as_secs()
+        ),
     };
-    Failure::failed("not_done", text).hint(format!("{STILL_RUNNING_HINT}; use --timeout to wait longer"))
+    Failure::failed("not_done", text)
+        .hint(format!("{STILL_RUNNING_HINT}; use --timeout to wait longer"))
 }
 
 fn object(change: &ReplicaChange) -> Value {
@@ -340,8 +456,13 @@ fn object(change: &ReplicaChange) -> Value {
 }
 
 fn add_row(report: &mut Report, change: &ReplicaChange, result: &str) {
-    let row =
-        vec![change.tp.topic.to_string(), change.tp.partition.to_string(), list_of(&change.from), list_of(&change.to), result.to_owned()];
+    let row = vec![
+        change.tp.topic.to_string(),
+        change.tp.partition.to_string(),
+        list_of(&change.from),
+        list_of(&change.to),
+        result.to_owned(),
+    ];
     let mut object = object(change);
     object["result"] = json!(result);
     report.add(row, object);

@@ -32,24 +32,45 @@ impl TopicSelector {
     }
 
     /// Fetches the selected topics. Patterns match internal topics only if `internal` is set.
-    pub fn find(&self, session: &Session, internal: bool) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
+    pub fn find(
+        &self,
+        session: &Session,
+        internal: bool,
+    ) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
         match self {
             TopicSelector::Names(names) => find_named(session, names),
             TopicSelector::Patterns(patterns) => find_matching(session, patterns, internal),
         }
     }
 
-    /// Returns the partitions of `-p` that do not exist. That is an error only for topics that were selected by name.
-    pub fn missing_partitions(&self, topics: &[TopicInfo], wanted: Option<&Partitions>) -> Vec<Missing> {
+    /// Returns the partitions of `-p` that do not exist. That is an error only for topics that were
+    /// selected by name.
+    pub fn missing_partitions(
+        &self,
+        topics: &[TopicInfo],
+        wanted: Option<&Partitions>,
+    ) -> Vec<Missing> {
         let by_name = matches!(self, TopicSelector::Names(_));
-        let indexes = wanted.into_iter().flatten().filter(|_| by_name).filter_map(|number| PartitionIndex::new(*number));
+        let indexes = wanted
+            .into_iter()
+            .flatten()
+            .filter(|_| by_name)
+            .filter_map(|number| PartitionIndex::new(*number));
         let missing = |(topic, partition): (&TopicInfo, PartitionIndex)| {
-            let tp = topic.partition(partition).is_none().then(|| TopicPartition { topic: topic.name.clone(), partition })?;
+            let tp = topic
+                .partition(partition)
+                .is_none()
+                .then(|| TopicPartition { topic: topic.name.clone(), partition })?;
             let name = tp.to_string();
-            let error = ClientError::UnknownPartition { tp, partitions_count: topic.partitions.len() };
+            let error =
+                ClientError::UnknownPartition { tp, partitions_count: topic.partitions.len() };
             Some(Missing { name, failure: crate::error::classify(&error.into()) })
         };
-        topics.iter().flat_map(|topic| indexes.clone().map(move |index| (topic, index))).filter_map(missing).collect()
+        topics
+            .iter()
+            .flat_map(|topic| indexes.clone().map(move |index| (topic, index)))
+            .filter_map(missing)
+            .collect()
     }
 }
 
@@ -61,27 +82,40 @@ pub struct Missing {
 }
 
 impl Missing {
-    /// Converts the errors of brokers that could not list their groups or transactions. If the other brokers listed none, the first error
-    /// fails the command.
-    pub fn from_broker_errors(mut errors: BrokerErrors, kind: &str, none_found: bool) -> Result<Vec<Missing>, ClientError> {
+    /// Converts the errors of brokers that could not list their groups or transactions. If the
+    /// other brokers listed none, the first error fails the command.
+    pub fn from_broker_errors(
+        mut errors: BrokerErrors,
+        kind: &str,
+        none_found: bool,
+    ) -> Result<Vec<Missing>, ClientError> {
         if none_found && let Some((_, error)) = errors.pop_first() {
             return Err(error);
         }
         let missing = |(broker, error): (BrokerId, ClientError)| {
             let message = format!("cannot list the {kind} coordinated by broker {broker}: {error}");
-            Missing { name: format!("those of broker {broker}"), failure: crate::error::from_client(&error, message) }
+            Missing {
+                name: format!("those of broker {broker}"),
+                failure: crate::error::from_client(&error, message),
+            }
         };
         Ok(errors.into_iter().map(missing).collect())
     }
 }
 
-fn find_named(session: &Session, names: &[String]) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
+fn find_named(
+    session: &Session,
+    names: &[String],
+) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
     let mut missing = Vec::new();
     let mut wanted = Vec::new();
     for name in names {
         match TopicName::new(name) {
             Ok(topic) => wanted.push(topic),
-            Err(error) => missing.push(Missing { name: name.to_owned(), failure: Failure::usage(error.to_string()) }),
+            Err(error) => missing.push(Missing {
+                name: name.to_owned(),
+                failure: Failure::usage(error.to_string()),
+            }),
         }
     }
     let cluster = session.block_on(session.client.metadata(Topics::Named(&wanted)))?;
@@ -89,7 +123,9 @@ fn find_named(session: &Session, names: &[String]) -> anyhow::Result<(Vec<TopicI
     for name in wanted {
         match cluster.topics.get(&name) {
             Some(topic) => found.push(topic.clone()),
-            None => missing.push(Missing { name: name.to_string(), failure: unknown(&cluster, &name) }),
+            None => {
+                missing.push(Missing { name: name.to_string(), failure: unknown(&cluster, &name) })
+            }
         }
     }
     Ok((found, missing))
@@ -97,25 +133,40 @@ fn find_named(session: &Session, names: &[String]) -> anyhow::Result<(Vec<TopicI
 
 fn unknown(cluster: &Cluster, name: &TopicName) -> Failure {
     let error = match cluster.failed.get(name.as_str()) {
-        Some(ErrorCode::UnknownTopicOrPartition) | None => ClientError::UnknownTopic { topic: name.clone() },
+        Some(ErrorCode::UnknownTopicOrPartition) | None => {
+            ClientError::UnknownTopic { topic: name.clone() }
+        }
         Some(code) => ClientError::broker(format!("topic '{name}'"), *code, None),
     };
     crate::error::classify(&error.into())
 }
 
-fn find_matching(session: &Session, patterns: &[(String, Regex)], internal: bool) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
+fn find_matching(
+    session: &Session,
+    patterns: &[(String, Regex)],
+    internal: bool,
+) -> anyhow::Result<(Vec<TopicInfo>, Vec<Missing>)> {
     let cluster = session.block_on(session.client.metadata(Topics::All))?;
     let is_match = |topic: &&TopicInfo| {
-        (internal || !topic.internal) && (patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
+        (internal || !topic.internal)
+            && (patterns.is_empty()
+                || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
     };
     let found: Vec<TopicInfo> = cluster.topics.values().filter(is_match).cloned().collect();
-    let missing = unavailable(&cluster, patterns, internal).chain(unmatched(&cluster, patterns, internal)).collect();
+    let missing = unavailable(&cluster, patterns, internal)
+        .chain(unmatched(&cluster, patterns, internal))
+        .collect();
     Ok((found, missing))
 }
 
-/// Warns about each pattern without a match. A matching topic whose metadata has an error fails the command, unless it `follows` and will
-/// pick the topic up later.
-pub fn check_patterns(cluster: &Cluster, patterns: &[(String, Regex)], follows: bool, out: Output) -> Result<(), Failure> {
+/// Warns about each pattern without a match. A matching topic whose metadata has an error fails the
+/// command, unless it `follows` and will pick the topic up later.
+pub fn check_patterns(
+    cluster: &Cluster,
+    patterns: &[(String, Regex)],
+    follows: bool,
+    out: Output,
+) -> Result<(), Failure> {
     for missing in unavailable(cluster, patterns, false) {
         if !follows {
             return Err(missing.failure);
@@ -126,23 +177,45 @@ pub fn check_patterns(cluster: &Cluster, patterns: &[(String, Regex)], follows: 
     Ok(())
 }
 
-/// Returns the matching topics whose metadata has an error. Deleted and unauthorized topics do not match a pattern.
-fn unavailable(cluster: &Cluster, patterns: &[(String, Regex)], internal: bool) -> impl Iterator<Item = Missing> {
+/// Returns the matching topics whose metadata has an error. Deleted and unauthorized topics do not
+/// match a pattern.
+fn unavailable(
+    cluster: &Cluster,
+    patterns: &[(String, Regex)],
+    internal: bool,
+) -> impl Iterator<Item = Missing> {
     use ErrorCode::{TopicAuthorizationFailed, UnknownTopicId, UnknownTopicOrPartition};
-    let existing =
-        cluster.failed.iter().filter(|(_, code)| !matches!(code, UnknownTopicOrPartition | UnknownTopicId | TopicAuthorizationFailed));
-    let matching = existing.filter(|(name, _)| patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(name)));
-    let names = matching.filter_map(|(name, _)| TopicName::new(name).ok()).filter(move |name| internal || !name.is_internal());
+    let existing = cluster.failed.iter().filter(|(_, code)| {
+        !matches!(code, UnknownTopicOrPartition | UnknownTopicId | TopicAuthorizationFailed)
+    });
+    let matching = existing.filter(|(name, _)| {
+        patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(name))
+    });
+    let names = matching
+        .filter_map(|(name, _)| TopicName::new(name).ok())
+        .filter(move |name| internal || !name.is_internal());
     names.map(|name| Missing { name: name.to_string(), failure: unknown(cluster, &name) })
 }
 
 /// Returns the patterns that match no topic.
-fn unmatched(cluster: &Cluster, patterns: &[(String, Regex)], internal: bool) -> impl Iterator<Item = Missing> {
-    let names = move || cluster.topics.values().filter(move |topic| internal || !topic.internal).map(|topic| topic.name.as_str());
-    let unmatched = patterns.iter().filter(move |(_, pattern)| !names().any(|name| pattern.is_match(name)));
+fn unmatched(
+    cluster: &Cluster,
+    patterns: &[(String, Regex)],
+    internal: bool,
+) -> impl Iterator<Item = Missing> {
+    let names = move || {
+        cluster
+            .topics
+            .values()
+            .filter(move |topic| internal || !topic.internal)
+            .map(|topic| topic.name.as_str())
+    };
+    let unmatched =
+        patterns.iter().filter(move |(_, pattern)| !names().any(|name| pattern.is_match(name)));
     unmatched.map(|(text, _)| Missing {
         name: text.clone(),
-        failure: Failure::failed("unknown_topic", format!("no topic matches '{text}'")).hint("list topics with 'klog topic list'"),
+        failure: Failure::failed("unknown_topic", format!("no topic matches '{text}'"))
+            .hint("list topics with 'klog topic list'"),
     })
 }
 
@@ -153,10 +226,21 @@ mod tests {
 
     #[test]
     fn every_failed_broker_is_reported() {
-        let errors = || (1..=2).map(|id| (BrokerId::new(id).unwrap(), ClientError::Closed("connection"))).collect();
-        let names = |missing: Vec<Missing>| missing.into_iter().map(|missing| missing.name).collect::<Vec<_>>();
-        assert_eq!(names(Missing::from_broker_errors(errors(), "groups", false).unwrap()), ["those of broker 1", "those of broker 2"]);
+        let errors = || {
+            (1..=2)
+                .map(|id| (BrokerId::new(id).unwrap(), ClientError::Closed("connection")))
+                .collect()
+        };
+        let names = |missing: Vec<Missing>| {
+            missing.into_iter().map(|missing| missing.name).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            names(Missing::from_broker_errors(errors(), "groups", false).unwrap()),
+            ["those of broker 1", "those of broker 2"]
+        );
         assert!(Missing::from_broker_errors(errors(), "groups", true).is_err());
-        assert!(Missing::from_broker_errors(BrokerErrors::new(), "groups", true).unwrap().is_empty());
+        assert!(
+            Missing::from_broker_errors(BrokerErrors::new(), "groups", true).unwrap().is_empty()
+        );
     }
 }

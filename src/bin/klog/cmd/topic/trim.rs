@@ -32,10 +32,11 @@ struct TrimArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("trim", "Delete the records before an offset or time", run)
         .details(
-            "+N is relative to the start of the partition and -N to the end. Both count offsets, including those of transaction markers, \
-             aborted records and records removed by compaction, so -N may leave fewer than N records.\n\n\
-             A time without a UTC offset is local time (TZ). A time more than a day in the future is rejected; use 'end' to delete all \
-             records.",
+            "+N is relative to the start of the partition and -N to the end. Both count offsets, \
+             including those of transaction markers, aborted records and records removed by \
+             compaction, so -N may leave fewer than N records.\n\n\
+             A time without a UTC offset is local time (TZ). A time more than a day in the future \
+             is rejected; use 'end' to delete all records.",
         )
         .examples(&[("klog topic trim orders -o @-7d", "Delete records older than seven days")])
         .acls(&[(Resource::Topic, "delete")])
@@ -52,8 +53,13 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let tps = session.partitions(topic, args.partitions.as_ref())?;
     if tps.iter().any(|tp| tp.topic.is_internal()) {
-        let failure = Failure::failed("INVALID_TOPIC_EXCEPTION", format!("cannot trim internal topic '{topic}'"));
-        return Err(failure.hint("brokers compact it; remove a group's committed offsets with 'klog group delete'").into());
+        let failure = Failure::failed(
+            "INVALID_TOPIC_EXCEPTION",
+            format!("cannot trim internal topic '{topic}'"),
+        );
+        return Err(failure
+            .hint("brokers compact it; remove a group's committed offsets with 'klog group delete'")
+            .into());
     }
     let policy = cleanup_policy(&session, topic);
     reject_compacted(&policy, topic)?;
@@ -63,31 +69,46 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     if let OffsetExpr::At(offset) = position {
         // An offset past the end is probably a typo, and deletion is irreversible.
         targets.retain(|(tp, _)| {
-            let is_beyond = |(start, end): &(Offset, Offset)| start < end && end.get().unsigned_abs() < offset;
+            let is_beyond =
+                |(start, end): &(Offset, Offset)| start < end && end.get().unsigned_abs() < offset;
             let Some((_, end)) = watermarks.of(tp).filter(is_beyond) else { return true };
-            let failure = Failure::failed("OFFSET_OUT_OF_RANGE", format!("offset {offset} is past the end of {tp} (end offset {end})"));
+            let failure = Failure::failed(
+                "OFFSET_OUT_OF_RANGE",
+                format!("offset {offset} is past the end of {tp} (end offset {end})"),
+            );
             let hint = "use -o end to delete all records, or select partitions with -p";
             report.fail(partition_json(tp), failure.hint(hint));
             false
         });
     }
-    if matches!(position, OffsetExpr::Time(_)) && targets.iter().any(|(tp, to)| watermarks.of(tp).is_some_and(|(start, _)| start < *to)) {
+    if matches!(position, OffsetExpr::Time(_))
+        && targets.iter().any(|(tp, to)| watermarks.of(tp).is_some_and(|(start, _)| start < *to))
+    {
         // The lookup also skips records without a timestamp, and those may be recent.
-        let first_timed = BTreeMap::from_iter(session.resolve_offsets(OffsetExpr::Time(0), &watermarks)?);
+        let first_timed =
+            BTreeMap::from_iter(session.resolve_offsets(OffsetExpr::Time(0), &watermarks)?);
         targets.retain_mut(|(tp, to)| {
-            let Some((start, end)) = watermarks.of(tp).filter(|(start, _)| start < to && first_timed.get(tp) == Some(to)) else {
+            let Some((start, end)) = watermarks
+                .of(tp)
+                .filter(|(start, _)| start < to && first_timed.get(tp) == Some(to))
+            else {
                 return true;
             };
             // The first record with a timestamp may be the transaction marker of those records.
             if *to < end {
                 // In a compacted topic, there may be no records before that offset.
                 if !policy.contains("compact") {
-                    out.warn(format!("not trimming {tp}: no record before offset {to} has a timestamp"));
+                    out.warn(format!(
+                        "not trimming {tp}: no record before offset {to} has a timestamp"
+                    ));
                 }
                 *to = start;
                 return true;
             }
-            let failure = Failure::failed("no_timestamps", format!("cannot trim {tp} by time: its records have no timestamps"));
+            let failure = Failure::failed(
+                "no_timestamps",
+                format!("cannot trim {tp} by time: its records have no timestamps"),
+            );
             report.fail(partition_json(tp), failure.hint("pass an offset to -o instead"));
             false
         });
@@ -96,7 +117,9 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
         report.fail(partition_json(&tp), error);
     }
 
-    let deleted = |tp: &TopicPartition, to: Offset| watermarks.of(tp).map_or(0, |(start, _)| (to - start).get().max(0));
+    let deleted = |tp: &TopicPartition, to: Offset| {
+        watermarks.of(tp).map_or(0, |(start, _)| (to - start).get().max(0))
+    };
     let total: i64 = targets.iter().map(|(tp, to)| deleted(tp, *to)).sum();
     if args.confirm.dry_run {
         for (tp, to) in &targets {
@@ -109,8 +132,13 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let records = count_of(total.unsigned_abs(), "record");
     let partitions = count_of(targets.len() as u64, "partition");
-    session.confirm_for_topics(&format!("Delete {records} from {partitions}?"), args.confirm.yes || total == 0, &[topic].into())?;
-    let request: Vec<(TopicPartition, Option<Offset>)> = targets.into_iter().map(|(tp, to)| (tp, Some(to))).collect();
+    session.confirm_for_topics(
+        &format!("Delete {records} from {partitions}?"),
+        args.confirm.yes || total == 0,
+        &[topic].into(),
+    )?;
+    let request: Vec<(TopicPartition, Option<Offset>)> =
+        targets.into_iter().map(|(tp, to)| (tp, Some(to))).collect();
     for (tp, outcome) in session.block_on(session.client.admin().delete_records(&request))? {
         match outcome {
             Ok(start) => add_row(&mut report, &tp, start, deleted(&tp, start)),
@@ -130,8 +158,14 @@ fn reject_compacted(policy: &str, topic: &str) -> Result<(), Failure> {
     if policy != "compact" {
         return Ok(());
     }
-    let failure = Failure::failed("POLICY_VIOLATION", format!("cannot trim compacted topic '{topic}' (cleanup.policy=compact)"));
-    Err(failure.hint(format!("run 'klog topic config set {topic} cleanup.policy=compact,delete' first; this also enables retention")))
+    let failure = Failure::failed(
+        "POLICY_VIOLATION",
+        format!("cannot trim compacted topic '{topic}' (cleanup.policy=compact)"),
+    );
+    Err(failure.hint(format!(
+        "run 'klog topic config set {topic} cleanup.policy=compact,delete' first; this also \
+         enables retention"
+    )))
 }
 
 fn partition_json(tp: &TopicPartition) -> Value {
@@ -139,6 +173,11 @@ fn partition_json(tp: &TopicPartition) -> Value {
 }
 
 fn add_row(report: &mut Report, tp: &TopicPartition, start: Offset, deleted: i64) {
-    let row = vec![tp.topic.to_string(), tp.partition.to_string(), start.to_string(), deleted.to_string()];
+    let row = vec![
+        tp.topic.to_string(),
+        tp.partition.to_string(),
+        start.to_string(),
+        deleted.to_string(),
+    ];
     report.add(row, json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get(), "start": start.get(), "deleted": deleted }));
 }

@@ -48,7 +48,11 @@ impl TimeoutArgs {
             let more = missing.split_off(LISTED_MAX).len();
             missing.push(format!("and {more} more"));
         }
-        let message = format!("timed out after {} s waiting for {subject}: {}", self.get().as_secs_f64(), missing.join("; "));
+        let message = format!(
+            "timed out after {} s waiting for {subject}: {}",
+            self.get().as_secs_f64(),
+            missing.join("; ")
+        );
         if missing.is_empty() { Ok(()) } else { Err(Failure::failed("timeout", message)) }
     }
 }
@@ -56,16 +60,21 @@ impl TimeoutArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("wait", "Wait until a topic has a number of records", run)
         .details(
-            "Counts the records that a read_committed consumer would get from the beginning of all partitions, so transaction markers \
-             and aborted records do not count. A topic that does not exist yet keeps it waiting.\n\n\
+            "Counts the records that a read_committed consumer would get from the beginning of \
+             all partitions, so transaction markers and aborted records do not count. A topic \
+             that does not exist yet keeps it waiting.\n\n\
              After the timeout, it prints what is missing and exits with 1.",
         )
-        .examples(&[("klog topic wait invoices --records 3", "Wait until an application has written three records")])
+        .examples(&[(
+            "klog topic wait invoices --records 3",
+            "Wait until an application has written three records",
+        )])
         .acls(&[(Resource::Topic, "read")])
 }
 
 fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut wait = TopicWait::new(TopicName::new(&args.topic).map_err(ClientError::from)?, args.records);
+    let mut wait =
+        TopicWait::new(TopicName::new(&args.topic).map_err(ClientError::from)?, args.records);
     let session = open_session(ctx)?;
     let missing = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
     args.timeout.check(&format!("topic '{}'", args.topic), missing)?;

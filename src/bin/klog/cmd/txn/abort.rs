@@ -1,4 +1,5 @@
-//! `klog txn abort`: aborts open transactions by transactional id, or a hanging one by its first offset.
+//! `klog txn abort`: aborts open transactions by transactional id, or a hanging one by its first
+//! offset.
 
 use klog::client::{ActiveProducer, ClientError, TransactionInfo};
 use klog::types::{Offset, PartitionIndex, TopicName, TopicPartition};
@@ -34,12 +35,16 @@ struct AbortArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("abort", "Abort open transactions", run)
         .details(
-            "Given transactional IDs, the coordinator aborts their open transactions and fences their producers. Given -t, -p and -o, \
-             the command aborts the hanging transaction that starts at that offset.",
+            "Given transactional IDs, the coordinator aborts their open transactions and fences \
+             their producers. Given -t, -p and -o, the command aborts the hanging transaction \
+             that starts at that offset.",
         )
         .examples(&[
             ("klog txn abort billing-7", "Abort the open transaction of a transactional ID"),
-            ("klog txn abort -t orders -p 3 -o 1200", "Abort a transaction reported by 'klog txn hanging'"),
+            (
+                "klog txn abort -t orders -p 3 -o 1200",
+                "Abort a transaction reported by 'klog txn hanging'",
+            ),
         ])
         .acls(&[(Resource::Topic, "read"), (Resource::Txn, "write"), (Resource::Cluster, "alter")])
 }
@@ -49,14 +54,23 @@ fn run(args: AbortArgs, ctx: &Context) -> anyhow::Result<()> {
     match (ids.is_empty(), (args.topic.as_deref(), args.partition, args.offset)) {
         (false, (None, None, None)) => abort_ids(&ids, args.confirm, ctx),
         (true, (Some(topic), Some(partition), Some(offset))) => {
-            let invalid = || Failure::usage(format!("invalid -p {partition} -o {offset}: both must be 0 or greater"));
+            let invalid = || {
+                Failure::usage(format!(
+                    "invalid -p {partition} -o {offset}: both must be 0 or greater"
+                ))
+            };
             let topic = TopicName::new(topic).map_err(ClientError::from)?;
-            let tp = TopicPartition { topic, partition: PartitionIndex::new(partition).ok_or_else(invalid)? };
+            let tp = TopicPartition {
+                topic,
+                partition: PartitionIndex::new(partition).ok_or_else(invalid)?,
+            };
             abort_hanging(&tp, Offset::new(offset).ok_or_else(invalid)?, args.confirm, ctx)
         }
-        (_, _) => Err(Failure::usage("specify either transactional ids, or a hanging transaction with -t, -p and -o")
-            .hint("find them with 'klog txn list' or 'klog txn hanging'")
-            .into()),
+        (_, _) => Err(Failure::usage(
+            "specify either transactional ids, or a hanging transaction with -t, -p and -o",
+        )
+        .hint("find them with 'klog txn list' or 'klog txn hanging'")
+        .into()),
     }
 }
 
@@ -75,12 +89,18 @@ fn abort_ids(ids: &[String], flags: ConfirmArgs, ctx: &Context) -> anyhow::Resul
     }
     if flags.dry_run {
         for TransactionInfo { id, state, .. } in &open {
-            report.add(vec![id.clone(), "would be aborted".into()], json!({ "transactional_id": id, "aborted": false, "found": state }));
+            report.add(
+                vec![id.clone(), "would be aborted".into()],
+                json!({ "transactional_id": id, "aborted": false, "found": state }),
+            );
         }
     } else if !open.is_empty() {
         let names = open.iter().map(|info| info.id.as_str()).collect::<Vec<_>>().join(", ");
         let yes = flags.yes;
-        session.confirm(&format!("Abort the open transactions of {names} and fence their producers?"), yes)?;
+        session.confirm(
+            &format!("Abort the open transactions of {names} and fence their producers?"),
+            yes,
+        )?;
         for info @ TransactionInfo { id, .. } in &open {
             match abort(&session, info, yes) {
                 Ok(found) => add_row(&mut report, &found),
@@ -99,17 +119,26 @@ fn add_row(report: &mut Report, found: &TransactionInfo) {
         "PrepareCommit" => "is being committed",
         _ => "is being aborted",
     };
-    let object = json!({ "transactional_id": found.id, "aborted": found.is_open(), "found": found.state });
+    let object =
+        json!({ "transactional_id": found.id, "aborted": found.is_open(), "found": found.state });
     report.add(vec![found.id.clone(), result.to_owned()], object);
 }
 
-/// Aborts the open transaction of an id, and returns the state that it was in. Unless `any` is set, fails if that is not the `confirmed`
-/// transaction.
-fn abort(session: &Session, confirmed: &TransactionInfo, any: bool) -> anyhow::Result<TransactionInfo> {
+/// Aborts the open transaction of an id, and returns the state that it was in. Unless `any` is set,
+/// fails if that is not the `confirmed` transaction.
+fn abort(
+    session: &Session,
+    confirmed: &TransactionInfo,
+    any: bool,
+) -> anyhow::Result<TransactionInfo> {
     let admin = session.client.admin();
-    // Check again, because the prompt and earlier ids took time. A producer that has committed since then would be fenced silently.
+    // Check again, because the prompt and earlier ids took time. A producer that has committed
+    // since then would be fenced silently.
     let now = session.block_on(admin.describe_transaction(&confirmed.id))?;
-    if !any && (!now.is_open() || (now.producer, now.started) != (confirmed.producer, confirmed.started)) {
+    if !any
+        && (!now.is_open()
+            || (now.producer, now.started) != (confirmed.producer, confirmed.started))
+    {
         return Err(already_ended(&format!("the transaction of '{}'", confirmed.id))
             .hint("use -y to abort whichever transaction is open")
             .into());
@@ -121,10 +150,18 @@ fn abort(session: &Session, confirmed: &TransactionInfo, any: bool) -> anyhow::R
 }
 
 fn already_ended(transaction: &str) -> Failure {
-    Failure::failed("unknown_transaction", format!("{transaction} has already ended and may have committed; nothing was aborted"))
+    Failure::failed(
+        "unknown_transaction",
+        format!("{transaction} has already ended and may have committed; nothing was aborted"),
+    )
 }
 
-fn abort_hanging(tp: &TopicPartition, offset: Offset, flags: ConfirmArgs, ctx: &Context) -> anyhow::Result<()> {
+fn abort_hanging(
+    tp: &TopicPartition,
+    offset: Offset,
+    flags: ConfirmArgs,
+    ctx: &Context,
+) -> anyhow::Result<()> {
     // A former coordinator would make a healthy transaction look hanging.
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
@@ -132,24 +169,56 @@ fn abort_hanging(tp: &TopicPartition, offset: Offset, flags: ConfirmArgs, ctx: &
     for (_, found) in session.block_on(admin.describe_producers(std::slice::from_ref(tp)))? {
         producers.extend(found?);
     }
-    let Some(producer) = producers.into_iter().find(|producer| producer.open_from == Some(offset)) else {
-        let failure = Failure::failed("unknown_transaction", format!("{tp}: no open transaction begins at offset {offset}"));
-        return Err(failure.hint(format!("list the start offsets of open transactions with 'klog txn producers {}'", tp.topic)).into());
+    let Some(producer) = producers.into_iter().find(|producer| producer.open_from == Some(offset))
+    else {
+        let failure = Failure::failed(
+            "unknown_transaction",
+            format!("{tp}: no open transaction begins at offset {offset}"),
+        );
+        return Err(failure
+            .hint(format!(
+                "list the start offsets of open transactions with 'klog txn producers {}'",
+                tp.topic
+            ))
+            .into());
     };
     let open: (TopicPartition, ActiveProducer) = (tp.clone(), producer);
-    if let Some(id) = CoordinatorState::read(&session, std::slice::from_ref(&open))?.owner(tp, &producer) {
-        let failure = Failure::failed("not_hanging", format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"));
-        return Err(failure.hint(format!("to abort it in all partitions, run: klog txn abort {}", shell_quote(id))).into());
+    if let Some(id) =
+        CoordinatorState::read(&session, std::slice::from_ref(&open))?.owner(tp, &producer)
+    {
+        let failure = Failure::failed(
+            "not_hanging",
+            format!("{tp}: the transaction is not hanging: its coordinator tracks it as '{id}'"),
+        );
+        return Err(failure
+            .hint(format!("to abort it in all partitions, run: klog txn abort {}", shell_quote(id)))
+            .into());
     }
-    // Aborting a healthy transaction here would break atomicity, because its other partitions would still commit.
+    // Aborting a healthy transaction here would break atomicity, because its other partitions would
+    // still commit.
     if has_hidden_ids(&session)? {
-        let failure =
-            Failure::failed("not_known_to_hang", format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN_IDS}"));
-        return Err(failure.hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'")).into());
+        let failure = Failure::failed(
+            "not_known_to_hang",
+            format!("{tp}: cannot determine whether the transaction is hanging: {HIDDEN_IDS}"),
+        );
+        return Err(failure
+            .hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'"))
+            .into());
     }
-    let mut report = Report::new(ctx.out, "transactions", &["topic", "partition", "producer", "open from", "result"]);
-    let row =
-        |result: &str| vec![tp.topic.to_string(), tp.partition.to_string(), producer.id.to_string(), offset.to_string(), result.to_owned()];
+    let mut report = Report::new(
+        ctx.out,
+        "transactions",
+        &["topic", "partition", "producer", "open from", "result"],
+    );
+    let row = |result: &str| {
+        vec![
+            tp.topic.to_string(),
+            tp.partition.to_string(),
+            producer.id.to_string(),
+            offset.to_string(),
+            result.to_owned(),
+        ]
+    };
     let object = |aborted: bool| {
         json!({
             "topic": tp.topic.as_str(), "partition": tp.partition.get(), "producer_id": producer.id.get(), "open_from": offset.get(),
@@ -160,7 +229,13 @@ fn abort_hanging(tp: &TopicPartition, offset: Offset, flags: ConfirmArgs, ctx: &
         report.add(row("would be aborted"), object(false));
         return report.finish();
     }
-    session.confirm(&format!("Abort the transaction of producer {} that begins at offset {offset} of {tp}?", producer.id), flags.yes)?;
+    session.confirm(
+        &format!(
+            "Abort the transaction of producer {} that begins at offset {offset} of {tp}?",
+            producer.id
+        ),
+        flags.yes,
+    )?;
     // Check again, because the marker would also abort the producer's next transaction.
     if still_open(&session, vec![open])?.is_empty() {
         return Err(already_ended(&format!("the transaction at offset {offset} of {tp}")).into());

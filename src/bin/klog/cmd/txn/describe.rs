@@ -41,7 +41,16 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         None => (args::unique(&args.id).into_iter().map(str::to_owned).collect(), Vec::new()),
     };
-    const HEADERS: &[&str] = &["transactional id", "state", "producer", "epoch", "coordinator", "timeout", "open for", "partitions"];
+    const HEADERS: &[&str] = &[
+        "transactional id",
+        "state",
+        "producer",
+        "epoch",
+        "coordinator",
+        "timeout",
+        "open for",
+        "partitions",
+    ];
     let mut report = Report::new(out, "transactions", HEADERS);
     for (id, info) in session.block_on(session.client.admin().describe_transactions(&ids))? {
         let info = match info {
@@ -63,7 +72,10 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
             or_dash(open.map(format_duration)),
             list_of(&info.partitions),
         ];
-        let partitions = info.partitions.iter().map(|tp| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }));
+        let partitions = info
+            .partitions
+            .iter()
+            .map(|tp| json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }));
         let object = json!({
             "transactional_id": info.id, "state": info.state, "producer_id": producer.map(|id| id.get()),
             "producer_epoch": epoch.map(|epoch| epoch.get()), "coordinator": info.coordinator.get(),
@@ -103,9 +115,14 @@ mod tests {
 
     #[test]
     fn durations_have_two_units() {
-        for (ms, expected) in
-            [(0, "0ms"), (950, "950ms"), (12_345, "12.3s"), (310_000, "5m10s"), (10_920_000, "3h2m"), (187_200_000, "2d4h")]
-        {
+        for (ms, expected) in [
+            (0, "0ms"),
+            (950, "950ms"),
+            (12_345, "12.3s"),
+            (310_000, "5m10s"),
+            (10_920_000, "3h2m"),
+            (187_200_000, "2d4h"),
+        ] {
             assert_eq!(format_duration(Duration::from_millis(ms)), expected);
         }
     }

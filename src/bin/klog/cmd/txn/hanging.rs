@@ -1,9 +1,13 @@
-//! `klog txn hanging`: finds transactions that are open in a partition but unknown to their coordinator.
+//! `klog txn hanging`: finds transactions that are open in a partition but unknown to their
+//! coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klog::client::{ActiveProducer, ClientError, ErrorCode, PatternType, ResourceKind, TransactionFilter, TransactionInfo};
+use klog::client::{
+    ActiveProducer, ClientError, ErrorCode, PatternType, ResourceKind, TransactionFilter,
+    TransactionInfo,
+};
 use klog::toolkit::format::time::now_ms;
 use klog::types::{ProducerId, TopicPartition};
 use serde_json::json;
@@ -44,10 +48,13 @@ struct HangingArgs {
 pub fn command() -> Subcommand {
     Subcommand::new("hanging", "Find open transactions that no coordinator tracks", run)
         .details(
-            "A hanging transaction never completes, and blocks read_committed consumers at its first offset. Abort it with 'klog txn \
-             abort -t TOPIC -p PARTITION -o OFFSET'.",
+            "A hanging transaction never completes, and blocks read_committed consumers at its \
+             first offset. Abort it with 'klog txn abort -t TOPIC -p PARTITION -o OFFSET'.",
         )
-        .examples(&[("klog txn hanging --longer-than 1h", "Check only producers that have been idle for over an hour")])
+        .examples(&[(
+            "klog txn hanging --longer-than 1h",
+            "Check only producers that have been idle for over an hour",
+        )])
 }
 
 fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -57,12 +64,21 @@ fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
     session.prefer_current();
     let (tps, missing) = select_partitions(&session, &selector, args.partitions.as_ref())?;
     let mut report = Report::new(out, "hanging", HEADERS);
-    let cutoff = now_ms().saturating_sub(i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX));
+    let cutoff =
+        now_ms().saturating_sub(i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX));
     let mut open: Vec<OpenTransaction> = Vec::new();
     for (tp, producers) in session.block_on(session.client.admin().describe_producers(&tps))? {
         match producers {
-            Ok(producers) => open.extend(producers.into_iter().filter(|p| is_idle(p, cutoff)).map(|producer| (tp.clone(), producer))),
-            Err(error) => report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error),
+            Ok(producers) => open.extend(
+                producers
+                    .into_iter()
+                    .filter(|p| is_idle(p, cutoff))
+                    .map(|producer| (tp.clone(), producer)),
+            ),
+            Err(error) => report.fail(
+                json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }),
+                error,
+            ),
         }
     }
     let state = CoordinatorState::read(&session, &open)?;
@@ -79,20 +95,29 @@ fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the transactions that are still open. A coordinator also does not know a transaction that it has just completed.
-pub fn still_open(session: &Session, mut open: Vec<OpenTransaction>) -> Result<Vec<OpenTransaction>, ClientError> {
+/// Returns the transactions that are still open. A coordinator also does not know a transaction
+/// that it has just completed.
+pub fn still_open(
+    session: &Session,
+    mut open: Vec<OpenTransaction>,
+) -> Result<Vec<OpenTransaction>, ClientError> {
     let tps: BTreeSet<TopicPartition> = open.iter().map(|(tp, _)| tp.clone()).collect();
-    for (described, now) in session.block_on(session.client.admin().describe_producers(&Vec::from_iter(tps)))? {
+    for (described, now) in
+        session.block_on(session.client.admin().describe_producers(&Vec::from_iter(tps)))?
+    {
         let now = now?;
-        open.retain(|(tp, old)| *tp != described || now.iter().any(|new| (new.id, new.open_from) == (old.id, old.open_from)));
+        open.retain(|(tp, old)| {
+            *tp != described
+                || now.iter().any(|new| (new.id, new.open_from) == (old.id, old.open_from))
+        });
     }
     Ok(open)
 }
 
 /// Returns whether the user may be unable to see some transactional ids.
 ///
-/// ListTransactions silently omits those, but DescribeTransactions returns an error. So this describes an id for each readable ACL, and a
-/// random id that no ACL names.
+/// ListTransactions silently omits those, but DescribeTransactions returns an error. So this
+/// describes an id for each readable ACL, and a random id that no ACL names.
 pub fn has_hidden_ids(session: &Session) -> Result<bool, ClientError> {
     let admin = session.client.admin();
     let acls = match session.block_on(admin.describe_acls()) {
@@ -102,15 +127,18 @@ pub fn has_hidden_ids(session: &Session) -> Result<bool, ClientError> {
         Err(error) => return Err(error),
     };
     let random = format!("{:016x}", fastrand::u64(..));
-    let named = acls.into_iter().filter(|acl| acl.kind == ResourceKind::TransactionalId).map(|acl| match acl.pattern {
-        PatternType::Literal => acl.name,
-        PatternType::Prefixed => acl.name + &random,
-    });
+    let named = acls.into_iter().filter(|acl| acl.kind == ResourceKind::TransactionalId).map(
+        |acl| match acl.pattern {
+            PatternType::Literal => acl.name,
+            PatternType::Prefixed => acl.name + &random,
+        },
+    );
     let ids: BTreeSet<String> = named.chain([random.clone()]).collect();
     let results = session.block_on(admin.describe_transactions(&Vec::from_iter(ids)))?;
-    Ok(results
-        .iter()
-        .any(|(_, info)| info.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed))))
+    Ok(results.iter().any(|(_, info)| {
+        info.as_ref()
+            .is_err_and(|error| error.code() == Some(ErrorCode::TransactionalIdAuthorizationFailed))
+    }))
 }
 
 fn is_idle(producer: &ActiveProducer, cutoff: i64) -> bool {
@@ -124,13 +152,20 @@ pub struct CoordinatorState {
 
 impl CoordinatorState {
     /// Queries every coordinator.
-    pub fn read(session: &Session, open: &[OpenTransaction]) -> Result<CoordinatorState, ClientError> {
+    pub fn read(
+        session: &Session,
+        open: &[OpenTransaction],
+    ) -> Result<CoordinatorState, ClientError> {
         let admin = session.client.admin();
-        let producer_ids: BTreeSet<ProducerId> = open.iter().map(|(_, producer)| producer.id).collect();
+        let producer_ids: BTreeSet<ProducerId> =
+            open.iter().map(|(_, producer)| producer.id).collect();
         if producer_ids.is_empty() {
             return Ok(CoordinatorState { transactions: BTreeMap::new() });
         }
-        let filter = TransactionFilter { producer_ids: producer_ids.into_iter().collect(), ..TransactionFilter::default() };
+        let filter = TransactionFilter {
+            producer_ids: producer_ids.into_iter().collect(),
+            ..TransactionFilter::default()
+        };
         let (listed, mut errors) = session.block_on(admin.list_transactions(&filter))?;
         // A coordinator that did not respond may know the transaction.
         if let Some((_, error)) = errors.pop_first() {
@@ -145,8 +180,12 @@ impl CoordinatorState {
         Ok(CoordinatorState { transactions })
     }
 
-    /// Returns the transactional id whose coordinator will complete the producer's transaction in this partition.
+    /// Returns the transactional id whose coordinator will complete the producer's transaction in
+    /// this partition.
     pub fn owner(&self, tp: &TopicPartition, producer: &ActiveProducer) -> Option<&str> {
-        self.transactions.get(&producer.id).filter(|info| info.partitions.contains(tp)).map(|info| info.id.as_str())
+        self.transactions
+            .get(&producer.id)
+            .filter(|info| info.partitions.contains(tp))
+            .map(|info| info.id.as_str())
     }
 }

@@ -15,8 +15,16 @@ use crate::error::Failure;
 use crate::output::report::Report;
 use crate::session::Session;
 
-const STATES: [&str; 8] =
-    ["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead"];
+const STATES: [&str; 8] = [
+    "Empty",
+    "Ongoing",
+    "PrepareCommit",
+    "PrepareAbort",
+    "CompleteCommit",
+    "CompleteAbort",
+    "PrepareEpochFence",
+    "Dead",
+];
 
 #[derive(clap::Args)]
 struct ListArgs {
@@ -44,22 +52,38 @@ pub fn command() -> Subcommand {
 }
 
 fn parse_producer_id(text: &str) -> Result<ProducerId, InvalidValue> {
-    text.parse().ok().and_then(ProducerId::new).ok_or_else(|| InvalidValue::new("expected a non-negative integer"))
+    text.parse()
+        .ok()
+        .and_then(ProducerId::new)
+        .ok_or_else(|| InvalidValue::new("expected a non-negative integer"))
 }
 
 fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let patterns = id_patterns(&args.id, args.regex)?;
-    let filter = TransactionFilter { states: args.state, producer_ids: args.producer_id, open_longer_than: args.longer_than };
+    let filter = TransactionFilter {
+        states: args.state,
+        producer_ids: args.producer_id,
+        open_longer_than: args.longer_than,
+    };
     let session = Session::open(ctx)?;
     let (found, missing) = find(&session, &patterns, &filter)?;
-    let mut report = Report::new(out, "transactions", &["transactional id", "state", "producer", "coordinator"]);
+    let mut report =
+        Report::new(out, "transactions", &["transactional id", "state", "producer", "coordinator"]);
     for listing in found {
         let object = json!({
             "transactional_id": listing.id, "state": listing.state, "producer_id": listing.producer_id,
             "coordinator": listing.coordinator.get(),
         });
-        report.add(vec![listing.id, listing.state, listing.producer_id.to_string(), listing.coordinator.to_string()], object);
+        report.add(
+            vec![
+                listing.id,
+                listing.state,
+                listing.producer_id.to_string(),
+                listing.coordinator.to_string(),
+            ],
+            object,
+        );
     }
     for missing in missing {
         report.fail(json!({ "transactional_id": missing.name }), missing.failure);
@@ -67,11 +91,17 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     report.finish()
 }
 
-/// Returns each id with a regular expression for it. Ids are matched literally unless `regex` is set.
+/// Returns each id with a regular expression for it. Ids are matched literally unless `regex` is
+/// set.
 pub fn id_patterns(ids: &[String], regex: bool) -> Result<Vec<(String, Regex)>, Failure> {
     let ids = args::unique(ids);
-    let sources: Vec<String> = ids.iter().map(|id| if regex { id.to_string() } else { regex::escape(id) }).collect();
-    Ok(ids.into_iter().zip(args::patterns(&sources)?).map(|(id, (_, pattern))| (id.to_owned(), pattern)).collect())
+    let sources: Vec<String> =
+        ids.iter().map(|id| if regex { id.to_string() } else { regex::escape(id) }).collect();
+    Ok(ids
+        .into_iter()
+        .zip(args::patterns(&sources)?)
+        .map(|(id, (_, pattern))| (id.to_owned(), pattern))
+        .collect())
 }
 
 /// Lists the transactional ids that match any pattern, or all if there is no pattern.
@@ -80,18 +110,25 @@ pub fn find(
     patterns: &[(String, Regex)],
     filter: &TransactionFilter,
 ) -> anyhow::Result<(Vec<TransactionListing>, Vec<Missing>)> {
-    let (all, broker_errors) = session.block_on(session.client.admin().list_transactions(filter))?;
+    let (all, broker_errors) =
+        session.block_on(session.client.admin().list_transactions(filter))?;
     let broker_errors = Missing::from_broker_errors(broker_errors, "transactions", all.is_empty())?;
-    let is_match = |listing: &TransactionListing| patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(&listing.id));
+    let is_match = |listing: &TransactionListing| {
+        patterns.is_empty() || patterns.iter().any(|(_, pattern)| pattern.is_match(&listing.id))
+    };
     let found: Vec<TransactionListing> = all.into_iter().filter(is_match).collect();
     // With a filter, an id without a match may still exist.
-    let unmatched = patterns
-        .iter()
-        .filter(|(_, pattern)| *filter == TransactionFilter::default() && !found.iter().any(|listing| pattern.is_match(&listing.id)));
+    let unmatched = patterns.iter().filter(|(_, pattern)| {
+        *filter == TransactionFilter::default()
+            && !found.iter().any(|listing| pattern.is_match(&listing.id))
+    });
     let missing = unmatched.map(|(name, _)| Missing {
         name: name.clone(),
-        failure: Failure::failed("unknown_transactional_id", format!("no transactional id matches '{name}'"))
-            .hint("list transactional ids with 'klog txn list'"),
+        failure: Failure::failed(
+            "unknown_transactional_id",
+            format!("no transactional id matches '{name}'"),
+        )
+        .hint("list transactional ids with 'klog txn list'"),
     });
     let missing = broker_errors.into_iter().chain(missing).collect();
     Ok((found, missing))

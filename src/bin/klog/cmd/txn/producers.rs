@@ -12,7 +12,8 @@ use crate::context::Context;
 use crate::output::report::{Report, or_dash};
 use crate::session::Session;
 
-pub const HEADERS: &[&str] = &["topic", "partition", "producer", "epoch", "sequence", "last written", "open from"];
+pub const HEADERS: &[&str] =
+    &["topic", "partition", "producer", "epoch", "sequence", "last written", "open from"];
 
 #[derive(clap::Args)]
 struct ProducersArgs {
@@ -31,7 +32,9 @@ struct ProducersArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::new("producers", "Show the idempotent producer state of partitions", run)
-        .details("OPEN FROM is the first offset of the producer's open transaction in the partition.")
+        .details(
+            "OPEN FROM is the first offset of the producer's open transaction in the partition.",
+        )
         .examples(&[("klog txn producers orders -p 0", "List the producers of partition 0")])
 }
 
@@ -42,8 +45,13 @@ fn run(args: ProducersArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(ctx.out, "producers", HEADERS);
     for (tp, producers) in session.block_on(session.client.admin().describe_producers(&tps))? {
         match producers {
-            Ok(producers) => producers.iter().for_each(|producer| report.add(row(&tp, producer), object(&tp, producer))),
-            Err(error) => report.fail(json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }), error),
+            Ok(producers) => producers
+                .iter()
+                .for_each(|producer| report.add(row(&tp, producer), object(&tp, producer))),
+            Err(error) => report.fail(
+                json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() }),
+                error,
+            ),
         }
     }
     finish(report, missing)
@@ -60,8 +68,11 @@ pub fn select_partitions(
     let mut tps = Vec::new();
     for topic in topics {
         let all = topic.partitions.iter().map(|partition| partition.index);
-        let selected = all.filter(|index| wanted.is_none_or(|wanted| wanted.contains(&index.get())));
-        tps.extend(selected.map(|partition| TopicPartition { topic: topic.name.clone(), partition }));
+        let selected =
+            all.filter(|index| wanted.is_none_or(|wanted| wanted.contains(&index.get())));
+        tps.extend(
+            selected.map(|partition| TopicPartition { topic: topic.name.clone(), partition }),
+        );
     }
     Ok((tps, missing))
 }

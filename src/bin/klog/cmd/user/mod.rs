@@ -55,7 +55,10 @@ struct DeleteArgs {
 
 pub fn command() -> Subcommand {
     Subcommand::group("user", "Manage SCRAM users")
-        .examples(&[("klog user create alice", "Create a user, prompting for the password"), ("klog user list", "List all users")])
+        .examples(&[
+            ("klog user create alice", "Create a user, prompting for the password"),
+            ("klog user list", "List all users"),
+        ])
         .acls(&[(Resource::Cluster, "alter")])
         .scope(Scope::Brokers)
         .subcommands([list_command(), create_command(), password_command(), delete_command()])
@@ -70,26 +73,38 @@ fn list_command() -> Subcommand {
 fn create_command() -> Subcommand {
     Subcommand::new("create", "Create a user", |args, ctx| set(args, ctx, true))
         .details(
-            "The password comes from stdin (--password-stdin), KLOG_NEW_PASSWORD or a prompt. Only a salted hash is sent to the brokers.",
+            "The password comes from stdin (--password-stdin), KLOG_NEW_PASSWORD or a prompt. \
+             Only a salted hash is sent to the brokers.",
         )
-        .examples(&[("pass show alice | klog user create alice --password-stdin", "Read the password from a password manager")])
+        .examples(&[(
+            "pass show alice | klog user create alice --password-stdin",
+            "Read the password from a password manager",
+        )])
 }
 
 fn password_command() -> Subcommand {
     Subcommand::new("password", "Change a user's password", |args, ctx| set(args, ctx, false))
         .details(
-            "The password comes from stdin (--password-stdin), KLOG_NEW_PASSWORD or a prompt. Only a salted hash is sent to the brokers.",
+            "The password comes from stdin (--password-stdin), KLOG_NEW_PASSWORD or a prompt. \
+             Only a salted hash is sent to the brokers.",
         )
-        .examples(&[("klog user password alice --password-stdin < secret", "Read the new password from a file")])
+        .examples(&[(
+            "klog user password alice --password-stdin < secret",
+            "Read the new password from a file",
+        )])
 }
 
 fn delete_command() -> Subcommand {
     Subcommand::new("delete", "Delete users, or their credentials for one mechanism", delete)
         .details(
-            "The users' ACLs and quotas are kept. Their open connections stay authenticated until they must re-authenticate, which \
-             brokers require only if connections.max.reauth.ms is set.",
+            "The users' ACLs and quotas are kept. Their open connections stay authenticated until \
+             they must re-authenticate, which brokers require only if connections.max.reauth.ms \
+             is set.",
         )
-        .examples(&[("klog user delete alice --dry-run", "Show which credentials would be deleted")])
+        .examples(&[(
+            "klog user delete alice --dry-run",
+            "Show which credentials would be deleted",
+        )])
 }
 
 fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -99,7 +114,9 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut report = Report::new(out, "users", &["user", "mechanism", "iterations"]);
     for (user, credentials) in session.block_on(session.client.admin().describe_users(&users))? {
         match credentials {
-            Ok(credentials) => credentials.iter().for_each(|existing| add_row(&mut report, &user, *existing)),
+            Ok(credentials) => {
+                credentials.iter().for_each(|existing| add_row(&mut report, &user, *existing))
+            }
             Err(error) => report.fail(json!({ "user": user }), error),
         }
     }
@@ -108,7 +125,14 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn add_row(report: &mut Report, user: &str, existing: ScramCredential) {
     let object = json!({ "user": user, "mechanism": existing.mechanism.name(), "iterations": existing.iterations });
-    report.add(vec![user.to_owned(), existing.mechanism.name().to_owned(), existing.iterations.to_string()], object);
+    report.add(
+        vec![
+            user.to_owned(),
+            existing.mechanism.name().to_owned(),
+            existing.iterations.to_string(),
+        ],
+        object,
+    );
 }
 
 /// Sets a password. The user must not exist if `is_new` is set, and must exist otherwise.
@@ -117,7 +141,9 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
     let user = args.user.as_str();
     let iterations = args.iterations;
     if let Some(name) = user.strip_prefix("User:").filter(|_| is_new) {
-        let failure = Failure::usage(format!("invalid user name '{user}': the 'User:' prefix is only for ACL principals"));
+        let failure = Failure::usage(format!(
+            "invalid user name '{user}': the 'User:' prefix is only for ACL principals"
+        ));
         return Err(failure.hint(format!("run: klog user create {}", shell_quote(name))).into());
     }
 
@@ -127,19 +153,32 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
     match (is_new, existing.is_empty()) {
         (true, false) => {
             let failure = Failure::failed("user_exists", format!("user '{user}' already exists"));
-            return Err(failure.hint(format!("to change the password, run: klog user password {}", shell_quote(user))).into());
+            return Err(failure
+                .hint(format!(
+                    "to change the password, run: klog user password {}",
+                    shell_quote(user)
+                ))
+                .into());
         }
         (false, true) => {
             let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist"));
-            return Err(failure.hint(format!("to create the user, run: klog user create {}", shell_quote(user))).into());
+            return Err(failure
+                .hint(format!("to create the user, run: klog user create {}", shell_quote(user)))
+                .into());
         }
         (true, true) | (false, false) => (),
     }
     let password = new_password(user, Some(args.password_stdin))?;
     let credentials = users::new_credentials(&existing, args.mechanism, iterations);
     session.block_on(users::set_password(&admin, user, &credentials, &password, &out))?;
-    for remaining in existing.iter().filter(|existing| args.mechanism.is_some_and(|only| only != existing.mechanism)) {
-        out.warn(format!("user '{user}' can still authenticate with the old password using {}", remaining.mechanism.name()));
+    for remaining in existing
+        .iter()
+        .filter(|existing| args.mechanism.is_some_and(|only| only != existing.mechanism))
+    {
+        out.warn(format!(
+            "user '{user}' can still authenticate with the old password using {}",
+            remaining.mechanism.name()
+        ));
     }
     let mut report = Report::new(out, "users", &["user", "mechanism", "iterations"]);
     credentials.into_iter().for_each(|existing| add_row(&mut report, user, existing));
@@ -161,13 +200,23 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         match session.block_on(users::delete(&admin, user, only, dry_run)) {
             Ok(removed) if removed.is_empty() => {
                 let suffix = only.map_or(String::new(), |only| format!(" for {only}"));
-                let failure = Failure::failed("unknown_user", format!("user '{user}' does not exist{suffix}"));
-                report.fail(json!({ "user": user }), failure.hint("list users with 'klog user list'"));
+                let failure = Failure::failed(
+                    "unknown_user",
+                    format!("user '{user}' does not exist{suffix}"),
+                );
+                report.fail(
+                    json!({ "user": user }),
+                    failure.hint("list users with 'klog user list'"),
+                );
             }
             Ok(removed) => removed.iter().for_each(|mechanism| {
-                let object = json!({ "user": user, "mechanism": mechanism.name(), "deleted": !dry_run });
+                let object =
+                    json!({ "user": user, "mechanism": mechanism.name(), "deleted": !dry_run });
                 let result = if dry_run { "would be deleted" } else { "deleted" };
-                report.add(vec![user.to_owned(), or_dash(Some(mechanism)), result.to_owned()], object);
+                report.add(
+                    vec![user.to_owned(), or_dash(Some(mechanism)), result.to_owned()],
+                    object,
+                );
             }),
             Err(error) => report.fail(json!({ "user": user }), error),
         }
@@ -176,7 +225,8 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn mechanism_parser() -> impl TypedValueParser<Value = Mechanism> {
-    PossibleValuesParser::new(["SCRAM-SHA-256", "SCRAM-SHA-512"]).try_map(|name| Mechanism::of_name(&name).ok_or("unknown mechanism"))
+    PossibleValuesParser::new(["SCRAM-SHA-256", "SCRAM-SHA-512"])
+        .try_map(|name| Mechanism::of_name(&name).ok_or("unknown mechanism"))
 }
 
 fn parse_iterations(text: &str) -> Result<i32, InvalidValue> {

@@ -4,15 +4,17 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::fd::AsFd;
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
-use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr};
+use nix::sys::termios::{
+    LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr,
+};
 
 use crate::error::Failure;
 use crate::process::signals;
 
 const PASSWORD_VARIABLE: &str = "KLOG_NEW_PASSWORD";
 
-/// Reads a new password. A prompt asks twice. `from_stdin` is the value of `--password-stdin`, or `None` if the subcommand has no such
-/// flag.
+/// Reads a new password. A prompt asks twice. `from_stdin` is the value of `--password-stdin`, or
+/// `None` if the subcommand has no such flag.
 pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Failure> {
     let password = match (from_stdin == Some(true), std::env::var(PASSWORD_VARIABLE)) {
         (true, _) => read_stdin_line()?,
@@ -20,13 +22,22 @@ pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Fail
         (false, Err(_)) if io::stdin().is_terminal() && io::stderr().is_terminal() => {
             let password = prompt(&format!("New password for {user}: "))?;
             if prompt("Retype password: ")? != password {
-                return Err(Failure::failed("password", "passwords do not match; nothing was changed"));
+                return Err(Failure::failed(
+                    "password",
+                    "passwords do not match; nothing was changed",
+                ));
             }
             password
         }
         (false, Err(_)) => {
-            return Err(Failure::failed("password", format!("cannot prompt for the password of '{user}': no terminal"))
-                .hint(format!("set {PASSWORD_VARIABLE} in the environment{}", from_stdin.map_or("", |_| ", or use --password-stdin"))));
+            return Err(Failure::failed(
+                "password",
+                format!("cannot prompt for the password of '{user}': no terminal"),
+            )
+            .hint(format!(
+                "set {PASSWORD_VARIABLE} in the environment{}",
+                from_stdin.map_or("", |_| ", or use --password-stdin")
+            )));
         }
     };
     if password.is_empty() {
@@ -38,7 +49,10 @@ pub fn new_password(user: &str, from_stdin: Option<bool>) -> Result<String, Fail
 fn read_stdin_line() -> Result<String, Failure> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line).map_err(read_error)?;
-    Ok(line.trim_start_matches(klog::config::text::BYTE_ORDER_MARK).trim_end_matches(['\r', '\n']).to_owned())
+    Ok(line
+        .trim_start_matches(klog::config::text::BYTE_ORDER_MARK)
+        .trim_end_matches(['\r', '\n'])
+        .to_owned())
 }
 
 fn read_error(error: io::Error) -> Failure {
@@ -47,7 +61,8 @@ fn read_error(error: io::Error) -> Failure {
 
 /// Prompts on the terminal with echo off.
 fn prompt(question: &str) -> Result<String, Failure> {
-    // Turn echo off before printing the prompt. Otherwise an immediate answer would be echoed and then discarded.
+    // Turn echo off before printing the prompt. Otherwise an immediate answer would be echoed and
+    // then discarded.
     let guard = EchoGuard::new();
     let _ = write!(io::stderr(), "{question}");
     let _ = io::stderr().flush();
@@ -59,12 +74,15 @@ fn prompt(question: &str) -> Result<String, Failure> {
         signals::send_to_foreground(Signal::SIGINT);
         return Err(Failure::interrupted("interrupted; nothing was changed"));
     }
-    let line = line.and_then(|line| String::from_utf8(line).map_err(io::Error::other)).map_err(read_error)?;
+    let line = line
+        .and_then(|line| String::from_utf8(line).map_err(io::Error::other))
+        .map_err(read_error)?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.contains(|letter: char| letter.is_control() && letter != '\t') {
         return Err(Failure::failed(
             "password",
-            "the password contains a control character (such as ^Z or an arrow key); nothing was changed",
+            "the password contains a control character (such as ^Z or an arrow key); nothing was \
+             changed",
         )
         .hint("type it again, or pipe in a password that needs such characters"));
     }
@@ -81,7 +99,8 @@ fn read_terminal_line() -> io::Result<Vec<u8>> {
 
 /// Turns off the terminal's echo until it is dropped.
 ///
-/// A signal would kill the process before echo is restored. So Ctrl-C only ends the line, and SIGINT and SIGTERM are blocked.
+/// A signal would kill the process before echo is restored. So Ctrl-C only ends the line, and
+/// SIGINT and SIGTERM are blocked.
 struct EchoGuard {
     saved: Option<Termios>,
     saved_mask: Option<SigSet>,
@@ -95,7 +114,8 @@ impl EchoGuard {
         if let Some(saved) = &saved {
             let mut silent = saved.clone();
             silent.local_flags.remove(LocalFlags::ECHO | LocalFlags::ISIG);
-            silent.control_chars[SpecialCharacterIndices::VEOL as usize] = EchoGuard::interrupt_key(saved);
+            silent.control_chars[SpecialCharacterIndices::VEOL as usize] =
+                EchoGuard::interrupt_key(saved);
             let _ = tcsetattr(stdin.as_fd(), SetArg::TCSAFLUSH, &silent);
         }
         EchoGuard { saved, saved_mask }
@@ -105,7 +125,8 @@ impl EchoGuard {
         Signal::SIGTERM | Signal::SIGINT
     }
 
-    /// Waits for a line, or fails if a signal arrives first. The signal is delivered when the guard is dropped.
+    /// Waits for a line, or fails if a signal arrives first. The signal is delivered when the guard
+    /// is dropped.
     fn wait_for_line(&self) -> io::Result<()> {
         klog::os::sys::wait_readable_unless(io::stdin().as_fd(), &EchoGuard::blocked_signals())
     }
@@ -115,7 +136,9 @@ impl EchoGuard {
     }
 
     fn is_ended_by_interrupt(&self, line: &[u8]) -> bool {
-        self.saved.as_ref().is_some_and(|saved| line.last() == Some(&EchoGuard::interrupt_key(saved)))
+        self.saved
+            .as_ref()
+            .is_some_and(|saved| line.last() == Some(&EchoGuard::interrupt_key(saved)))
     }
 }
 

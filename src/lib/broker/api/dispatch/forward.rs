@@ -1,11 +1,12 @@
 //! Routes the requests that only the controller can handle.
 //!
-//! If this node is the controller, it handles them itself. Otherwise it authorizes the request, forwards it, and responds once its own
-//! metadata includes the result.
+//! If this node is the controller, it handles them itself. Otherwise it authorizes the request,
+//! forwards it, and responds once its own metadata includes the result.
 //!
-//! A request is retried if the controller changes, although the old controller may have applied it. Each request therefore has a random id,
-//! by which the new controller recognizes the topics that it created. Other retries succeed if the requested state already exists, such as
-//! a topic that is already deleted; see [`Context::is_sent_again`].
+//! A request is retried if the controller changes, although the old controller may have applied it.
+//! Each request therefore has a random id, by which the new controller recognizes the topics that
+//! it created. Other retries succeed if the requested state already exists, such as a topic that is
+//! already deleted; see [`Context::is_sent_again`].
 
 mod authorize;
 
@@ -21,7 +22,9 @@ use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::state::metadata::random_id;
 use crate::client::peer::PeerConnectionClass;
 use crate::types::{BrokerId, Uuid};
-use crate::wire::api::k30002_forward::{ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER};
+use crate::wire::api::k30002_forward::{
+    ANSWERED, CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER,
+};
 use crate::wire::api::{self, Api, ApiRequest as _};
 use crate::wire::codec::Wire as _;
 use crate::wire::header::decode_response;
@@ -70,12 +73,23 @@ forwarded! {
     k81_remove_raft_voter::RemoveRaftVoterRequest,
 }
 
-/// Sends a client's request to the current controller, which may be this node, and returns the response.
-pub async fn serve(cx: Arc<Context>, responder: Responder, frame: Bytes) -> Result<ResponseBuffer, Close> {
-    send_to_controller(&cx, responder, frame).await.inspect(|encoded| responder.record(&cx, || first_error_code(responder, encoded)))
+/// Sends a client's request to the current controller, which may be this node, and returns the
+/// response.
+pub async fn serve(
+    cx: Arc<Context>,
+    responder: Responder,
+    frame: Bytes,
+) -> Result<ResponseBuffer, Close> {
+    send_to_controller(&cx, responder, frame)
+        .await
+        .inspect(|encoded| responder.record(&cx, || first_error_code(responder, encoded)))
 }
 
-async fn send_to_controller(cx: &Context, responder: Responder, frame: Bytes) -> Result<ResponseBuffer, Close> {
+async fn send_to_controller(
+    cx: &Context,
+    responder: Responder,
+    frame: Bytes,
+) -> Result<ResponseBuffer, Close> {
     let node = cx.node.clone();
     let deadline = Instant::now() + FORWARD_TIMEOUT;
     let request = random_id();
@@ -123,7 +137,8 @@ async fn finish(cx: &Context, response: &ForwardResponse) -> Result<ResponseBuff
         return Err(Close);
     }
     let index = u64::try_from(response.index).unwrap_or(0);
-    // After a timeout the response is still correct, but the client may not see the change on this node yet.
+    // After a timeout the response is still correct, but the client may not see the change on this
+    // node yet.
     cx.node.metadata.wait_for(index, Instant::now() + REQUEST_TIMEOUT).await;
     let mut encoded = ResponseBuffer::of_frame(&response.frame);
     encoded.throttle(u32::try_from(response.throttle_time_ms).unwrap_or(0));
@@ -141,7 +156,11 @@ async fn forward_to(cx: &Context, leader: BrokerId, frame: &Bytes) -> Option<For
         request,
         earlier_count,
     };
-    let result = tokio::time::timeout(REQUEST_TIMEOUT, cx.node.peers.call(leader, PeerConnectionClass::Forward, 0, &request)).await;
+    let result = tokio::time::timeout(
+        REQUEST_TIMEOUT,
+        cx.node.peers.call(leader, PeerConnectionClass::Forward, 0, &request),
+    )
+    .await;
     result.ok()?.ok().filter(|response| response.outcome != NOT_CONTROLLER)
 }
 
@@ -155,7 +174,8 @@ async fn handle_locally(cx: &Arc<Context>, frame: Bytes) -> Result<ResponseBuffe
     }
 }
 
-/// Handles a request that another node has forwarded. Responds NOT_CONTROLLER unless this node is the controller throughout.
+/// Handles a request that another node has forwarded. Responds NOT_CONTROLLER unless this node is
+/// the controller throughout.
 pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardResponse {
     let node = &cx.node;
     let role = node.quorum.roles.role();
@@ -167,11 +187,20 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
     if !role.i_lead {
         return not_controller();
     }
-    let sent = Some((request.request, request.earlier_count)).filter(|(request, _)| *request != Uuid::ZERO);
+    let sent = Some((request.request, request.earlier_count))
+        .filter(|(request, _)| *request != Uuid::ZERO);
     let user = if request.user.is_empty() { cx.user.clone() } else { request.user.into() };
     let client_host = request.client_host.into();
     let inside = request.trusted;
-    let cx = Arc::new(Context { user, client_host, inside, peer: None, via: cx.peer, sent, ..cx.clone() });
+    let cx = Arc::new(Context {
+        user,
+        client_host,
+        inside,
+        peer: None,
+        via: cx.peer,
+        sent,
+        ..cx.clone()
+    });
     let encoded = handle_locally(&cx, request.frame).await;
     if node.quorum.roles.role() != role {
         return not_controller();
@@ -180,7 +209,13 @@ pub async fn handle_forwarded(cx: &Context, request: ForwardRequest) -> ForwardR
         Ok(encoded) => {
             let index = i64::try_from(node.metadata.applied()).unwrap_or(i64::MAX);
             let throttle_time_ms = encoded.throttle_ms().cast_signed();
-            ForwardResponse { outcome: ANSWERED, index, throttle_time_ms, frame: encoded.into_frame(), ..ForwardResponse::default() }
+            ForwardResponse {
+                outcome: ANSWERED,
+                index,
+                throttle_time_ms,
+                frame: encoded.into_frame(),
+                ..ForwardResponse::default()
+            }
         }
         Err(Close) => ForwardResponse { outcome: CLOSE, ..ForwardResponse::default() },
     }

@@ -1,4 +1,5 @@
-//! Applies the request faults of a local cluster to one request, and reports the request to traces. See `fault/README.md`.
+//! Applies the request faults of a local cluster to one request, and reports the request to traces.
+//! See `fault/README.md`.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +15,9 @@ use crate::broker::api::reply::{Close, Reply, Responder, Resume};
 use crate::broker::state::fetch_sessions::TopicRef;
 use crate::broker::state::interceptor::Trace;
 use crate::fault::store::StoredFault;
-use crate::fault::{Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, Target, Walk, layout_of};
+use crate::fault::{
+    Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, Target, Walk, layout_of,
+};
 use crate::share::SessionKey;
 use crate::types::Uuid;
 use crate::wire::api::Api;
@@ -27,7 +30,8 @@ use super::{forward, is_supported, serve};
 /// A trace shows at most this many topics, groups or transactional ids of a request.
 const NAMES_MAX: usize = 100;
 
-/// A request for which a fault has fired, or which a trace matches. Dropping it reports the request to the traces.
+/// A request for which a fault has fired, or which a trace matches. Dropping it reports the request
+/// to the traces.
 pub struct Interception {
     cx: Arc<Context>,
     responder: Responder,
@@ -47,20 +51,35 @@ pub struct Interception {
 }
 
 impl Interception {
-    /// Counts the request for the faults that it matches. Returns `None` if it is to be served as usual.
+    /// Counts the request for the faults that it matches. Returns `None` if it is to be served as
+    /// usual.
     #[inline]
     pub fn of(cx: &Arc<Context>, responder: Responder, body: &Reader) -> Option<Box<Interception>> {
-        if cx.node.interceptor.is_active() { Interception::examine(cx, responder, body) } else { None }
+        if cx.node.interceptor.is_active() {
+            Interception::examine(cx, responder, body)
+        } else {
+            None
+        }
     }
 
     #[cold]
-    fn examine(cx: &Arc<Context>, responder: Responder, body: &Reader) -> Option<Box<Interception>> {
+    fn examine(
+        cx: &Arc<Context>,
+        responder: Responder,
+        body: &Reader,
+    ) -> Option<Box<Interception>> {
         let api = responder.api;
         let rules = cx.node.interceptor.rules();
-        let layout = layout_of(api).filter(|_| !cx.inside && *cx.client_id != *LAUNCHER_CLIENT_ID)?;
-        let may_match = |filter: &Filter| filter.matches_header(cx.node.id().get(), api, &cx.client_id);
-        let may_fire = |it: &&Arc<StoredFault>| may_match(&it.fault.filter) && it.fault.action.applies_to(api) && it.is_active();
-        if !rules.faults.iter().any(|it| may_fire(&it)) && !rules.traces.iter().any(|trace| may_match(&trace.filter)) {
+        let layout =
+            layout_of(api).filter(|_| !cx.inside && *cx.client_id != *LAUNCHER_CLIENT_ID)?;
+        let may_match =
+            |filter: &Filter| filter.matches_header(cx.node.id().get(), api, &cx.client_id);
+        let may_fire = |it: &&Arc<StoredFault>| {
+            may_match(&it.fault.filter) && it.fault.action.applies_to(api) && it.is_active()
+        };
+        if !rules.faults.iter().any(|it| may_fire(&it))
+            && !rules.traces.iter().any(|trace| may_match(&trace.filter))
+        {
             return None;
         }
         let header_len = body.frame().len() - body.left();
@@ -92,42 +111,68 @@ impl Interception {
                 }
             }
         }
-        let matches = |trace: &&Arc<Trace>| may_match(&trace.filter) && this.targets.iter().any(|target| trace.filter.matches(target));
+        let matches = |trace: &&Arc<Trace>| {
+            may_match(&trace.filter)
+                && this.targets.iter().any(|target| trace.filter.matches(target))
+        };
         this.traces = rules.traces.iter().filter(matches).cloned().collect();
         this.responder.is_traced = !this.traces.is_empty();
         Some(this).filter(|this| this.responder.is_traced || !this.fired.is_empty())
     }
 
-    /// Fires a fault if it matches and its count allows. `remaining` has the targets whose outcome no older fault has decided.
+    /// Fires a fault if it matches and its count allows. `remaining` has the targets whose outcome
+    /// no older fault has decided.
     fn try_fault(&mut self, stored: &Arc<StoredFault>, remaining: &mut Vec<Target>) {
         let filter = &stored.fault.filter;
         let action = stored.fault.action;
-        let candidates = if matches!(action, Action::Delay(_) | Action::Throttle(_)) { &self.targets } else { &*remaining };
-        if self.has_fired(Action::Disconnect) || !candidates.iter().any(|target| filter.matches(target)) || !stored.fire() {
+        let candidates = if matches!(action, Action::Delay(_) | Action::Throttle(_)) {
+            &self.targets
+        } else {
+            &*remaining
+        };
+        if self.has_fired(Action::Disconnect)
+            || !candidates.iter().any(|target| filter.matches(target))
+            || !stored.fire()
+        {
             return;
         }
         self.fired.push(Arc::clone(stored));
         match action {
-            Action::Error(code) => self.errors.0.extend(remaining.extract_if(.., |it| filter.matches(it)).map(|it| (it, code))),
-            Action::Disconnect | Action::DropResponse => remaining.retain(|target| !filter.matches(target)),
-            Action::Throttle(time) => self.responder.throttle_ms = self.responder.throttle_ms.max(time.as_millis() as u32),
+            Action::Error(code) => self
+                .errors
+                .0
+                .extend(remaining.extract_if(.., |it| filter.matches(it)).map(|it| (it, code))),
+            Action::Disconnect | Action::DropResponse => {
+                remaining.retain(|target| !filter.matches(target))
+            }
+            Action::Throttle(time) => {
+                self.responder.throttle_ms = self.responder.throttle_ms.max(time.as_millis() as u32)
+            }
             Action::Delay(_) => (),
         }
     }
 
     /// Starts the request.
-    pub(super) fn begin(self: Box<Self>, out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer) -> Result<Reply, Close> {
+    pub(super) fn begin(
+        self: Box<Self>,
+        out: &mut ResponseBuffer,
+        coalescer: &mut WriteCoalescer,
+    ) -> Result<Reply, Close> {
         if self.fired.is_empty() {
             return self.handle(out, coalescer);
         }
-        // A suspended request lets the earlier ones on its connection complete, and holds back the later ones.
+        // A suspended request lets the earlier ones on its connection complete, and holds back the
+        // later ones.
         Ok(Reply::Suspended(Box::pin(async move {
             self.delay().await;
-            Box::new(move |out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer| self.handle(out, coalescer)) as Resume
+            Box::new(move |out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer| {
+                self.handle(out, coalescer)
+            }) as Resume
         })))
     }
 
-    /// Applies the faults to a request of a SASL exchange, which has no handler. Returns whether an error was appended to `out`.
+    /// Applies the faults to a request of a SASL exchange, which has no handler. Returns whether an
+    /// error was appended to `out`.
     pub async fn fail_authentication(&mut self, out: &mut ResponseBuffer) -> Result<bool, Close> {
         self.delay().await;
         if self.has_fired(Action::Disconnect) || self.has_fired(Action::DropResponse) {
@@ -152,7 +197,11 @@ impl Interception {
         }
     }
 
-    fn handle(mut self: Box<Self>, out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer) -> Result<Reply, Close> {
+    fn handle(
+        mut self: Box<Self>,
+        out: &mut ResponseBuffer,
+        coalescer: &mut WriteCoalescer,
+    ) -> Result<Reply, Close> {
         if self.has_fired(Action::Disconnect) {
             return Err(Close);
         }
@@ -183,20 +232,32 @@ impl Interception {
         self.follow(reply?, own, out)
     }
 
-    /// Passes the handler's response through [`Interception::finish`] once it is ready. `own` has the response of [`Reply::Done`].
-    fn follow(self: Box<Self>, reply: Reply, own: ResponseBuffer, out: &mut ResponseBuffer) -> Result<Reply, Close> {
+    /// Passes the handler's response through [`Interception::finish`] once it is ready. `own` has
+    /// the response of [`Reply::Done`].
+    fn follow(
+        self: Box<Self>,
+        reply: Reply,
+        own: ResponseBuffer,
+        out: &mut ResponseBuffer,
+    ) -> Result<Reply, Close> {
         Ok(match reply {
             Reply::Done => {
                 out.append(self.finish(own)?);
                 Reply::Done
             }
             // Later Produce requests must not start, or their responses would be dropped too.
-            Reply::Pipelined(work) if self.has_fired(Action::DropResponse) => Reply::Suspended(Box::pin(async move {
-                drop((work.await, self));
-                Box::new(|_: &mut ResponseBuffer, _: &mut WriteCoalescer| Err(Close)) as Resume
-            })),
-            Reply::Pipelined(work) => Reply::Pipelined(Box::pin(async move { self.finish(work.await?) })),
-            Reply::Pending(work) => Reply::Pending(Box::pin(async move { self.finish(work.await?) })),
+            Reply::Pipelined(work) if self.has_fired(Action::DropResponse) => {
+                Reply::Suspended(Box::pin(async move {
+                    drop((work.await, self));
+                    Box::new(|_: &mut ResponseBuffer, _: &mut WriteCoalescer| Err(Close)) as Resume
+                }))
+            }
+            Reply::Pipelined(work) => {
+                Reply::Pipelined(Box::pin(async move { self.finish(work.await?) }))
+            }
+            Reply::Pending(work) => {
+                Reply::Pending(Box::pin(async move { self.finish(work.await?) }))
+            }
             Reply::Suspended(work) => Reply::Suspended(Box::pin(async move {
                 let resume = work.await;
                 Box::new(move |out: &mut ResponseBuffer, coalescer: &mut WriteCoalescer| {
@@ -216,7 +277,8 @@ impl Interception {
         if self.needs_amending {
             let mut frame = Reader::new(std::mem::take(&mut response).into_frame());
             api.read_response_header(version, &mut frame).map_err(|_| Close)?;
-            let amended = self.walk(Some(frame.take_shared(frame.left()).map_err(|_| Close)?))?.response;
+            let amended =
+                self.walk(Some(frame.take_shared(frame.left()).map_err(|_| Close)?))?.response;
             response.put(api, version, correlation_id, &amended, &[]);
             response.error_code = amended.first_error_code();
         }
@@ -237,10 +299,13 @@ impl Interception {
             .map_err(|_| Close)
     }
 
-    /// Whether a trace hides the request by default. A trace of one heartbeat API would otherwise be empty.
+    /// Whether a trace hides the request by default. A trace of one heartbeat API would otherwise
+    /// be empty.
     fn is_routine(&self, filter: &Filter) -> bool {
         let is_routine = match self.responder.api {
-            Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::ShareGroupHeartbeat => filter.api.is_none(),
+            Api::Heartbeat | Api::ConsumerGroupHeartbeat | Api::ShareGroupHeartbeat => {
+                filter.api.is_none()
+            }
             Api::Fetch | Api::ShareFetch => !self.has_records,
             _ => false,
         };
@@ -267,7 +332,10 @@ impl Interception {
             topics: self.names(|target| target.topic.as_deref()),
             groups: self.names(|target| target.group.as_deref()),
             txn_ids: self.names(|target| target.txn_id.as_deref()),
-            result: self.result.map_or("CLOSED", |code| if code.is_error() { code.name() } else { "OK" }).to_owned(),
+            result: self
+                .result
+                .map_or("CLOSED", |code| if code.is_error() { code.name() } else { "OK" })
+                .to_owned(),
             faults: self.fired.iter().map(|stored| stored.id.cast_signed()).collect(),
             latency_us: latency.as_micros() as i64,
         }
@@ -277,7 +345,9 @@ impl Interception {
 impl Drop for Interception {
     fn drop(&mut self) {
         let mut traced = None;
-        for trace in self.traces.iter().filter(|trace| trace.shows_all || !self.is_routine(&trace.filter)) {
+        for trace in
+            self.traces.iter().filter(|trace| trace.shows_all || !self.is_routine(&trace.filter))
+        {
             trace.push(traced.get_or_insert_with(|| self.traced()));
         }
     }
@@ -291,7 +361,10 @@ impl NodeView for Context {
     fn topic_names(&self) -> Vec<String> {
         let image = self.node.image();
         let names = image.topics().map(|topic| topic.name.as_str());
-        names.filter(|name| self.has_right(AclOperation::Describe, AclResource::Topic(name))).map(str::to_owned).collect()
+        names
+            .filter(|name| self.has_right(AclOperation::Describe, AclResource::Topic(name)))
+            .map(str::to_owned)
+            .collect()
     }
 
     fn fetch_session(&self, id: i32) -> Vec<(String, Uuid, i32)> {
@@ -299,10 +372,17 @@ impl NodeView for Context {
             TopicRef::Name(name) => (name.to_string(), Uuid::ZERO, index),
             TopicRef::Id(id) => (String::new(), id, index),
         };
-        self.node.with_fetch_sessions(|sessions| sessions.activate_all(id)).into_iter().map(partition).collect()
+        self.node
+            .with_fetch_sessions(|sessions| sessions.activate_all(id))
+            .into_iter()
+            .map(partition)
+            .collect()
     }
 
     fn share_session(&self, group: &str, member: &str) -> Vec<(Uuid, i32)> {
-        self.node.share_service.sessions().partitions(&SessionKey { group: group.into(), member: member.into() })
+        self.node
+            .share_service
+            .sessions()
+            .partitions(&SessionKey { group: group.into(), member: member.into() })
     }
 }

@@ -63,13 +63,18 @@ pub fn begin(
         Api::Trace => {
             let TraceRequest { filter, shows_all, max_wait_ms } = responder.decode(cx, body)?;
             if connection.trace.is_none() {
-                let filter = serde_json::from_str::<FaultSpec>(&filter).ok().and_then(|spec| spec.filter().ok()).ok_or(Close)?;
+                let filter = serde_json::from_str::<FaultSpec>(&filter)
+                    .ok()
+                    .and_then(|spec| spec.filter().ok())
+                    .ok_or(Close)?;
                 connection.trace = cx.node.interceptor.attach(filter, shows_all);
             }
             let trace = Arc::clone(&connection.trace.as_ref().ok_or(Close)?.trace);
             let cx = cx.clone();
             let wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
-            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &trace.take(wait).await)) })))
+            Ok(Reply::Pending(Box::pin(async move {
+                Ok(encode(&cx, responder, &trace.take(wait).await))
+            })))
         }
         Api::Raft => receive(cx, responder.decode(cx, body)?).map(|()| Reply::Done),
         Api::Control => {
@@ -77,43 +82,57 @@ pub fn begin(
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                let response = handle_control(&cx.node.controller_client, peer, request).await.ok_or(Close)?;
+                let response =
+                    handle_control(&cx.node.controller_client, peer, request).await.ok_or(Close)?;
                 Ok(encode(&cx, responder, &response))
             })))
         }
         Api::Forward => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
-            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &forward::handle_forwarded(&cx, request).await)) })))
+            Ok(Reply::Pending(Box::pin(async move {
+                Ok(encode(&cx, responder, &forward::handle_forwarded(&cx, request).await))
+            })))
         }
         Api::ShareState => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
-            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &cx.node.share_service.handle(request).await)) })))
+            Ok(Reply::Pending(Box::pin(async move {
+                Ok(encode(&cx, responder, &cx.node.share_service.handle(request).await))
+            })))
         }
         Api::BrokerReport => {
             let peer = cx.peer.ok_or(Close)?;
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                Ok(encode(&cx, responder, &cx.node.controller_client.handle_report(peer, &request).await))
+                Ok(encode(
+                    &cx,
+                    responder,
+                    &cx.node.controller_client.handle_report(peer, &request).await,
+                ))
             })))
         }
         Api::DescribeLogs => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
-            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &cx.node.elections().describe_logs(&request).await)) })))
+            Ok(Reply::Pending(Box::pin(async move {
+                Ok(encode(&cx, responder, &cx.node.elections().describe_logs(&request).await))
+            })))
         }
         Api::MaintainLogs => {
             let request = responder.decode(cx, body)?;
             let cx = cx.clone();
-            Ok(Reply::Pending(Box::pin(async move { Ok(encode(&cx, responder, &k30009_maintain_logs::handle(&cx.node, request).await)) })))
+            Ok(Reply::Pending(Box::pin(async move {
+                Ok(encode(&cx, responder, &k30009_maintain_logs::handle(&cx.node, request).await))
+            })))
         }
         Api::QuorumReport => {
             let QuorumReportRequest {} = responder.decode(cx, body)?;
             let cx = cx.clone();
             Ok(Reply::Pending(Box::pin(async move {
-                let report = cx.node.quorum.driver.call(DriverCommand::Report).await.map_err(|_| Close)?;
+                let report =
+                    cx.node.quorum.driver.call(DriverCommand::Report).await.map_err(|_| Close)?;
                 Ok(encode(&cx, responder, &QuorumReportResponse { report: report.encode() }))
             })))
         }
@@ -121,28 +140,34 @@ pub fn begin(
     }
 }
 
-/// Makes a node's request that has not started yet close its connection instead, if the node has replaced that connection.
+/// Makes a node's request that has not started yet close its connection instead, if the node has
+/// replaced that connection.
 pub fn in_order(cx: &Arc<Context>, api: Api, connection: ConnectionNumber, reply: Reply) -> Reply {
     let Some(peer) = cx.peer.filter(|_| RequestOrder::applies_to(api)) else { return reply };
     let Reply::Pending(request) = reply else { return reply };
     let node = Arc::clone(&cx.node);
     Reply::Pending(Box::pin(async move {
-        let Some(result) = node.peers.request_order.run(peer, api, connection, request).await else {
-            node.partitions.notices().log_incident(&Incident::LateRequest { peer, api: api.name() });
+        let Some(result) = node.peers.request_order.run(peer, api, connection, request).await
+        else {
+            node.partitions
+                .notices()
+                .log_incident(&Incident::LateRequest { peer, api: api.name() });
             return Err(Close);
         };
         result
     }))
 }
 
-/// The throttle time in a Forward response is meant for the client, and must not mute the connection between the nodes.
+/// The throttle time in a Forward response is meant for the client, and must not mute the
+/// connection between the nodes.
 fn encode(cx: &Context, responder: Responder, response: &impl Wire) -> ResponseBuffer {
     let mut out = ResponseBuffer::default();
     responder.send_unthrottled(cx, response, &[], &mut out);
     out
 }
 
-/// Passes Raft messages to the driver. Closes the connection if one claims to come from another node than the authenticated peer.
+/// Passes Raft messages to the driver. Closes the connection if one claims to come from another
+/// node than the authenticated peer.
 fn receive(cx: &Context, request: RaftRequest) -> Result<(), Close> {
     let peer = cx.peer.ok_or(Close)?;
     for bytes in request.messages {

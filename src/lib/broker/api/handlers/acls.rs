@@ -1,6 +1,8 @@
 //! Parses ACL bindings and filters for the ACL handlers.
 
-use crate::access::{Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind};
+use crate::access::{
+    Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind,
+};
 use crate::wire::api::k30_create_acls::RequestCreation;
 use crate::wire::api::k31_delete_acls::RequestFilter;
 
@@ -25,7 +27,11 @@ pub fn acl(requested: RequestCreation) -> Result<Acl, String> {
     let acl = Acl {
         kind: parse_code(requested.resource_type, "resourceType", ResourceKind::of_number)?,
         name: requested.resource_name,
-        pattern: parse_code(requested.resource_pattern_type, "patternType", PatternType::of_number)?,
+        pattern: parse_code(
+            requested.resource_pattern_type,
+            "patternType",
+            PatternType::of_number,
+        )?,
         rule,
     };
     acl.checked().map_err(|error| error.to_string())
@@ -33,13 +39,21 @@ pub fn acl(requested: RequestCreation) -> Result<Acl, String> {
 
 /// Parses an ACL filter.
 pub fn filter(requested: RequestFilter) -> Result<AclFilter, String> {
-    fn any_or<T>(number: i8, what: &str, of_number: impl Fn(i8) -> Option<T>) -> Result<Option<T>, String> {
+    fn any_or<T>(
+        number: i8,
+        what: &str,
+        of_number: impl Fn(i8) -> Option<T>,
+    ) -> Result<Option<T>, String> {
         if number == ANY_NUMBER { Ok(None) } else { parse_code(number, what, of_number).map(Some) }
     }
     Ok(AclFilter {
         kind: any_or(requested.resource_type_filter, "resourceType", ResourceKind::of_number)?,
         name: requested.resource_name_filter,
-        pattern: parse_code(requested.pattern_type_filter, "patternType", PatternFilter::of_number)?,
+        pattern: parse_code(
+            requested.pattern_type_filter,
+            "patternType",
+            PatternFilter::of_number,
+        )?,
         principal: requested.principal_filter,
         host: requested.host_filter,
         operation: any_or(requested.operation, "operation", AclOperation::of_number)?,

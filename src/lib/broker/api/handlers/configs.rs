@@ -1,4 +1,5 @@
-//! Helpers for the config handlers: Kafka's codes for resource types, sources and value types, and the logic of altering configs.
+//! Helpers for the config handlers: Kafka's codes for resource types, sources and value types, and
+//! the logic of altering configs.
 
 use std::collections::BTreeMap;
 
@@ -65,21 +66,31 @@ fn invalid_request<T>(text: impl Into<String>) -> Result<T, Failure> {
     Err((ErrorCode::InvalidRequest, text.into()))
 }
 
-/// Parses the name of a broker resource. `None` is the cluster-wide default. A request for a broker's configs must be sent to that broker.
+/// Parses the name of a broker resource. `None` is the cluster-wide default. A request for a
+/// broker's configs must be sent to that broker.
 pub fn broker_named(cx: &Context, name: &str) -> Result<Option<BrokerId>, Failure> {
     if name.is_empty() {
         return Ok(None);
     }
     match name.parse().ok().and_then(BrokerId::new) {
         Some(id) if id == cx.asked() => Ok(Some(id)),
-        Some(id) => invalid_request(format!("Unexpected broker id, expected {} or empty string, but received {id}", cx.asked())),
+        Some(id) => invalid_request(format!(
+            "Unexpected broker id, expected {} or empty string, but received {id}",
+            cx.asked()
+        )),
         None => invalid_request(format!("Node id must be an integer, but it is: {name}")),
     }
 }
 
 /// Authorizes an operation on a config resource.
-pub fn authorize(cx: &Context, operation: AclOperation, resource_type: i8, name: &str) -> Result<(), Failure> {
-    cx.may(operation, config_resource(resource_type, name)).map_err(|code| (code, NOT_AUTHORIZED.to_owned()))
+pub fn authorize(
+    cx: &Context,
+    operation: AclOperation,
+    resource_type: i8,
+    name: &str,
+) -> Result<(), Failure> {
+    cx.may(operation, config_resource(resource_type, name))
+        .map_err(|code| (code, NOT_AUTHORIZED.to_owned()))
 }
 
 /// The ACL resource that guards a config resource.
@@ -92,14 +103,21 @@ pub fn config_resource(resource_type: i8, name: &str) -> AclResource<'_> {
 }
 
 /// Resolves a resource that a request wants to alter.
-pub fn resource_to_change(cx: &Context, resource_type: i8, name: &str) -> Result<Resource, Failure> {
+pub fn resource_to_change(
+    cx: &Context,
+    resource_type: i8,
+    name: &str,
+) -> Result<Resource, Failure> {
     match resource_type {
         kind::TOPIC => Ok(Resource::Topic(name.to_owned())),
         kind::BROKER => Ok(broker_named(cx, name)?.map_or(Resource::Cluster, Resource::Broker)),
         kind::GROUP => Ok(Resource::Group(name.to_owned())),
-        kind::BROKER_LOGGER => {
-            Err((ErrorCode::InvalidConfig, "Broker loggers are not supported. Set the log level with 'klog serve --log-level'.".to_owned()))
-        }
+        kind::BROKER_LOGGER => Err((
+            ErrorCode::InvalidConfig,
+            "Broker loggers are not supported. Set the log level with 'klog serve \
+                 --log-level'."
+                .to_owned(),
+        )),
         kind::CLIENT_METRICS => invalid_request("Client metrics are not supported."),
         other => invalid_request(format!("Unknown resource type {other}.")),
     }
@@ -115,18 +133,24 @@ pub struct ResourceChange {
     pub change: Result<ConfigUpdate, Failure>,
 }
 
-/// Alters configs, and returns the type, name and result of each resource. The controller returns one result for a resource that is named
-/// twice.
-pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: bool) -> Vec<(i8, String, Result<(), Failure>)> {
+/// Alters configs, and returns the type, name and result of each resource. The controller returns
+/// one result for a resource that is named twice.
+pub async fn alter(
+    cx: &Context,
+    requested: Vec<ResourceChange>,
+    validate_only: bool,
+) -> Vec<(i8, String, Result<(), Failure>)> {
     let mut results = Vec::new();
     let mut changes = Vec::new();
     let mut sent = Vec::new();
     let mut older_broker = None;
     for ResourceChange { resource_type, resource_name, change } in requested {
         let allowed = authorize(cx, AclOperation::AlterConfigs, resource_type, &resource_name);
-        let checked = allowed.and_then(|()| Ok((resource_to_change(cx, resource_type, &resource_name)?, change?)));
+        let checked = allowed
+            .and_then(|()| Ok((resource_to_change(cx, resource_type, &resource_name)?, change?)));
         if let Ok((_, change)) = &checked
-            && let Err(failure) = check_cordon(cx, resource_type, &resource_name, added_values(change))
+            && let Err(failure) =
+                check_cordon(cx, resource_type, &resource_name, added_values(change))
         {
             results.push((resource_type, resource_name, Err(failure)));
             continue;
@@ -135,10 +159,18 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
             if older_broker.is_none() {
                 older_broker = Some(cx.node.share_service.broker_without_dead_letters().await);
             }
-            // As both coordinator and leader, that broker would archive records without dead letters, and no other could prevent it.
+            // As both coordinator and leader, that broker would archive records without dead
+            // letters, and no other could prevent it.
             if let Some(Some(id)) = older_broker {
-                let message = format!("Broker {id} does not support dead-letter topics. Upgrade it before you set {DEAD_LETTER_TOPIC}.");
-                results.push((resource_type, resource_name, Err((ErrorCode::InvalidConfig, message))));
+                let message = format!(
+                    "Broker {id} does not support dead-letter topics. Upgrade it before you set \
+                     {DEAD_LETTER_TOPIC}."
+                );
+                results.push((
+                    resource_type,
+                    resource_name,
+                    Err((ErrorCode::InvalidConfig, message)),
+                ));
                 continue;
             }
         }
@@ -151,14 +183,24 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
         }
     }
     // If two names resolve to the same resource, the response uses the first.
-    let names: BTreeMap<&Resource, &(i8, String)> = sent.iter().rev().map(|(resource, name)| (resource, name)).collect_map();
-    let named = |resource: &Resource| names.get(resource).copied().cloned().expect("the controller returns only requested resources");
-    match cx.node.controller_client.control(Command::AlterConfigs { changes, validate_only }).await {
-        Ok(Reply::Altered(altered)) => results.extend(altered.into_iter().map(|(resource, altered)| {
-            let (resource_type, name) = named(&resource);
-            let failure = |rejection| (to_wire::refusal(&rejection), rejection.to_string());
-            (resource_type, name, altered.map(|_| ()).map_err(failure))
-        })),
+    let names: BTreeMap<&Resource, &(i8, String)> =
+        sent.iter().rev().map(|(resource, name)| (resource, name)).collect_map();
+    let named = |resource: &Resource| {
+        names
+            .get(resource)
+            .copied()
+            .cloned()
+            .expect("the controller returns only requested resources")
+    };
+    match cx.node.controller_client.control(Command::AlterConfigs { changes, validate_only }).await
+    {
+        Ok(Reply::Altered(altered)) => {
+            results.extend(altered.into_iter().map(|(resource, altered)| {
+                let (resource_type, name) = named(&resource);
+                let failure = |rejection| (to_wire::refusal(&rejection), rejection.to_string());
+                (resource_type, name, altered.map(|_| ()).map_err(failure))
+            }))
+        }
         Ok(other) => unreachable!("unexpected reply to AlterConfigs: {other:?}"),
         Err(error) => results.extend(sent.iter().map(|(_, (resource_type, name))| {
             let failure = (to_wire::control(&error), error.to_string());
@@ -168,7 +210,8 @@ pub async fn alter(cx: &Context, requested: Vec<ResourceChange>, validate_only: 
     results
 }
 
-/// Checks `cordoned.log.dirs` among the new `values` of a resource, if that is this broker. No other node knows its directory.
+/// Checks `cordoned.log.dirs` among the new `values` of a resource, if that is this broker. No
+/// other node knows its directory.
 pub fn check_cordon<'a>(
     cx: &Context,
     resource_type: i8,
@@ -200,7 +243,9 @@ fn added_values(change: &ConfigUpdate) -> Vec<(&String, &Option<String>)> {
 }
 
 fn sets_dead_letter_topic(change: &ConfigUpdate) -> bool {
-    let sets = |name: &str, value: Option<&str>| name == DEAD_LETTER_TOPIC && value.is_some_and(|value| !value.trim().is_empty());
+    let sets = |name: &str, value: Option<&str>| {
+        name == DEAD_LETTER_TOPIC && value.is_some_and(|value| !value.trim().is_empty())
+    };
     match change {
         ConfigUpdate::Each(operations) => {
             operations.iter().any(|(name, operation)| matches!(operation, Operation::Set(value) if sets(name, value.as_deref())))

@@ -1,4 +1,5 @@
-//! Helpers for the group handlers: conversions between request fields and the group coordinator's types.
+//! Helpers for the group handlers: conversions between request fields and the group coordinator's
+//! types.
 
 use std::sync::Arc;
 
@@ -8,13 +9,15 @@ use crate::broker::error::Unavailable;
 use crate::broker::storage::partitions::Topic;
 use crate::broker::to_wire;
 use crate::group::{
-    CommitOffsets, Committed, Event, Generation, GroupError, InstanceId, MemberId, MemberRef, OffsetToCommit, Reply, Ticket,
+    CommitOffsets, Committed, Event, Generation, GroupError, InstanceId, MemberId, MemberRef,
+    OffsetToCommit, Reply, Ticket,
 };
 use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition, WallMs};
 use crate::wire::error::ErrorCode;
 
 /// The error message if `group.coordinator.rebalance.protocols` does not include `consumer`.
-pub const NOT_SERVED: &str = "The consumer group protocol is disabled on this broker (group.coordinator.rebalance.protocols).";
+pub const NOT_SERVED: &str = "The consumer group protocol is disabled on this broker \
+     (group.coordinator.rebalance.protocols).";
 
 /// Parses a member id. An empty string means none.
 pub fn member(id: &str) -> Option<MemberId> {
@@ -22,7 +25,12 @@ pub fn member(id: &str) -> Option<MemberId> {
 }
 
 /// Builds a member's identity from request fields.
-pub fn member_identity(group: &str, member_id: &str, instance: Option<&str>, generation: i32) -> MemberRef {
+pub fn member_identity(
+    group: &str,
+    member_id: &str,
+    instance: Option<&str>,
+    generation: i32,
+) -> MemberRef {
     MemberRef {
         group: group.into(),
         member: member(member_id),
@@ -40,11 +48,19 @@ pub fn code_of(result: &Result<(), GroupError>) -> i16 {
 pub fn partition_of(topic: Option<&Arc<Topic>>, index: i32) -> Option<TopicPartition> {
     let topic = topic?;
     let partition = PartitionIndex::new(index)?;
-    (usize::try_from(index).ok()? < topic.partitions.len()).then(|| TopicPartition { topic: topic.name.clone(), partition })
+    (usize::try_from(index).ok()? < topic.partitions.len())
+        .then(|| TopicPartition { topic: topic.name.clone(), partition })
 }
 
-/// Builds an offset to commit, or returns `None` if the partition does not exist. The coordinator sets the commit time.
-pub fn to_commit(topic: Option<&Arc<Topic>>, index: i32, offset: i64, epoch: i32, metadata: Option<&str>) -> Option<OffsetToCommit> {
+/// Builds an offset to commit, or returns `None` if the partition does not exist. The coordinator
+/// sets the commit time.
+pub fn to_commit(
+    topic: Option<&Arc<Topic>>,
+    index: i32,
+    offset: i64,
+    epoch: i32,
+    metadata: Option<&str>,
+) -> Option<OffsetToCommit> {
     let committed = Committed {
         offset,
         leader_epoch: LeaderEpoch::new(epoch),
@@ -58,18 +74,29 @@ pub fn to_commit(topic: Option<&Arc<Topic>>, index: i32, offset: i64, epoch: i32
 
 /// Returns one error code per committed offset, or an error for the whole commit.
 pub fn commit_codes(reply: Result<Reply, Unavailable>) -> Result<Vec<ErrorCode>, ErrorCode> {
-    let code = |result: Result<(), GroupError>| result.map_or_else(to_wire::commit, |()| ErrorCode::None);
+    let code =
+        |result: Result<(), GroupError>| result.map_or_else(to_wire::commit, |()| ErrorCode::None);
     match reply.map_err(to_wire::unavailable)? {
-        Reply::Commit(results) => Ok(results.map_err(to_wire::commit)?.into_iter().map(code).collect()),
+        Reply::Commit(results) => {
+            Ok(results.map_err(to_wire::commit)?.into_iter().map(code).collect())
+        }
         other => unreachable!("unexpected reply to a commit: {other:?}"),
     }
 }
 
-/// Builds a commit event, and drops the offsets and `positions` of topics that were deleted since they were looked up. Call it under the
-/// coordinator's lock. Otherwise a delayed commit could overwrite one for a new topic of the same name.
-pub fn commit_event<P>(node: &Node, ticket: Ticket, mut commit: CommitOffsets, positions: &mut Vec<P>) -> Event {
+/// Builds a commit event, and drops the offsets and `positions` of topics that were deleted since
+/// they were looked up. Call it under the coordinator's lock. Otherwise a delayed commit could
+/// overwrite one for a new topic of the same name.
+pub fn commit_event<P>(
+    node: &Node,
+    ticket: Ticket,
+    mut commit: CommitOffsets,
+    positions: &mut Vec<P>,
+) -> Event {
     let table = node.partitions.table();
-    let exists = |one: &OffsetToCommit| one.committed.topic_id.is_some_and(|id| table.topic_by_id(id).is_some());
+    let exists = |one: &OffsetToCommit| {
+        one.committed.topic_id.is_some_and(|id| table.topic_by_id(id).is_some())
+    };
     let mut offsets = commit.offsets.iter();
     positions.retain(|_| offsets.next().is_some_and(exists));
     commit.offsets.retain(exists);
@@ -82,7 +109,15 @@ pub fn random_uuid() -> Arc<str> {
     getrandom::fill(&mut bytes).expect("the system always has randomness");
     let n = u128::from_be_bytes(crate::types::Uuid::from_random(bytes).to_bytes());
     let part = |shift: u32, bits: u32| (n >> shift) & ((1 << bits) - 1);
-    format!("{:08x}-{:04x}-{:04x}-{:04x}-{:012x}", part(96, 32), part(80, 16), part(64, 16), part(48, 16), part(0, 48)).into()
+    format!(
+        "{:08x}-{:04x}-{:04x}-{:04x}-{:012x}",
+        part(96, 32),
+        part(80, 16),
+        part(64, 16),
+        part(48, 16),
+        part(0, 48)
+    )
+    .into()
 }
 
 /// Submits an event to a group's coordinator, and unwraps the reply variant `$kind`.
@@ -90,7 +125,9 @@ macro_rules! submit {
     ($cx:expr, $group:expr, $kind:ident, $event:expr) => {
         match $cx.node.group_service.submit($group, $event).await {
             Ok(Reply::$kind(result)) => Ok(result),
-            Ok(other) => unreachable!(concat!("unexpected reply to ", stringify!($kind), ": {:?}"), other),
+            Ok(other) => {
+                unreachable!(concat!("unexpected reply to ", stringify!($kind), ": {:?}"), other)
+            }
             Err(unavailable) => Err(unavailable),
         }
     };
@@ -130,8 +167,13 @@ mod tests {
             offsets,
         };
         let mut positions = vec!["before", "present"];
-        let Event::Commit(_, commit) = commit_event(node, 0, commit, &mut positions) else { panic!("is no commit") };
-        assert_eq!((commit.offsets.iter().map(|one| one.committed.topic_id).collect(), positions), (vec![present], vec!["present"]));
+        let Event::Commit(_, commit) = commit_event(node, 0, commit, &mut positions) else {
+            panic!("is no commit")
+        };
+        assert_eq!(
+            (commit.offsets.iter().map(|one| one.committed.topic_id).collect(), positions),
+            (vec![present], vec!["present"])
+        );
         server.stop().await.expect("stops");
     }
 }

@@ -21,8 +21,8 @@ use crate::log::{AppendError, InvalidBatch, Log, ValidBatch, ValidateRules, vali
 use crate::replica::Acks;
 use crate::types::{BrokerId, Offset, Tick, TopicId, TopicName, WallMs};
 use crate::wire::api::k00_produce::{
-    ProduceRequest, ProduceResponse, RequestTopicData, ResponseCurrentLeader, ResponseNodeEndpoint, ResponsePartitionResponse,
-    ResponseRecordError, ResponseTopic, ZSTD_VERSION,
+    ProduceRequest, ProduceResponse, RequestTopicData, ResponseCurrentLeader, ResponseNodeEndpoint,
+    ResponsePartitionResponse, ResponseRecordError, ResponseTopic, ZSTD_VERSION,
 };
 use crate::wire::codec::Wire as _;
 use crate::wire::error::ErrorCode;
@@ -36,13 +36,13 @@ const TOPIC_ID_VERSION: i16 = 13;
 const ABORTABLE_VERSION: i16 = 11;
 /// First version in which the broker adds partitions to the transaction for the client (KIP-890).
 const ADDING_VERSION: i16 = 12;
-/// The most that one batch may decompress to on the connection's task: four times the default batch limit of clients, and about 10 ms of
-/// work.
+/// The most that one batch may decompress to on the connection's task: four times the default batch
+/// limit of clients, and about 10 ms of work.
 const INLINE_BYTES_MAX: usize = 4 << 20;
 /// After a request has run for this long, no further batch is decompressed inline.
 const INLINE_DECOMPRESS_MS_MAX: u64 = 10;
-/// After this long, all remaining batches are offloaded. A partition's first batch in an epoch creates files, and a request may have
-/// thousands of those.
+/// After this long, all remaining batches are offloaded. A partition's first batch in an epoch
+/// creates files, and a request may have thousands of those.
 const INLINE_MS_MAX: u64 = 100;
 
 /// The position of a partition's result in the response.
@@ -52,7 +52,8 @@ struct ResultPosition {
     partition: usize,
 }
 
-/// A batch that is validated on a thread pool, because it is expensive or because its request has used its time budget.
+/// A batch that is validated on a thread pool, because it is expensive or because its request has
+/// used its time budget.
 struct OffloadedBatch {
     position: ResultPosition,
     partition: Arc<Partition>,
@@ -75,7 +76,8 @@ struct UncommittedBatch {
     written: Written,
 }
 
-/// The state of a request. Each batch passes through those of the three queues that it needs, in field order.
+/// The state of a request. Each batch passes through those of the three queues that it needs, in
+/// field order.
 #[derive(Default)]
 struct Progress {
     transactional_id: Option<String>,
@@ -95,7 +97,8 @@ struct ProduceParams {
     deadline: Tick,
 }
 
-/// Validates and appends the batches that can be handled inline. Responds immediately unless some batch has to wait.
+/// Validates and appends the batches that can be handled inline. Responds immediately unless some
+/// batch has to wait.
 pub fn begin(
     cx: &Arc<Context>,
     responder: Responder,
@@ -107,35 +110,66 @@ pub fn begin(
     let began = cx.node.clock().tick();
     let deadline = began.plus_ms(u64::try_from(request.timeout_ms).unwrap_or(0));
     let is_transactional = request.transactional_id.is_some();
-    let params = Acks::try_from(request.acks).ok().map(|acks| ProduceParams { version, acks, is_transactional, began, deadline });
+    let params = Acks::try_from(request.acks).ok().map(|acks| ProduceParams {
+        version,
+        acks,
+        is_transactional,
+        began,
+        deadline,
+    });
     coalescer.expects_no_response = params.is_some_and(|params| params.acks == Acks::None);
-    let txn_denied = request.transactional_id.as_deref().and_then(|id| cx.may(AclOperation::Write, AclResource::Transaction(id)).err());
-    let mut progress = Progress { transactional_id: request.transactional_id, ..Progress::default() };
-    for RequestTopicData { name, topic_id, partition_data: partitions } in by_topic(request.topic_data, version) {
+    let txn_denied = request
+        .transactional_id
+        .as_deref()
+        .and_then(|id| cx.may(AclOperation::Write, AclResource::Transaction(id)).err());
+    let mut progress =
+        Progress { transactional_id: request.transactional_id, ..Progress::default() };
+    for RequestTopicData { name, topic_id, partition_data: partitions } in
+        by_topic(request.topic_data, version)
+    {
         let table = cx.node.partitions.table();
-        let topic = if version >= TOPIC_ID_VERSION { table.topic_by_id(topic_id) } else { table.topic(&name) };
+        let topic = if version >= TOPIC_ID_VERSION {
+            table.topic_by_id(topic_id)
+        } else {
+            table.topic(&name)
+        };
         // An unknown topic id has no name to authorize.
-        let named = topic.map(|topic| topic.name.as_str()).or((version < TOPIC_ID_VERSION).then_some(&name));
-        let denied = txn_denied.or_else(|| named.and_then(|named| cx.may(AclOperation::Write, AclResource::Topic(named)).err()));
+        let named = topic
+            .map(|topic| topic.name.as_str())
+            .or((version < TOPIC_ID_VERSION).then_some(&name));
+        let denied = txn_denied.or_else(|| {
+            named.and_then(|named| cx.may(AclOperation::Write, AclResource::Topic(named)).err())
+        });
         let mut results = Vec::with_capacity(partitions.len());
         for data in partitions {
             let index = data.index;
             let none = Bytes::new();
             let partition_ref = (name.as_str(), topic_id, index);
             let records = data.records.bytes().unwrap_or(&none);
-            let position = ResultPosition { topic: progress.response.responses.len(), partition: results.len() };
+            let position = ResultPosition {
+                topic: progress.response.responses.len(),
+                partition: results.len(),
+            };
             let injected = coalescer.injected.of_partition(&name, topic_id, index);
             let result = match (params, injected.or(denied)) {
                 (_, Some(code)) => rejected(code),
                 (None, None) => rejected(ErrorCode::InvalidRequiredAcks),
-                (Some(params), None) => progress.route(position, write(cx, params, partition_ref, topic, records, coalescer), params.acks),
+                (Some(params), None) => progress.route(
+                    position,
+                    write(cx, params, partition_ref, topic, records, coalescer),
+                    params.acks,
+                ),
             };
             if is_retriable(result.error_code) || injected.is_some_and(is_retriable_injected) {
                 coalescer.gaps.record_rejected(partition_ref, records);
             }
             results.push(ResponsePartitionResponse { index, ..result });
         }
-        progress.response.responses.push(ResponseTopic { name, topic_id, partition_responses: results });
+        progress.response.responses.push(ResponseTopic {
+            name,
+            topic_id,
+            partition_responses: results,
+        });
     }
     match params {
         Some(params) => next_step(cx, responder, params, progress, out),
@@ -153,26 +187,47 @@ fn next_step(
 ) -> Result<Reply, Close> {
     // One batch at a time, so that other clients share the pool.
     if let Some(offloaded) = progress.offloaded.pop_front() {
-        return Ok(Reply::Suspended(Box::pin(validate_offloaded(Arc::clone(cx), responder, params, offloaded, progress))));
+        return Ok(Reply::Suspended(Box::pin(validate_offloaded(
+            Arc::clone(cx),
+            responder,
+            params,
+            offloaded,
+            progress,
+        ))));
     }
     if !progress.unverified.is_empty() {
-        return Ok(Reply::Suspended(Box::pin(verify_transaction(Arc::clone(cx), responder, params, progress))));
+        return Ok(Reply::Suspended(Box::pin(verify_transaction(
+            Arc::clone(cx),
+            responder,
+            params,
+            progress,
+        ))));
     }
     match params.acks {
-        // With acks=0, closing the connection is the only way to make the client refresh its metadata.
+        // With acks=0, closing the connection is the only way to make the client refresh its
+        // metadata.
         Acks::None if progress.has_failed() => {
             responder.record(cx, || progress.response.first_error_code());
             Err(Close)
         }
         Acks::None => Ok(responder.send_nothing(cx, out)),
-        Acks::Leader | Acks::All if progress.uncommitted.is_empty() => Ok(responder.send(cx, progress.into_response(cx).into(), out)),
-        Acks::Leader | Acks::All => Ok(Reply::Pipelined(Box::pin(finish(Arc::clone(cx), responder, params, progress)))),
+        Acks::Leader | Acks::All if progress.uncommitted.is_empty() => {
+            Ok(responder.send(cx, progress.into_response(cx).into(), out))
+        }
+        Acks::Leader | Acks::All => {
+            Ok(Reply::Pipelined(Box::pin(finish(Arc::clone(cx), responder, params, progress))))
+        }
     }
 }
 
 impl Progress {
     /// Queues a batch for its next stage, and returns its provisional result.
-    fn route(&mut self, position: ResultPosition, outcome: AppendResult, acks: Acks) -> ResponsePartitionResponse {
+    fn route(
+        &mut self,
+        position: ResultPosition,
+        outcome: AppendResult,
+        acks: Acks,
+    ) -> ResponsePartitionResponse {
         match outcome {
             Ok((partition, written)) => {
                 let result = success_result(&written);
@@ -194,13 +249,19 @@ impl Progress {
 
     /// Returns the topic name and id at a position, as the request gave them.
     fn topic_at(&self, position: ResultPosition) -> (String, TopicId) {
-        self.response.responses.get(position.topic).map(|topic| (topic.name.clone(), topic.topic_id)).unwrap_or_default()
+        self.response
+            .responses
+            .get(position.topic)
+            .map(|topic| (topic.name.clone(), topic.topic_id))
+            .unwrap_or_default()
     }
 
     /// Replaces the result at a position.
     fn set_result(&mut self, position: ResultPosition, result: ResponsePartitionResponse) {
         let topic = self.response.responses.get_mut(position.topic);
-        if let Some(known) = topic.and_then(|topic| topic.partition_responses.get_mut(position.partition)) {
+        if let Some(known) =
+            topic.and_then(|topic| topic.partition_responses.get_mut(position.partition))
+        {
             *known = ResponsePartitionResponse { index: known.index, ..result };
         }
     }
@@ -216,17 +277,24 @@ impl Progress {
     /// Returns the response, with the endpoints of the leaders that it names (KIP-951).
     fn into_response(mut self, cx: &Context) -> ProduceResponse {
         if self.has_failed() {
-            let leaders = self.results().filter_map(|result| BrokerId::new(result.current_leader.leader_id)).collect();
-            let endpoint = |node_id, host, port, rack| ResponseNodeEndpoint { node_id, host, port, rack };
+            let leaders = self
+                .results()
+                .filter_map(|result| BrokerId::new(result.current_leader.leader_id))
+                .collect();
+            let endpoint =
+                |node_id, host, port, rack| ResponseNodeEndpoint { node_id, host, port, rack };
             self.response.node_endpoints = leader_endpoints(cx, &leaders, endpoint);
         }
         self.response
     }
 }
 
-/// Merges repeated topics and keeps the request order. As in Kafka, the last batch for a partition replaces earlier ones.
+/// Merges repeated topics and keeps the request order. As in Kafka, the last batch for a partition
+/// replaces earlier ones.
 fn by_topic(topics: Vec<RequestTopicData>, version: i16) -> Vec<RequestTopicData> {
-    let is_sorted = |topic: &RequestTopicData| topic.partition_data.is_sorted_by(|one, next| one.index < next.index);
+    let is_sorted = |topic: &RequestTopicData| {
+        topic.partition_data.is_sorted_by(|one, next| one.index < next.index)
+    };
     if matches!(&topics[..], [only] if is_sorted(only)) {
         return topics;
     }
@@ -234,12 +302,19 @@ fn by_topic(topics: Vec<RequestTopicData>, version: i16) -> Vec<RequestTopicData
     let mut positions = BTreeMap::new();
     let mut seen: BTreeMap<(usize, i32), usize> = BTreeMap::new();
     for RequestTopicData { name, topic_id, partition_data } in topics {
-        let key = if version >= TOPIC_ID_VERSION { (String::new(), topic_id) } else { (name.clone(), TopicId::ZERO) };
+        let key = if version >= TOPIC_ID_VERSION {
+            (String::new(), topic_id)
+        } else {
+            (name.clone(), TopicId::ZERO)
+        };
         let position = *positions.entry(key).or_insert_with(|| {
             merged.push(RequestTopicData { name, topic_id, partition_data: Vec::new() });
             merged.len() - 1
         });
-        let Some(RequestTopicData { partition_data: partitions, .. }) = merged.get_mut(position) else { continue };
+        let Some(RequestTopicData { partition_data: partitions, .. }) = merged.get_mut(position)
+        else {
+            continue;
+        };
         for data in partition_data {
             match seen.get(&(position, data.index)).and_then(|at| partitions.get_mut(*at)) {
                 Some(earlier) => *earlier = data,
@@ -268,15 +343,25 @@ async fn validate_offloaded(
         let rules = partition.rules();
         move || {
             let began = Instant::now();
-            let valid = validate_within(&checked, &validation_config(params.version, &rules), own.node.clock().wall(), work_bytes_max);
+            let valid = validate_within(
+                &checked,
+                &validation_config(params.version, &rules),
+                own.node.clock().wall(),
+                work_bytes_max,
+            );
             if own.node.quotas.in_force() {
                 own.node.quotas.note_time(&own, began.elapsed());
             }
             valid.transpose()
         }
     };
-    // Small batches have their own pool. In a shared queue, each of a request's hundreds could wait for another client's large batch.
-    let mut valid = if is_large { None } else { cx.node.pools.overflow.run(check(INLINE_BYTES_MAX)).await.flatten() };
+    // Small batches have their own pool. In a shared queue, each of a request's hundreds could wait
+    // for another client's large batch.
+    let mut valid = if is_large {
+        None
+    } else {
+        cx.node.pools.overflow.run(check(INLINE_BYTES_MAX)).await.flatten()
+    };
     if valid.is_none() {
         valid = cx.node.pools.cpu.run(check(usize::MAX)).await.flatten();
     }
@@ -286,9 +371,14 @@ async fn validate_offloaded(
         let (name, topic_id) = progress.topic_at(position);
         let partition_ref = (name.as_str(), topic_id, partition.tp().partition.get());
         let outcome = match valid {
-            Some(Ok(batch)) => {
-                store(&partition, partition_ref, batch, params.acks, (cx.node.clock().tick(), cx.node.clock().wall()), coalescer)
-            }
+            Some(Ok(batch)) => store(
+                &partition,
+                partition_ref,
+                batch,
+                params.acks,
+                (cx.node.clock().tick(), cx.node.clock().wall()),
+                coalescer,
+            ),
             Some(Err(error)) => Err(invalid(&error, &partition)),
             None => Err(ErrorCode::UnknownServerError.into()),
         };
@@ -301,31 +391,53 @@ async fn validate_offloaded(
     })
 }
 
-/// Verifies a transaction's first batches with its coordinator, and returns the continuation that appends the verified ones.
-async fn verify_transaction(cx: Arc<Context>, responder: Responder, params: ProduceParams, mut progress: Progress) -> Resume {
+/// Verifies a transaction's first batches with its coordinator, and returns the continuation that
+/// appends the verified ones.
+async fn verify_transaction(
+    cx: Arc<Context>,
+    responder: Responder,
+    params: ProduceParams,
+    mut progress: Progress,
+) -> Resume {
     let ProduceParams { version, acks, .. } = params;
     let mode = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
     // A producer has one id and epoch at a time. Kafka also rejects a request that has several.
-    let producer_of = |opening: &UnverifiedBatch| (opening.batch.header.producer_id, opening.batch.header.producer_epoch);
+    let producer_of = |opening: &UnverifiedBatch| {
+        (opening.batch.header.producer_id, opening.batch.header.producer_epoch)
+    };
     let (id, epoch) = progress.unverified.first().map(producer_of).unwrap_or_default();
-    let unverified: Vec<_> = progress.unverified.extract_if(.., |opening| producer_of(opening) == (id, epoch)).collect();
+    let unverified: Vec<_> =
+        progress.unverified.extract_if(.., |opening| producer_of(opening) == (id, epoch)).collect();
     for other in std::mem::take(&mut progress.unverified) {
         progress.set_result(other.position, rejected(ErrorCode::InvalidProducerIdMapping));
     }
-    let partitions: Vec<_> =
-        unverified.iter().map(|opening| (Arc::clone(&opening.partition), opening.batch.header.base_sequence)).collect();
+    let partitions: Vec<_> = unverified
+        .iter()
+        .map(|opening| (Arc::clone(&opening.partition), opening.batch.header.base_sequence))
+        .collect();
     let transactional_id = progress.transactional_id.as_deref().unwrap_or_default();
     let by = ProducerStamp { id, epoch, base_sequence: 0 };
-    let proofs = cx.node.txn_service.verify_transaction(mode, transactional_id, by, &partitions).await;
+    let proofs =
+        cx.node.txn_service.verify_transaction(mode, transactional_id, by, &partitions).await;
     Box::new(move |out, coalescer| {
-        for (UnverifiedBatch { position, partition, batch }, proof) in unverified.into_iter().zip(proofs) {
-            let (tick, now, header) = (cx.node.clock().tick(), cx.node.clock().wall(), batch.header);
-            let ((name, topic_id), index) = (progress.topic_at(position), partition.tp().partition.get());
+        for (UnverifiedBatch { position, partition, batch }, proof) in
+            unverified.into_iter().zip(proofs)
+        {
+            let (tick, now, header) =
+                (cx.node.clock().tick(), cx.node.clock().wall(), batch.header);
+            let ((name, topic_id), index) =
+                (progress.topic_at(position), partition.tp().partition.get());
             let written = match proof {
-                Ok(proof) => partition.append(&ValidBatch { proof, ..batch }, acks, tick, now).map_err(|error| not_written(&error)),
+                Ok(proof) => partition
+                    .append(&ValidBatch { proof, ..batch }, acks, tick, now)
+                    .map_err(|error| not_written(&error)),
                 Err(code) => Err(unconfirmed(code, mode, version)),
             };
-            let result = progress.route(position, written.map(|written| (partition, written)).map_err(NotWritten::from), acks);
+            let result = progress.route(
+                position,
+                written.map(|written| (partition, written)).map_err(NotWritten::from),
+                acks,
+            );
             if is_retriable(result.error_code) {
                 coalescer.gaps.record_rejected_batch((name.as_str(), topic_id, index), &header);
             }
@@ -337,8 +449,12 @@ async fn verify_transaction(cx: Arc<Context>, responder: Responder, params: Prod
 
 fn unconfirmed(code: ErrorCode, mode: InTxn, version: i16) -> ResponsePartitionResponse {
     // As in Kafka, NOT_ENOUGH_REPLICAS makes every client retry without looking for another leader.
-    let code = producer_error_code(code, mode, version >= ABORTABLE_VERSION, ErrorCode::NotEnoughReplicas);
-    let error_message = Some(format!("the transaction coordinator did not confirm that this partition is in the transaction: {code}"));
+    let code =
+        producer_error_code(code, mode, version >= ABORTABLE_VERSION, ErrorCode::NotEnoughReplicas);
+    let error_message = Some(format!(
+        "the transaction coordinator did not confirm that this partition is in the transaction: \
+         {code}"
+    ));
     ResponsePartitionResponse { error_message, ..rejected(code) }
 }
 
@@ -368,24 +484,45 @@ impl From<ErrorCode> for NotWritten {
 }
 
 fn rejected(code: ErrorCode) -> ResponsePartitionResponse {
-    ResponsePartitionResponse { error_code: code.code(), base_offset: -1, ..ResponsePartitionResponse::default() }
+    ResponsePartitionResponse {
+        error_code: code.code(),
+        base_offset: -1,
+        ..ResponsePartitionResponse::default()
+    }
 }
 
 /// Returns whether clients retry a batch unchanged after this error.
 fn is_retriable(code: i16) -> bool {
     use ErrorCode::{
-        ConcurrentTransactions, KafkaStorageError, NotEnoughReplicas, NotLeaderOrFollower, UnknownTopicId, UnknownTopicOrPartition,
+        ConcurrentTransactions, KafkaStorageError, NotEnoughReplicas, NotLeaderOrFollower,
+        UnknownTopicId, UnknownTopicOrPartition,
     };
     matches!(
         ErrorCode::from(code),
-        NotLeaderOrFollower | NotEnoughReplicas | UnknownTopicOrPartition | UnknownTopicId | KafkaStorageError | ConcurrentTransactions
+        NotLeaderOrFollower
+            | NotEnoughReplicas
+            | UnknownTopicOrPartition
+            | UnknownTopicId
+            | KafkaStorageError
+            | ConcurrentTransactions
     )
 }
 
-/// The further errors after which clients retry. The broker itself never returns them for a batch that it has not appended.
+/// The further errors after which clients retry. The broker itself never returns them for a batch
+/// that it has not appended.
 fn is_retriable_injected(code: ErrorCode) -> bool {
-    use ErrorCode::{CorruptMessage, LeaderNotAvailable, NetworkException, NotEnoughReplicasAfterAppend, RequestTimedOut};
-    matches!(code, RequestTimedOut | NotEnoughReplicasAfterAppend | LeaderNotAvailable | NetworkException | CorruptMessage)
+    use ErrorCode::{
+        CorruptMessage, LeaderNotAvailable, NetworkException, NotEnoughReplicasAfterAppend,
+        RequestTimedOut,
+    };
+    matches!(
+        code,
+        RequestTimedOut
+            | NotEnoughReplicasAfterAppend
+            | LeaderNotAvailable
+            | NetworkException
+            | CorruptMessage
+    )
 }
 
 /// A partition as the request identifies it: the topic name or id, and the index.
@@ -401,7 +538,11 @@ fn write(
     coalescer: &mut WriteCoalescer,
 ) -> AppendResult {
     let (ProduceParams { version, acks, .. }, (name, _, index)) = (params, partition_ref);
-    let unknown = if version >= TOPIC_ID_VERSION { ErrorCode::UnknownTopicId } else { ErrorCode::UnknownTopicOrPartition };
+    let unknown = if version >= TOPIC_ID_VERSION {
+        ErrorCode::UnknownTopicId
+    } else {
+        ErrorCode::UnknownTopicOrPartition
+    };
     let internal = |name: &str| TopicName::new(name).is_ok_and(|name| name.is_internal());
     let Some(topic) = topic else {
         return Err(if internal(name) { ErrorCode::InvalidTopicException } else { unknown }.into());
@@ -410,12 +551,23 @@ fn write(
         return Err(ErrorCode::InvalidTopicException.into());
     }
     let Some(partition) = topic.partition(index) else {
-        let not_leader = cx.node.metadata.not_leader_error(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+        let not_leader = cx
+            .node
+            .metadata
+            .not_leader_error(topic, index)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let leads = matches!(not_leader, crate::replica::ReplicaError::NotLeader { leader, .. } if leader == Some(cx.node.id()));
         if leads && cx.node.partitions.lacks_some() {
-            let error_message =
-                Some("the leader cannot open this partition, possibly because its disk is full; see the broker log".to_owned());
-            return Err(ResponsePartitionResponse { error_message, ..rejected(ErrorCode::KafkaStorageError) }.into());
+            let error_message = Some(
+                "the leader cannot open this partition, possibly because its disk is full; see \
+                 the broker log"
+                    .to_owned(),
+            );
+            return Err(ResponsePartitionResponse {
+                error_message,
+                ..rejected(ErrorCode::KafkaStorageError)
+            }
+            .into());
         }
         return Err(not_written(&not_leader.into()).into());
     };
@@ -423,19 +575,35 @@ fn write(
         return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
     }
     let (tick, now) = (cx.node.clock().tick(), cx.node.clock().wall());
-    let offloaded = |is_large| NotWritten::Offloaded { partition: Arc::clone(partition), records: records.clone(), is_large };
+    let offloaded = |is_large| NotWritten::Offloaded {
+        partition: Arc::clone(partition),
+        records: records.clone(),
+        is_large,
+    };
     if tick.ms_since(params.began) >= INLINE_MS_MAX {
         return Err(offloaded(false));
     }
-    let work_bytes_max = if tick.ms_since(params.began) < INLINE_DECOMPRESS_MS_MAX { INLINE_BYTES_MAX } else { 0 };
-    let valid = validate_within(records, &validation_config(version, &partition.rules()), now, work_bytes_max);
-    let batch = valid.map_err(|error| invalid(&error, partition))?.ok_or_else(|| offloaded(work_bytes_max > 0))?;
+    let work_bytes_max =
+        if tick.ms_since(params.began) < INLINE_DECOMPRESS_MS_MAX { INLINE_BYTES_MAX } else { 0 };
+    let valid = validate_within(
+        records,
+        &validation_config(version, &partition.rules()),
+        now,
+        work_bytes_max,
+    );
+    let batch = valid
+        .map_err(|error| invalid(&error, partition))?
+        .ok_or_else(|| offloaded(work_bytes_max > 0))?;
     store(partition, partition_ref, batch, acks, (tick, now), coalescer)
 }
 
 /// Returns a topic's validation config, adjusted for the request version.
 fn validation_config(version: i16, rules: &ValidateRules) -> Cow<'_, ValidateRules> {
-    if version >= ZSTD_VERSION { Cow::Borrowed(rules) } else { Cow::Owned(ValidateRules { zstd_allowed: false, ..rules.clone() }) }
+    if version >= ZSTD_VERSION {
+        Cow::Borrowed(rules)
+    } else {
+        Cow::Owned(ValidateRules { zstd_allowed: false, ..rules.clone() })
+    }
 }
 
 /// Appends a validated batch, unless it would overtake a rejected one.
@@ -447,10 +615,19 @@ fn store(
     (tick, now): (Tick, WallMs),
     coalescer: &mut WriteCoalescer,
 ) -> AppendResult {
-    if coalescer.gaps.holds_back(partition_ref, &batch.header, || partition.misses_before(&batch.header)) {
+    if coalescer
+        .gaps
+        .holds_back(partition_ref, &batch.header, || partition.misses_before(&batch.header))
+    {
         // NOT_ENOUGH_REPLICAS makes every client retry without looking for another leader.
-        let error_message = Some("an earlier batch from this producer was rejected and must be retried first".to_owned());
-        return Err(ResponsePartitionResponse { error_message, ..rejected(ErrorCode::NotEnoughReplicas) }.into());
+        let error_message = Some(
+            "an earlier batch from this producer was rejected and must be retried first".to_owned(),
+        );
+        return Err(ResponsePartitionResponse {
+            error_message,
+            ..rejected(ErrorCode::NotEnoughReplicas)
+        }
+        .into());
     }
     let producer_id = batch.header.producer_id;
     if producer_id >= 0
@@ -482,18 +659,23 @@ fn out_of_memory(purpose: &str) -> NotWritten {
 fn not_written(error: &WriteError) -> ResponsePartitionResponse {
     let mut result = rejected(to_wire::write(error));
     if let WriteError::Refused(crate::replica::ReplicaError::NotLeader { leader, epoch }) = error {
-        result.current_leader = ResponseCurrentLeader { leader_id: leader.map_or(-1, BrokerId::get), leader_epoch: epoch.get() };
+        result.current_leader = ResponseCurrentLeader {
+            leader_id: leader.map_or(-1, BrokerId::get),
+            leader_epoch: epoch.get(),
+        };
     }
     result.error_message = Some(error.to_string());
     result
 }
 
-/// Returns whether the first batch has the transactional flag. Kafka checks this before it validates the batch.
+/// Returns whether the first batch has the transactional flag. Kafka checks this before it
+/// validates the batch.
 fn is_transactional_batch(records: &[u8]) -> bool {
     BatchView::first(records).is_ok_and(|batch| batch.header().attributes.is_transactional())
 }
 
-/// Builds the result for an invalid batch. It lists the offending records, if they are known (KIP-467).
+/// Builds the result for an invalid batch. It lists the offending records, if they are known
+/// (KIP-467).
 fn invalid(error: &InvalidBatch, partition: &Partition) -> NotWritten {
     if error.is_out_of_memory() {
         return out_of_memory("to decompress or convert this batch");
@@ -503,8 +685,10 @@ fn invalid(error: &InvalidBatch, partition: &Partition) -> NotWritten {
         _ => &[],
     };
     let log_start = if indexes.is_empty() { None } else { partition.with_log(|log| log.start()) };
-    let record_errors =
-        indexes.iter().map(|index| ResponseRecordError { batch_index: *index, batch_index_error_message: Some(error.to_string()) });
+    let record_errors = indexes.iter().map(|index| ResponseRecordError {
+        batch_index: *index,
+        batch_index_error_message: Some(error.to_string()),
+    });
     NotWritten::from(ResponsePartitionResponse {
         record_errors: record_errors.collect(),
         log_start_offset: log_start.map_or(-1, Offset::get),
@@ -530,13 +714,23 @@ async fn finish(
     mut progress: Progress,
 ) -> Result<ResponseBuffer, Close> {
     let uncommitted = std::mem::take(&mut progress.uncommitted);
-    // Start all waits now. A batch that is committed must count as a success even if its leader changes while another partition is awaited.
+    // Start all waits now. A batch that is committed must count as a success even if its leader
+    // changes while another partition is awaited.
     let started = uncommitted.iter().map(|UncommittedBatch { partition, written, .. }| {
-        let flush = written.needs_flush.then(|| cx.node.flushes.begin(partition, written.end(), cx.node.clock().wall()));
-        (flush, (acks == Acks::All).then(|| partition.committed(written.end(), written.epoch, cx.node.clock().tick(), deadline)))
+        let flush = written
+            .needs_flush
+            .then(|| cx.node.flushes.begin(partition, written.end(), cx.node.clock().wall()));
+        (
+            flush,
+            (acks == Acks::All).then(|| {
+                partition.committed(written.end(), written.epoch, cx.node.clock().tick(), deadline)
+            }),
+        )
     });
     let started: Vec<_> = started.collect();
-    for (UncommittedBatch { position, partition, .. }, (flush, committed)) in uncommitted.iter().zip(started) {
+    for (UncommittedBatch { position, partition, .. }, (flush, committed)) in
+        uncommitted.iter().zip(started)
+    {
         let mut code = ErrorCode::None;
         if let Some(flush) = flush
             && !flush.succeeds().await
@@ -548,8 +742,11 @@ async fn finish(
         }
         if code.is_error() {
             let mut result = rejected(code);
-            if let Some((leader, epoch)) = partition.leader().filter(|_| code == ErrorCode::NotLeaderOrFollower) {
-                result.current_leader = ResponseCurrentLeader { leader_id: leader.get(), leader_epoch: epoch.get() };
+            if let Some((leader, epoch)) =
+                partition.leader().filter(|_| code == ErrorCode::NotLeaderOrFollower)
+            {
+                result.current_leader =
+                    ResponseCurrentLeader { leader_id: leader.get(), leader_epoch: epoch.get() };
             }
             progress.set_result(*position, result);
         }

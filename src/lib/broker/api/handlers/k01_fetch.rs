@@ -1,6 +1,7 @@
 //! Key 1, Fetch: locates batches in the logs, and delays the response until there is enough data.
 //!
-//! The response refers to file regions, which the connection sends with `sendfile`. Only small amounts of records are copied here.
+//! The response refers to file regions, which the connection sends with `sendfile`. Only small
+//! amounts of records are copied here.
 
 mod repair;
 
@@ -17,7 +18,8 @@ use crate::broker::api::reply::{Close, Reply, Responder, WithRecords};
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::broker::state::fetch_sessions::{FetchContext, FetchKind, FetchSessions, TopicRef};
 use crate::broker::storage::partition::{
-    FetchResult, FetchingFollower, Isolation, Partition, PartitionReadError, ReadParams, ReadPhase, Reader,
+    FetchResult, FetchingFollower, Isolation, Partition, PartitionReadError, ReadParams, ReadPhase,
+    Reader,
 };
 use crate::broker::storage::partitions::Table;
 use crate::broker::storage::replication::ParkedFetch;
@@ -31,8 +33,9 @@ use crate::replica::ReplicaError;
 use crate::types::limits::LOADED_PARTITIONS_MAX;
 use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, TopicId};
 use crate::wire::api::k01_fetch::{
-    FetchRequest, FetchResponse, REPAIR_REPLICA_ID, RequestPartition, ResponseAbortedTransaction, ResponseCurrentLeader,
-    ResponseDivergingEpoch, ResponseNodeEndpoint, ResponsePartition, ResponseTopic,
+    FetchRequest, FetchResponse, REPAIR_REPLICA_ID, RequestPartition, ResponseAbortedTransaction,
+    ResponseCurrentLeader, ResponseDivergingEpoch, ResponseNodeEndpoint, ResponsePartition,
+    ResponseTopic,
 };
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
@@ -47,13 +50,15 @@ const ANY_REPLICA_VERSION: i16 = 11;
 const REPLICA_WAIT_MS_MIN: i32 = 100;
 /// First version that reports the current leader (KIP-951).
 const CURRENT_LEADER_VERSION: i16 = 16;
-/// The most that is copied into one response, however many partitions have small amounts. Copies stay in memory until the client reads
-/// them.
+/// The most that is copied into one response, however many partitions have small amounts. Copies
+/// stay in memory until the client reads them.
 const COPIED_BYTES_MAX: usize = 1 << 20;
-/// While file descriptors are very scarce, a response has records from at most this many partitions, because each keeps a file open.
+/// While file descriptors are very scarce, a response has records from at most this many
+/// partitions, because each keeps a file open.
 const FILES_WHILE_SHORT_MAX: usize = 4;
-/// A follower's delayed fetch that reads more partitions than this returns at its first wakeup. Only a response lets its session mark
-/// partitions as idle, and until then each wakeup would read them all again.
+/// A follower's delayed fetch that reads more partitions than this returns at its first wakeup.
+/// Only a response lets its session mark partitions as idle, and until then each wakeup would read
+/// them all again.
 const REREAD_PARTITIONS_MAX: usize = 256;
 /// The encoded size of an aborted transaction.
 const ABORTED_BYTES: usize = 16;
@@ -77,8 +82,8 @@ struct Fetch {
     injected: InjectedErrors,
 }
 
-/// Identifies the reader. A fetch counts as a follower's progress only if it comes from that authenticated node, because any client can
-/// claim a replica id.
+/// Identifies the reader. A fetch counts as a follower's progress only if it comes from that
+/// authenticated node, because any client can claim a replica id.
 fn reader_of(cx: &Context, request: &FetchRequest, at: Tick) -> Reader {
     match (BrokerId::new(request.replica_id.max(request.replica_state.replica_id)), cx.peer) {
         (None, _) => Reader::Consumer,
@@ -103,7 +108,8 @@ struct ReadAttempt {
     may_get_records: bool,
     /// The bytes that count against the leader's replication throttle.
     throttled_len: usize,
-    /// Data that must be loaded into the page cache first. If there is any, the attempt must be repeated.
+    /// Data that must be loaded into the page cache first. If there is any, the attempt must be
+    /// repeated.
     on_disk: Vec<Uncached>,
     /// How many bytes the partitions in `on_disk` may add to the response.
     on_disk_len: usize,
@@ -112,7 +118,11 @@ struct ReadAttempt {
 impl ReadAttempt {
     /// Returns the positions of the unknown partitions.
     fn unknown(&self) -> BTreeSet<usize> {
-        (0..).zip(&self.results).filter(|(_, result)| matches!(result, PartitionResult::Unknown(_))).map(|(i, _)| i).collect()
+        (0..)
+            .zip(&self.results)
+            .filter(|(_, result)| matches!(result, PartitionResult::Unknown(_)))
+            .map(|(i, _)| i)
+            .collect()
     }
 }
 
@@ -125,7 +135,8 @@ struct ThrottleState {
 
 /// The result for one partition.
 enum PartitionResult {
-    /// The topic or partition does not exist, the client may not read it, or a request fault fails it.
+    /// The topic or partition does not exist, the client may not read it, or a request fault fails
+    /// it.
     Unknown(ErrorCode),
     /// The read failed.
     Failed(PartitionReadError),
@@ -152,9 +163,9 @@ pub fn begin(
 ) -> Result<Reply, Close> {
     if cx.inside && request.replica_id == REPAIR_REPLICA_ID {
         let cx = Arc::clone(cx);
-        return Ok(Reply::Pending(Box::pin(
-            async move { Ok(responder.encode(&cx, WithRecords::from(repair::handle(&cx, request).await))) },
-        )));
+        return Ok(Reply::Pending(Box::pin(async move {
+            Ok(responder.encode(&cx, WithRecords::from(repair::handle(&cx, request).await)))
+        })));
     }
     let version = responder.version;
     let by_id = version >= TOPIC_ID_VERSION;
@@ -162,8 +173,10 @@ pub fn begin(
     let reader = reader_of(cx, &request, now);
     if let Reader::Replica(FetchingFollower { id, .. }) = reader {
         cx.node.partitions.activity().record_replica_fetch(id, now);
-        // Limit the wait, so that a follower does not drop out of the ISR while it waits for `min_bytes`.
-        let wait_ms_max = i32::try_from(cx.node.settings().replica_lag_ms_max / 2).unwrap_or(i32::MAX);
+        // Limit the wait, so that a follower does not drop out of the ISR while it waits for
+        // `min_bytes`.
+        let wait_ms_max =
+            i32::try_from(cx.node.settings().replica_lag_ms_max / 2).unwrap_or(i32::MAX);
         request.max_wait_ms = request.max_wait_ms.min(wait_ms_max.max(REPLICA_WAIT_MS_MIN));
     }
     let context = if FetchSessions::is_sessionless(&request) {
@@ -180,12 +193,14 @@ pub fn begin(
         Err(error) => return Ok(responder.send(cx, failed(to_wire::session(error), 0), out)),
     };
     // A negative limit is invalid.
-    let negative = request.max_bytes < 0 || context.wanted.iter().any(|(_, partition)| partition.partition_max_bytes < 0);
+    let negative = request.max_bytes < 0
+        || context.wanted.iter().any(|(_, partition)| partition.partition_max_bytes < 0);
     let Some(isolation) = isolation_of(request.isolation_level).filter(|_| !negative) else {
         return Ok(responder.send(cx, failed_partitions(context), out));
     };
     let broker_max = cx.node.settings().fetch_bytes_max;
-    let broker_max = cx.node.quotas.fetch_bytes_max(cx).map_or(broker_max, |quota| quota.min(broker_max));
+    let broker_max =
+        cx.node.quotas.fetch_bytes_max(cx).map_or(broker_max, |quota| quota.min(broker_max));
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(broker_max);
     let mut fetch = Fetch {
         cx: Arc::clone(cx),
@@ -198,7 +213,10 @@ pub fn begin(
         loads_count: 0,
         injected: std::mem::take(&mut connection.injected),
         reader,
-        rack: (version >= ANY_REPLICA_VERSION && !request.rack_id.is_empty() && cx.node.settings().rack_aware).then_some(request.rack_id),
+        rack: (version >= ANY_REPLICA_VERSION
+            && !request.rack_id.is_empty()
+            && cx.node.settings().rack_aware)
+            .then_some(request.rack_id),
     };
     if let Reader::Replica(FetchingFollower { id, .. }) = fetch.reader
         && request.max_wait_ms == 0
@@ -209,16 +227,23 @@ pub fn begin(
     fetch.watch_each(&table);
     fetch.check_quota();
     let attempt = fetch.attempt(&table);
-    let waits = request.max_wait_ms > 0 && attempt.may_get_records && !attempt.is_urgent && attempt.bytes_len < fetch.bytes_min;
+    let waits = request.max_wait_ms > 0
+        && attempt.may_get_records
+        && !attempt.is_urgent
+        && attempt.bytes_len < fetch.bytes_min;
     if !waits && attempt.on_disk.is_empty() {
         return Ok(responder.send(cx, fetch.answer(attempt), out));
     }
     // A client must not receive records long after its SASL session has expired.
     let session_ms = if cx.inside { None } else { cx.node.settings().connections_reauth_ms_max };
-    let deadline = now.plus_ms(u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms.unwrap_or(u64::MAX)));
+    let deadline = now.plus_ms(
+        u64::try_from(request.max_wait_ms).unwrap_or(0).min(session_ms.unwrap_or(u64::MAX)),
+    );
     let cx = Arc::clone(cx);
     let unknown = attempt.unknown();
-    Ok(Reply::Pending(Box::pin(async move { Ok(responder.encode(&cx, fetch.wait(deadline, unknown).await)) })))
+    Ok(Reply::Pending(Box::pin(async move {
+        Ok(responder.encode(&cx, fetch.wait(deadline, unknown).await))
+    })))
 }
 
 fn isolation_of(level: i8) -> Option<Isolation> {
@@ -231,13 +256,21 @@ fn isolation_of(level: i8) -> Option<Isolation> {
 
 /// Builds a response with a top-level error and no partitions.
 fn failed(code: ErrorCode, session_id: i32) -> WithRecords<FetchResponse> {
-    WithRecords::from(FetchResponse { error_code: code.code(), session_id, ..FetchResponse::default() })
+    WithRecords::from(FetchResponse {
+        error_code: code.code(),
+        session_id,
+        ..FetchResponse::default()
+    })
 }
 
 fn failed_partitions(context: FetchContext) -> WithRecords<FetchResponse> {
     let mut results = Vec::new();
     for (topic, partition) in context.wanted {
-        push_partition(&mut results, topic, error_partition(partition.partition, ErrorCode::InvalidRequest));
+        push_partition(
+            &mut results,
+            topic,
+            error_partition(partition.partition, ErrorCode::InvalidRequest),
+        );
     }
     WithRecords::from(FetchResponse { responses: results, ..FetchResponse::default() })
 }
@@ -252,7 +285,8 @@ fn error_partition(index: i32, code: ErrorCode) -> ResponsePartition {
     }
 }
 
-/// Appends a partition's result, and starts a new topic entry unless the last one is for the same topic.
+/// Appends a partition's result, and starts a new topic entry unless the last one is for the same
+/// topic.
 fn push_partition(results: &mut Vec<ResponseTopic>, topic: TopicRef, result: ResponsePartition) {
     if let Some(last) = results.last_mut()
         && match &topic {
@@ -271,8 +305,14 @@ fn push_partition(results: &mut Vec<ResponseTopic>, topic: TopicRef, result: Res
 }
 
 impl Fetch {
-    /// Authorizes and looks up a partition. Returns its error result if this node has no replica or access is denied.
-    fn find<'a>(&self, table: &'a Table, topic: &TopicRef, partition: i32) -> Result<&'a Arc<Partition>, PartitionResult> {
+    /// Authorizes and looks up a partition. Returns its error result if this node has no replica or
+    /// access is denied.
+    fn find<'a>(
+        &self,
+        table: &'a Table,
+        topic: &TopicRef,
+        partition: i32,
+    ) -> Result<&'a Arc<Partition>, PartitionResult> {
         let injected = match topic {
             TopicRef::Name(name) => self.injected.of_partition(name, TopicId::ZERO, partition),
             TopicRef::Id(id) => self.injected.of_partition("", *id, partition),
@@ -283,31 +323,38 @@ impl Fetch {
         let found = match topic {
             TopicRef::Name(name) => {
                 self.may_read(name).map_err(PartitionResult::Unknown)?;
-                table.topic(name).ok_or(PartitionResult::Unknown(ErrorCode::UnknownTopicOrPartition))?
+                table
+                    .topic(name)
+                    .ok_or(PartitionResult::Unknown(ErrorCode::UnknownTopicOrPartition))?
             }
             TopicRef::Id(id) => {
-                let found = table.topic_by_id(*id).ok_or(PartitionResult::Unknown(ErrorCode::UnknownTopicId))?;
+                let found = table
+                    .topic_by_id(*id)
+                    .ok_or(PartitionResult::Unknown(ErrorCode::UnknownTopicId))?;
                 self.may_read(found.name.as_str()).map_err(PartitionResult::Unknown)?;
                 found
             }
         };
-        found.partition(partition).ok_or_else(|| match self.cx.node.metadata.not_leader_error(found, partition) {
-            Some(rejection) => PartitionResult::Failed(rejection.into()),
-            None => PartitionResult::Unknown(ErrorCode::UnknownTopicOrPartition),
+        found.partition(partition).ok_or_else(|| {
+            match self.cx.node.metadata.not_leader_error(found, partition) {
+                Some(rejection) => PartitionResult::Failed(rejection.into()),
+                None => PartitionResult::Unknown(ErrorCode::UnknownTopicOrPartition),
+            }
         })
     }
 
     fn may_read(&self, topic: &str) -> Result<(), ErrorCode> {
         match self.reader {
             Reader::Consumer => self.cx.may(AclOperation::Read, AclResource::Topic(topic)),
-            Reader::Replica(_) | Reader::Claims(_) => {
-                self.cx.may(AclOperation::ClusterAction, AclResource::Cluster).map_err(|_| ErrorCode::TopicAuthorizationFailed)
-            }
+            Reader::Replica(_) | Reader::Claims(_) => self
+                .cx
+                .may(AclOperation::ClusterAction, AclResource::Cluster)
+                .map_err(|_| ErrorCode::TopicAuthorizationFailed),
         }
     }
 
-    /// If the client is over its quota, makes the fetch return immediately without records. Other fetches of the same client can use up the
-    /// quota while this one waits.
+    /// If the client is over its quota, makes the fetch return immediately without records. Other
+    /// fetches of the same client can use up the quota while this one waits.
     fn check_quota(&mut self) {
         if self.cx.node.quotas.has_read_too_much(&self.cx, self.cx.node.clock().tick()) {
             self.is_over_quota = true;
@@ -321,51 +368,86 @@ impl Fetch {
         let partitions = &self.context.wanted;
         let results = Vec::with_capacity(partitions.len());
         let may_get_records = self.context.round.as_ref().is_some_and(|round| round.has_idle);
-        let mut attempt =
-            ReadAttempt { results, bytes_len: 0, is_urgent: false, may_get_records, throttled_len: 0, on_disk: Vec::new(), on_disk_len: 0 };
+        let mut attempt = ReadAttempt {
+            results,
+            bytes_len: 0,
+            is_urgent: false,
+            may_get_records,
+            throttled_len: 0,
+            on_disk: Vec::new(),
+            on_disk_len: 0,
+        };
         let throttle = self.throttle();
         let mut files_count = 0;
         for (topic, requested) in partitions {
             let mut is_throttled = false;
             let result = match self.find(table, topic, requested.partition) {
                 Err(result) => {
-                    // Let a follower retry soon. The topic is probably new, and this node is about to learn of it.
-                    attempt.is_urgent |= matches!(self.reader, Reader::Replica(_)) || !self.injected.0.is_empty();
+                    // Let a follower retry soon. The topic is probably new, and this node is about
+                    // to learn of it.
+                    attempt.is_urgent |=
+                        matches!(self.reader, Reader::Replica(_)) || !self.injected.0.is_empty();
                     result
                 }
                 Ok(partition) => {
                     attempt.may_get_records = true;
                     let mut params = self.read_params(requested, attempt.bytes_len);
-                    is_throttled = throttle.as_ref().is_some_and(|throttle| partition.is_throttled(self.cx.node.id(), throttle.follower));
-                    let is_held_back = is_throttled && throttle.as_ref().is_some_and(|throttle| throttle.is_exceeded);
-                    if is_held_back || (files_count + attempt.on_disk.len() >= FILES_WHILE_SHORT_MAX && DESCRIPTORS.are_very_short()) {
+                    is_throttled = throttle.as_ref().is_some_and(|throttle| {
+                        partition.is_throttled(self.cx.node.id(), throttle.follower)
+                    });
+                    let is_held_back = is_throttled
+                        && throttle.as_ref().is_some_and(|throttle| throttle.is_exceeded);
+                    if is_held_back
+                        || (files_count + attempt.on_disk.len() >= FILES_WHILE_SHORT_MAX
+                            && DESCRIPTORS.are_very_short())
+                    {
                         params.bytes_max = 0;
                         params.first_batch_always = false;
                     }
-                    match self.attempt_read(partition, params, CompactionReport::decode(requested.replica_directory_id), &mut attempt) {
-                        Ok((fetched, compaction)) => match self.preferred_replica(partition, requested.fetch_offset) {
-                            // This result counts against no limit, so it must not hold records or aborted transactions.
-                            Some(preferred_replica) => PartitionResult::Redirected(
-                                Box::new(FetchResult { slice: None, aborted: fetched.aborted.map(|_| Vec::new()), ..fetched }),
-                                preferred_replica,
-                            ),
-                            None => PartitionResult::Read(Box::new(fetched), compaction),
-                        },
+                    match self.attempt_read(
+                        partition,
+                        params,
+                        CompactionReport::decode(requested.replica_directory_id),
+                        &mut attempt,
+                    ) {
+                        Ok((fetched, compaction)) => {
+                            match self.preferred_replica(partition, requested.fetch_offset) {
+                                // This result counts against no limit, so it must not hold records
+                                // or aborted transactions.
+                                Some(preferred_replica) => PartitionResult::Redirected(
+                                    Box::new(FetchResult {
+                                        slice: None,
+                                        aborted: fetched.aborted.map(|_| Vec::new()),
+                                        ..fetched
+                                    }),
+                                    preferred_replica,
+                                ),
+                                None => PartitionResult::Read(Box::new(fetched), compaction),
+                            }
+                        }
                         Err(error) => PartitionResult::Failed(error),
                     }
                 }
             };
             match &result {
                 PartitionResult::Unknown(_) => (),
-                PartitionResult::Failed(_) | PartitionResult::Redirected(..) => attempt.is_urgent = true,
+                PartitionResult::Failed(_) | PartitionResult::Redirected(..) => {
+                    attempt.is_urgent = true
+                }
                 PartitionResult::Read(fetched, _) => {
-                    attempt.is_urgent |= fetched.diverging.is_some() || self.is_behind_start(requested, fetched);
+                    attempt.is_urgent |=
+                        fetched.diverging.is_some() || self.is_behind_start(requested, fetched);
                     // Waiting would not make the response larger.
                     attempt.is_urgent |= fetched.has_more && !is_throttled;
                     let bytes_len = fetched.slice.as_ref().map_or(0, |slice| slice.bytes_len);
                     files_count += usize::from(fetched.slice.is_some());
-                    // Count aborted transactions too. One small batch may overlap a thousand of them, and a request may name it many times.
-                    attempt.bytes_len += bytes_len + fetched.aborted.as_ref().map_or(0, |aborted| aborted.len() * ABORTED_BYTES);
+                    // Count aborted transactions too. One small batch may overlap a thousand of
+                    // them, and a request may name it many times.
+                    attempt.bytes_len += bytes_len
+                        + fetched
+                            .aborted
+                            .as_ref()
+                            .map_or(0, |aborted| aborted.len() * ABORTED_BYTES);
                     attempt.throttled_len += if is_throttled { bytes_len } else { 0 };
                 }
             }
@@ -374,8 +456,9 @@ impl Fetch {
         attempt
     }
 
-    /// Reads one partition, and records any data that must be loaded first. Once the response is half full, an uncached partition returns
-    /// no records instead. Few of a thousand partitions fit in a response, and the others come first in a later fetch.
+    /// Reads one partition, and records any data that must be loaded first. Once the response is
+    /// half full, an uncached partition returns no records instead. Few of a thousand partitions
+    /// fit in a response, and the others come first in a later fetch.
     fn attempt_read(
         &self,
         partition: &Partition,
@@ -388,8 +471,13 @@ impl Fetch {
             self.cx.node.partitions.report_read_error(partition, error);
         }
         if let Err(PartitionReadError::Read(ReadError::OnDisk(missing))) = &read {
-            if attempt.bytes_len + attempt.on_disk_len > self.bytes_max / 2 || attempt.on_disk.len() >= LOADED_PARTITIONS_MAX {
-                return partition.read_with_report(&ReadParams { bytes_max: 0, first_batch_always: false, ..params }, report);
+            if attempt.bytes_len + attempt.on_disk_len > self.bytes_max / 2
+                || attempt.on_disk.len() >= LOADED_PARTITIONS_MAX
+            {
+                return partition.read_with_report(
+                    &ReadParams { bytes_max: 0, first_batch_always: false, ..params },
+                    report,
+                );
             }
             attempt.on_disk.push(missing.clone());
             attempt.on_disk_len += params.bytes_max;
@@ -397,34 +485,51 @@ impl Fetch {
         read
     }
 
-    /// Returns the preferred read replica (KIP-392), if this node is the leader and is not in the consumer's rack. The replica must be in
-    /// sync, be in that rack and have the offset, or it would send the consumer back.
+    /// Returns the preferred read replica (KIP-392), if this node is the leader and is not in the
+    /// consumer's rack. The replica must be in sync, be in that rack and have the offset, or it
+    /// would send the consumer back.
     fn preferred_replica(&self, partition: &Partition, at: i64) -> Option<BrokerId> {
         let rack = self.rack.as_ref().filter(|_| self.reader == Reader::Consumer)?;
         let me = self.cx.node.id();
         let image = self.cx.node.image();
         let known = image.topic_by_id(partition.topic_id())?.partition(partition.tp().partition)?;
-        let is_near = |id: &BrokerId| image.broker(*id).is_some_and(|broker| broker.is_active() && broker.rack.as_ref() == Some(rack));
+        let is_near = |id: &BrokerId| {
+            image
+                .broker(*id)
+                .is_some_and(|broker| broker.is_active() && broker.rack.as_ref() == Some(rack))
+        };
         if known.leader != Some(me) || is_near(&me) {
             return None;
         }
         let at = Offset::new(at)?;
-        known.isr.iter().copied().find(|id| is_near(id) && partition.has(*id, at) && self.cx.address_of(*id, &image).is_some())
+        known.isr.iter().copied().find(|id| {
+            is_near(id) && partition.has(*id, at) && self.cx.address_of(*id, &image).is_some()
+        })
     }
 
-    /// Returns the throttle state, if the reader is a follower and this node has a leader throttle rate.
+    /// Returns the throttle state, if the reader is a follower and this node has a leader throttle
+    /// rate.
     fn throttle(&self) -> Option<ThrottleState> {
-        let Reader::Replica(FetchingFollower { id: follower, .. }) = self.reader else { return None };
+        let Reader::Replica(FetchingFollower { id: follower, .. }) = self.reader else {
+            return None;
+        };
         let rate = self.cx.node.settings().leader_throttle_rate?;
         let throttle = &self.cx.node.partitions.replication().given;
-        Some(ThrottleState { follower, is_exceeded: throttle.pause(self.cx.node.clock().tick(), rate).is_some() })
+        Some(ThrottleState {
+            follower,
+            is_exceeded: throttle.pause(self.cx.node.clock().tick(), rate).is_some(),
+        })
     }
 
-    /// Returns whether a delayed follower must learn of a higher log start offset. The first attempt does not count, because a follower
-    /// that cannot advance its start would then fetch in a busy loop.
+    /// Returns whether a delayed follower must learn of a higher log start offset. The first
+    /// attempt does not count, because a follower that cannot advance its start would then fetch in
+    /// a busy loop.
     fn is_behind_start(&self, requested: &RequestPartition, fetched: &FetchResult) -> bool {
-        let waits = matches!(self.reader, Reader::Replica(FetchingFollower { look: ReadPhase::Again, .. }));
-        waits && requested.log_start_offset >= 0 && requested.log_start_offset < fetched.log_start.get()
+        let waits =
+            matches!(self.reader, Reader::Replica(FetchingFollower { look: ReadPhase::Again, .. }));
+        waits
+            && requested.log_start_offset >= 0
+            && requested.log_start_offset < fetched.log_start.get()
     }
 
     fn read_params(&self, requested: &RequestPartition, bytes_before: usize) -> ReadParams {
@@ -435,9 +540,10 @@ impl Fetch {
             first_batch_always: bytes_before == 0 && !self.is_over_quota,
             isolation: self.isolation,
             by: match self.reader {
-                Reader::Replica(follower) => {
-                    Reader::Replica(FetchingFollower { log_start: Offset::new(requested.log_start_offset), ..follower })
-                }
+                Reader::Replica(follower) => Reader::Replica(FetchingFollower {
+                    log_start: Offset::new(requested.log_start_offset),
+                    ..follower
+                }),
                 other @ (Reader::Consumer | Reader::Claims(_)) => other,
             },
             // Any negative epoch means none: the protocol specifies -1, and Kafka also accepts -2.
@@ -454,25 +560,38 @@ impl Fetch {
         for ((topic, requested), watch) in self.context.wanted.iter().zip(&round.watches) {
             match self.find(table, topic, requested.partition) {
                 Ok(partition) => partition.watch(self.reader, watch),
-                // The partition may appear later. Marking the watch keeps it from becoming idle without being watched.
+                // The partition may appear later. Marking the watch keeps it from becoming idle
+                // without being watched.
                 Err(_) => watch.mark(),
             }
         }
     }
 
-    /// For a request without a session, registers one watch on all partitions. It lasts until it is dropped.
+    /// For a request without a session, registers one watch on all partitions. It lasts until it is
+    /// dropped.
     fn watch_all(&self, waiter: &Arc<Waiter>) -> Arc<Watch> {
         let table = self.cx.node.partitions.table();
         let watch = waiter.watch(0);
         let watched =
-            deduplicate(self.context.wanted.iter().filter_map(|(topic, requested)| self.find(&table, topic, requested.partition).ok()));
+            deduplicate(self.context.wanted.iter().filter_map(|(topic, requested)| {
+                self.find(&table, topic, requested.partition).ok()
+            }));
         watched.iter().for_each(|partition| partition.watch(self.reader, &watch));
         watch
     }
 
-    /// Retries whenever a partition changes, and responds with what is available at the deadline. `unknown` comes from the first attempt.
-    async fn wait(mut self, deadline: Tick, mut unknown: BTreeSet<usize>) -> WithRecords<FetchResponse> {
-        let waiter = self.context.round.as_ref().map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
+    /// Retries whenever a partition changes, and responds with what is available at the deadline.
+    /// `unknown` comes from the first attempt.
+    async fn wait(
+        mut self,
+        deadline: Tick,
+        mut unknown: BTreeSet<usize>,
+    ) -> WithRecords<FetchResponse> {
+        let waiter = self
+            .context
+            .round
+            .as_ref()
+            .map_or_else(Arc::default, |round| Arc::clone(&round.waiter));
         let cx = Arc::clone(&self.cx);
         let mut parked = None;
         if let Reader::Replica(follower) = &mut self.reader {
@@ -480,29 +599,42 @@ impl Fetch {
             parked = Some(cx.node.partitions.replication().parked.park(follower.id, &waiter));
         }
         let _watch = self.context.round.is_none().then(|| self.watch_all(&waiter));
-        let timer = tokio::time::sleep(Duration::from_millis(deadline.ms_since(self.cx.node.clock().tick())));
+        let timer = tokio::time::sleep(Duration::from_millis(
+            deadline.ms_since(self.cx.node.clock().tick()),
+        ));
         let mut timer = std::pin::pin!(timer);
         let mut was_woken = false;
         loop {
             let FetchContext { round, wanted: partitions, .. } = &mut self.context;
-            let may_wait =
-                round.as_mut().is_none_or(|round| cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, partitions)));
+            let may_wait = round.as_mut().is_none_or(|round| {
+                cx.node.with_fetch_sessions(|sessions| sessions.add_changed(round, partitions))
+            });
             self.check_quota();
             // The watches were registered before this attempt, so no later change is missed.
             let attempt = self.attempt(&self.cx.node.partitions.table());
             if !attempt.on_disk.is_empty() {
-                // If loading keeps failing, the last attempt reads the disk itself and reports the error.
-                spawn_blocking_isolated("a disk read", move || attempt.on_disk.iter().for_each(|missing| drop(missing.load()))).await;
+                // If loading keeps failing, the last attempt reads the disk itself and reports the
+                // error.
+                spawn_blocking_isolated("a disk read", move || {
+                    attempt.on_disk.iter().for_each(|missing| drop(missing.load()))
+                })
+                .await;
                 self.loads_count += 1;
                 continue;
             }
             let is_released = !may_wait || parked.as_ref().is_some_and(ParkedFetch::is_released);
-            // Respond at once if a partition has become unknown. A consumer that misses a deletion would continue at the same offset in a
-            // new topic of that name.
+            // Respond at once if a partition has become unknown. A consumer that misses a deletion
+            // would continue at the same offset in a new topic of that name.
             let before = std::mem::replace(&mut unknown, attempt.unknown());
-            let is_costly = was_woken && parked.is_some() && attempt.results.len() > REREAD_PARTITIONS_MAX;
+            let is_costly =
+                was_woken && parked.is_some() && attempt.results.len() > REREAD_PARTITIONS_MAX;
             let is_urgent = attempt.is_urgent || is_costly || !unknown.is_subset(&before);
-            if !attempt.may_get_records || is_urgent || attempt.bytes_len >= self.bytes_min || timer.is_elapsed() || is_released {
+            if !attempt.may_get_records
+                || is_urgent
+                || attempt.bytes_len >= self.bytes_min
+                || timer.is_elapsed()
+                || is_released
+            {
                 drop(parked);
                 return self.answer(attempt);
             }
@@ -519,27 +651,37 @@ impl Fetch {
         if attempt.throttled_len > 0
             && let Some(rate) = self.cx.node.settings().leader_throttle_rate
         {
-            self.cx.node.partitions.replication().given.take(self.cx.node.clock().tick(), rate, attempt.throttled_len);
+            self.cx.node.partitions.replication().given.take(
+                self.cx.node.clock().tick(),
+                rate,
+                attempt.throttled_len,
+            );
         }
         let FetchContext { kind, wanted: partitions, round } = self.context;
-        let round = round.map(|round| (round, attempt.results.iter().map(PartitionResult::is_drained).collect::<Vec<_>>()));
+        let round = round.map(|round| {
+            (round, attempt.results.iter().map(PartitionResult::is_drained).collect::<Vec<_>>())
+        });
         let mut slices = Vec::new();
         let mut copied = 0;
         let mut results = Vec::with_capacity(partitions.len());
         let mut leaders = BTreeSet::new();
         let mut records_of = |slice: FileSlice| {
             let records = response_records(&slice, &mut slices, &mut copied);
-            records.map_err(|error| self.cx.node.partitions.faults().send_failed(&slice, error)).ok()
+            records
+                .map_err(|error| self.cx.node.partitions.faults().send_failed(&slice, error))
+                .ok()
         };
         for ((topic, requested), result) in partitions.iter().zip(attempt.results) {
-            let answer = partition_response(self.version, requested.partition, result, &mut records_of);
+            let answer =
+                partition_response(self.version, requested.partition, result, &mut records_of);
             leaders.extend(BrokerId::new(answer.current_leader.leader_id));
             results.push((topic.clone(), answer));
         }
         let session_id = match kind {
             FetchKind::Sessionless => 0,
             _ => {
-                let (now, by_replica) = (self.cx.node.clock().tick(), matches!(self.reader, Reader::Replica(_)));
+                let (now, by_replica) =
+                    (self.cx.node.clock().tick(), matches!(self.reader, Reader::Replica(_)));
                 self.cx.node.with_fetch_sessions(|sessions| {
                     let id = sessions.finish(now, kind, by_replica, partitions, &mut results);
                     if let Some((round, are_drained)) = round {
@@ -553,9 +695,11 @@ impl Fetch {
         for (topic, answer) in results {
             push_partition(&mut responses, topic, answer);
         }
-        let node_endpoints =
-            leader_endpoints(&self.cx, &leaders, |node_id, host, port, rack| ResponseNodeEndpoint { node_id, host, port, rack });
-        let response = FetchResponse { session_id, responses, node_endpoints, ..FetchResponse::default() };
+        let node_endpoints = leader_endpoints(&self.cx, &leaders, |node_id, host, port, rack| {
+            ResponseNodeEndpoint { node_id, host, port, rack }
+        });
+        let response =
+            FetchResponse { session_id, responses, node_endpoints, ..FetchResponse::default() };
         WithRecords { response, slices, copied_len: copied }
     }
 }
@@ -577,13 +721,24 @@ fn partition_response(
     let (fetched, compaction) = match result {
         // Kafka sends an empty list here and null for other errors. Both mean none.
         PartitionResult::Unknown(code) => {
-            return ResponsePartition { aborted_transactions: Some(Vec::new()), ..error_partition(index, code) };
+            return ResponsePartition {
+                aborted_transactions: Some(Vec::new()),
+                ..error_partition(index, code)
+            };
         }
         PartitionResult::Failed(error) => return failed_partition(version, index, &error),
         PartitionResult::Read(fetched, compaction) => (fetched, compaction),
         PartitionResult::Redirected(fetched, preferred_replica) => {
-            let response = partition_response(version, index, PartitionResult::Read(fetched, None), records_of);
-            return ResponsePartition { preferred_read_replica: preferred_replica.get(), ..response };
+            let response = partition_response(
+                version,
+                index,
+                PartitionResult::Read(fetched, None),
+                records_of,
+            );
+            return ResponsePartition {
+                preferred_read_replica: preferred_replica.get(),
+                ..response
+            };
         }
     };
     let Some(records) = fetched.slice.map_or(Some(Records::EMPTY), records_of) else {
@@ -591,7 +746,12 @@ fn partition_response(
     };
     let aborted = fetched.aborted.map(|aborted| {
         let entries = aborted.into_iter();
-        entries.map(|txn| ResponseAbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first }).collect()
+        entries
+            .map(|txn| ResponseAbortedTransaction {
+                producer_id: txn.producer_id,
+                first_offset: txn.first,
+            })
+            .collect()
     });
     ResponsePartition {
         partition_index: index,
@@ -599,19 +759,23 @@ fn partition_response(
         last_stable_offset: fetched.last_stable.get(),
         log_start_offset: fetched.log_start.get(),
         aborted_transactions: aborted,
-        diverging_epoch: fetched.diverging.map_or_else(ResponseDivergingEpoch::default, |(epoch, end)| ResponseDivergingEpoch {
-            epoch: epoch.get(),
-            end_offset: end.get(),
-        }),
+        diverging_epoch: fetched.diverging.map_or_else(
+            ResponseDivergingEpoch::default,
+            |(epoch, end)| ResponseDivergingEpoch { epoch: epoch.get(), end_offset: end.get() },
+        ),
         snapshot_id: compaction.map(LeaderCompaction::encode).unwrap_or_default(),
         records,
         ..ResponsePartition::default()
     }
 }
 
-/// Copies a small slice that is in the page cache into the response. Any other slice is left to the connection, which can wait for the disk
-/// without blocking its thread.
-pub(super) fn response_records(slice: &FileSlice, slices: &mut Vec<FileSlice>, copied: &mut usize) -> std::io::Result<Records> {
+/// Copies a small slice that is in the page cache into the response. Any other slice is left to the
+/// connection, which can wait for the disk without blocking its thread.
+pub(super) fn response_records(
+    slice: &FileSlice,
+    slices: &mut Vec<FileSlice>,
+    copied: &mut usize,
+) -> std::io::Result<Records> {
     let bytes_len = slice.bytes_len;
     if bytes_len < SENDFILE_BYTES_MIN
         && *copied < COPIED_BYTES_MAX
@@ -621,15 +785,23 @@ pub(super) fn response_records(slice: &FileSlice, slices: &mut Vec<FileSlice>, c
         return Ok(Records::Here(bytes.into()));
     }
     slices.push(slice.clone());
-    Ok(Records::Elsewhere { slot: u32::try_from(slices.len() - 1).expect("far fewer partitions fit into a frame"), bytes_len })
+    Ok(Records::Elsewhere {
+        slot: u32::try_from(slices.len() - 1).expect("far fewer partitions fit into a frame"),
+        bytes_len,
+    })
 }
 
 fn failed_partition(version: i16, index: i32, error: &PartitionReadError) -> ResponsePartition {
     let mut result = error_partition(index, to_wire::read(error));
-    if let PartitionReadError::Refused(ReplicaError::NotLeader { leader, epoch } | ReplicaError::Fenced { leader, current: epoch }) = error
+    if let PartitionReadError::Refused(
+        ReplicaError::NotLeader { leader, epoch } | ReplicaError::Fenced { leader, current: epoch },
+    ) = error
         && version >= CURRENT_LEADER_VERSION
     {
-        result.current_leader = ResponseCurrentLeader { leader_id: leader.map_or(-1, BrokerId::get), leader_epoch: epoch.get() };
+        result.current_leader = ResponseCurrentLeader {
+            leader_id: leader.map_or(-1, BrokerId::get),
+            leader_epoch: epoch.get(),
+        };
     }
     result
 }

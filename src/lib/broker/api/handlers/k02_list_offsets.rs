@@ -1,4 +1,5 @@
-//! Key 2, ListOffsets: looks up offsets by timestamp, or by a special value such as earliest or latest.
+//! Key 2, ListOffsets: looks up offsets by timestamp, or by a special value such as earliest or
+//! latest.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,16 +11,20 @@ use crate::broker::storage::partition::{Isolation, Partition, PartitionReadError
 use crate::broker::to_wire;
 use crate::log::TimedOffset;
 use crate::types::{LeaderEpoch, Offset, WallMs};
-use crate::wire::api::k02_list_offsets::{ListOffsetsRequest, ListOffsetsResponse, RequestPartition, ResponsePartition, ResponseTopic};
+use crate::wire::api::k02_list_offsets::{
+    ListOffsetsRequest, ListOffsetsResponse, RequestPartition, ResponsePartition, ResponseTopic,
+};
 use crate::wire::error::ErrorCode;
 
 /// First version that knows OFFSET_NOT_AVAILABLE (KIP-207).
 const NOT_AVAILABLE_VERSION: i16 = 5;
 
-/// The replica id that queries any replica, not only the leader (Kafka's `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
+/// The replica id that queries any replica, not only the leader (Kafka's
+/// `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
 const DEBUGGING_REPLICA_ID: i32 = -2;
 
-/// The meaning of the `timestamp` field. Negative values are defined in Kafka's `ListOffsetsRequest.java`.
+/// The meaning of the `timestamp` field. Negative values are defined in Kafka's
+/// `ListOffsetsRequest.java`.
 enum OffsetQuery {
     Latest,
     Earliest,
@@ -52,7 +57,11 @@ impl OffsetQuery {
 type LookupResult = Option<(Option<i64>, Offset, Option<LeaderEpoch>)>;
 
 /// Returns one result per partition. A partition that is named twice gets INVALID_REQUEST.
-pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> ListOffsetsResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: ListOffsetsRequest,
+) -> ListOffsetsResponse {
     let visibility = match (cx.peer, request.isolation_level) {
         (Some(peer), _) if peer.get() == request.replica_id => Visibility::Follower,
         (_, _) if request.replica_id == DEBUGGING_REPLICA_ID => Visibility::Debugger,
@@ -88,10 +97,24 @@ pub async fn handle(cx: &Context, version: i16, request: ListOffsetsRequest) -> 
                 }
                 continue;
             }
-            let partition = cx.node.partitions.table().topic(&topic.name).and_then(|topic| topic.partition(index)).cloned();
+            let partition = cx
+                .node
+                .partitions
+                .table()
+                .topic(&topic.name)
+                .and_then(|topic| topic.partition(index))
+                .cloned();
             partitions.push(match partition {
-                Some(partition) => list_partition(cx, partition, requested, version, visibility).await,
-                None => failed(index, cx.node.metadata.missing_replica_error(cx.node.partitions.table().topic(&topic.name), index)),
+                Some(partition) => {
+                    list_partition(cx, partition, requested, version, visibility).await
+                }
+                None => failed(
+                    index,
+                    cx.node.metadata.missing_replica_error(
+                        cx.node.partitions.table().topic(&topic.name),
+                        index,
+                    ),
+                ),
             });
         }
         if !partitions.is_empty() {
@@ -120,21 +143,30 @@ async fn list_partition(
     visibility: Visibility,
 ) -> ResponsePartition {
     let index = requested.partition_index;
-    let Some(query) = OffsetQuery::read(requested.timestamp, version) else { return failed(index, ErrorCode::UnsupportedVersion) };
+    let Some(query) = OffsetQuery::read(requested.timestamp, version) else {
+        return failed(index, ErrorCode::UnsupportedVersion);
+    };
     let current_epoch = LeaderEpoch::new(requested.current_leader_epoch);
     let found = match query {
-        OffsetQuery::Latest | OffsetQuery::Earliest | OffsetQuery::EarliestLocal | OffsetQuery::Tiered => {
-            Some(find(&partition, query, current_epoch, visibility))
-        }
+        OffsetQuery::Latest
+        | OffsetQuery::Earliest
+        | OffsetQuery::EarliestLocal
+        | OffsetQuery::Tiered => Some(find(&partition, query, current_epoch, visibility)),
         // A timestamp lookup may have to read from disk.
         OffsetQuery::MaxTimestamp | OffsetQuery::Time(_) => {
-            cx.node.pools.lookups.run(move || find(&partition, query, current_epoch, visibility)).await
+            cx.node
+                .pools
+                .lookups
+                .run(move || find(&partition, query, current_epoch, visibility))
+                .await
         }
     };
     match found {
         Some(Ok(found)) => {
-            let (timestamp, offset, epoch) =
-                found.map_or((None, None, None), |(timestamp, offset, epoch)| (timestamp, Some(offset), epoch));
+            let (timestamp, offset, epoch) = found
+                .map_or((None, None, None), |(timestamp, offset, epoch)| {
+                    (timestamp, Some(offset), epoch)
+                });
             ResponsePartition {
                 partition_index: index,
                 timestamp: timestamp.unwrap_or(-1),
@@ -144,7 +176,9 @@ async fn list_partition(
             }
         }
         Some(Err(error)) => match to_wire::read(&error) {
-            ErrorCode::OffsetNotAvailable if version < NOT_AVAILABLE_VERSION => failed(index, ErrorCode::LeaderNotAvailable),
+            ErrorCode::OffsetNotAvailable if version < NOT_AVAILABLE_VERSION => {
+                failed(index, ErrorCode::LeaderNotAvailable)
+            }
             code => failed(index, code),
         },
         None => failed(index, ErrorCode::UnknownServerError),
@@ -166,7 +200,8 @@ fn find(
         Visibility::Client(Isolation::Committed) => offsets.last_stable,
         Visibility::Follower | Visibility::Debugger => offsets.log_end,
     };
-    // A new leader whose high watermark may still be behind must not report a stale end or a missing offset (KIP-207).
+    // A new leader whose high watermark may still be behind must not report a stale end or a
+    // missing offset (KIP-207).
     let settled = || match visibility {
         Visibility::Client(_) => partition.mark_is_settled(),
         Visibility::Follower | Visibility::Debugger => Ok(()),
@@ -181,15 +216,25 @@ fn find(
             Ok(Some((None, upper, Some(offsets.leader_epoch))))
         }
         OffsetQuery::Earliest | OffsetQuery::EarliestLocal => {
-            let epoch = partition.with_log(|log| log.epoch_at(offsets.log_start)).ok_or(PartitionReadError::Gone)?;
+            let epoch = partition
+                .with_log(|log| log.epoch_at(offsets.log_start))
+                .ok_or(PartitionReadError::Gone)?;
             Ok(Some((None, offsets.log_start, epoch.or(Some(offsets.leader_epoch)))))
         }
-        OffsetQuery::MaxTimestamp => timed(partition.look_up(|log, source| log.offset_of_max_time(upper, source))?),
+        OffsetQuery::MaxTimestamp => {
+            timed(partition.look_up(|log, source| log.offset_of_max_time(upper, source))?)
+        }
         OffsetQuery::Tiered => Ok(None),
-        OffsetQuery::Time(at) => timed(partition.look_up(|log, source| log.offset_for_time(at, upper, source))?),
+        OffsetQuery::Time(at) => {
+            timed(partition.look_up(|log, source| log.offset_for_time(at, upper, source))?)
+        }
     }
 }
 
 fn failed(index: i32, code: ErrorCode) -> ResponsePartition {
-    ResponsePartition { partition_index: index, error_code: code.code(), ..ResponsePartition::default() }
+    ResponsePartition {
+        partition_index: index,
+        error_code: code.code(),
+        ..ResponsePartition::default()
+    }
 }

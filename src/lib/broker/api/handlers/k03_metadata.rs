@@ -15,7 +15,10 @@ use crate::broker::api::quotas::Mutations;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
 use crate::controller::{ClusterImage, Topic};
 use crate::types::{BrokerId, TopicId, TopicName, Uuid};
-use crate::wire::api::k03_metadata::{MetadataRequest, MetadataResponse, RequestTopic, ResponseBroker, ResponsePartition, ResponseTopic};
+use crate::wire::api::k03_metadata::{
+    MetadataRequest, MetadataResponse, RequestTopic, ResponseBroker, ResponsePartition,
+    ResponseTopic,
+};
 use crate::wire::error::ErrorCode;
 
 use super::{cluster_operations, controller_id, offline};
@@ -40,24 +43,42 @@ enum RequestedTopics {
     Invalid(Vec<RequestTopic>),
 }
 
-/// Responds from the current image. A missing topic may be created automatically; the client sees it when it retries.
+/// Responds from the current image. A missing topic may be created automatically; the client sees
+/// it when it retries.
 pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> MetadataResponse {
     let image = image_after_failover(cx).await;
-    let with_operations = |name: &str, topic: ResponseTopic| match request.include_topic_authorized_operations {
-        true => ResponseTopic { topic_authorized_operations: cx.operations(AclResource::Topic(name)), ..topic },
-        false => topic,
-    };
-    let unreachable: Vec<BrokerId> = image.brokers().map(|broker| broker.id).filter(|id| cx.address_of(*id, &image).is_none()).collect();
+    let with_operations =
+        |name: &str, topic: ResponseTopic| match request.include_topic_authorized_operations {
+            true => ResponseTopic {
+                topic_authorized_operations: cx.operations(AclResource::Topic(name)),
+                ..topic
+            },
+            false => topic,
+        };
+    let unreachable: Vec<BrokerId> = image
+        .brokers()
+        .map(|broker| broker.id)
+        .filter(|id| cx.address_of(*id, &image).is_none())
+        .collect();
     // Older clients do not know the code, and would not retry.
-    let not_found = if version < NOT_FOUND_FROM { ErrorCode::LeaderNotAvailable } else { ErrorCode::ListenerNotFound };
-    let describe = |topic: &Topic| with_operations(topic.name.as_str(), describe_topic(&image, topic, &unreachable, not_found));
+    let not_found = if version < NOT_FOUND_FROM {
+        ErrorCode::LeaderNotAvailable
+    } else {
+        ErrorCode::ListenerNotFound
+    };
+    let describe = |topic: &Topic| {
+        with_operations(topic.name.as_str(), describe_topic(&image, topic, &unreachable, not_found))
+    };
     let may_describe = |name: &str| cx.may(AclOperation::Describe, AclResource::Topic(name));
-    let creates = (version < CREATION_FLAG_FROM || request.allow_auto_topic_creation) && cx.node.settings().auto_create_topics;
+    let creates = (version < CREATION_FLAG_FROM || request.allow_auto_topic_creation)
+        && cx.node.settings().auto_create_topics;
     let topics = match requested_topics(version, request.topics) {
         // A listing omits the topics that the client may not describe.
         RequestedTopics::All => image
             .topics()
-            .filter(|topic| cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str())))
+            .filter(|topic| {
+                cx.has_right(AclOperation::Describe, AclResource::Topic(topic.name.as_str()))
+            })
             .map(|topic| describe(topic))
             .collect(),
         RequestedTopics::Names(names) => {
@@ -81,15 +102,17 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         RequestedTopics::Ids(ids) => {
             let results = ids.iter().map(|id| match image.topic_by_id(*id) {
                 None => failed(ErrorCode::UnknownTopicId, None, *id),
-                Some(topic) => may_describe(topic.name.as_str()).map_or_else(|code| failed(code, None, *id), |()| describe(topic)),
+                Some(topic) => may_describe(topic.name.as_str())
+                    .map_or_else(|code| failed(code, None, *id), |()| describe(topic)),
             });
             results.collect()
         }
         RequestedTopics::Invalid(topics) => topics.into_iter().map(invalid_topic).collect(),
     };
-    // A request does not reveal whether it comes from a transactional producer or an admin client. librdkafka is therefore given stopped
-    // brokers in any cluster that uses transactions.
-    let may_await_stopped = cx.is_librdkafka.load(Ordering::Relaxed) && image.topic(TRANSACTIONS_TOPIC).is_some();
+    // A request does not reveal whether it comes from a transactional producer or an admin client.
+    // librdkafka is therefore given stopped brokers in any cluster that uses transactions.
+    let may_await_stopped =
+        cx.is_librdkafka.load(Ordering::Relaxed) && image.topic(TRANSACTIONS_TOPIC).is_some();
     MetadataResponse {
         // A fenced broker is listed only for a few seconds.
         brokers: image
@@ -100,29 +123,39 @@ pub async fn handle(cx: &Context, version: i16, request: MetadataRequest) -> Met
         cluster_id: Some(cx.node.metadata.reported_cluster_id(&image)),
         controller_id: controller_id(cx, &image),
         topics,
-        cluster_authorized_operations: cluster_operations(cx, request.include_cluster_authorized_operations),
+        cluster_authorized_operations: cluster_operations(
+            cx,
+            request.include_cluster_authorized_operations,
+        ),
         ..MetadataResponse::default()
     }
 }
 
 /// Returns the image, after waiting briefly for dead brokers to be fenced.
 ///
-/// A client that loses its connection to a leader refreshes its metadata at once. If that still named the dead leader, the client would try
-/// it again and then back off. The client may notice the failure before this node does, so the other brokers are pinged.
+/// A client that loses its connection to a leader refreshes its metadata at once. If that still
+/// named the dead leader, the client would try it again and then back off. The client may notice
+/// the failure before this node does, so the other brokers are pinged.
 async fn image_after_failover(cx: &Context) -> Arc<ClusterImage> {
     let deadline = Instant::now() + ELECTION_WAIT;
     let mut updates = cx.node.metadata.watch();
     loop {
         let image = updates.borrow_and_update().image.clone();
         let dead = dead(cx, &image).await;
-        let all_fenced = |image: &ClusterImage| dead.iter().all(|id| image.broker(*id).is_none_or(|broker| broker.fenced));
+        let all_fenced = |image: &ClusterImage| {
+            dead.iter().all(|id| image.broker(*id).is_none_or(|broker| broker.fenced))
+        };
         // Without a controller, fencing takes longer. Respond with what is known.
         if all_fenced(&cx.node.image()) || Instant::now() >= deadline {
             return cx.node.image();
         }
         // Ping again, because the broker may only have lost a connection or may have restarted.
         let retry_at = deadline.min(Instant::now() + PING_INTERVAL);
-        let _ = tokio::time::timeout_at(retry_at, updates.wait_for(|updates| all_fenced(&updates.image))).await;
+        let _ = tokio::time::timeout_at(
+            retry_at,
+            updates.wait_for(|updates| all_fenced(&updates.image)),
+        )
+        .await;
     }
 }
 
@@ -138,7 +171,8 @@ async fn dead(cx: &Context, image: &ClusterImage) -> Vec<BrokerId> {
     pings.join_all().await.into_iter().flatten().collect()
 }
 
-/// In version 0, an empty list means all topics. In later versions, null means all and an empty list means none.
+/// In version 0, an empty list means all topics. In later versions, null means all and an empty
+/// list means none.
 fn requested_topics(version: i16, topics: Option<Vec<RequestTopic>>) -> RequestedTopics {
     let Some(topics) = topics else { return RequestedTopics::All };
     if version == 0 && topics.is_empty() {
@@ -154,20 +188,32 @@ fn requested_topics(version: i16, topics: Option<Vec<RequestTopic>>) -> Requeste
         return RequestedTopics::Invalid(topics);
     }
     let mut distinct = BTreeSet::new();
-    RequestedTopics::Names(topics.into_iter().filter_map(|topic| topic.name).filter(|name| distinct.insert(name.clone())).collect())
+    RequestedTopics::Names(
+        topics
+            .into_iter()
+            .filter_map(|topic| topic.name)
+            .filter(|name| distinct.insert(name.clone()))
+            .collect(),
+    )
 }
 
 /// Authorizes topic creation, which needs Create on the cluster or on the topic.
 fn may_create(cx: &Context, name: &str) -> Result<(), ErrorCode> {
-    if cx.has_right(AclOperation::Create, AclResource::Cluster) { Ok(()) } else { cx.may(AclOperation::Create, AclResource::Topic(name)) }
+    if cx.has_right(AclOperation::Create, AclResource::Cluster) {
+        Ok(())
+    } else {
+        cx.may(AclOperation::Create, AclResource::Topic(name))
+    }
 }
 
 async fn create(cx: &Context, mut new: Vec<&str>) {
     new.retain(|name| TopicName::new(name).is_ok());
     let each_count = usize::try_from(cx.node.settings().num_partitions).unwrap_or(0);
-    let Mutations { allowed: new, mut charge, .. } = cx.node.quotas.mutate(cx, new, true, |_| each_count);
+    let Mutations { allowed: new, mut charge, .. } =
+        cx.node.quotas.mutate(cx, new, true, |_| each_count);
     if !new.is_empty() {
-        // This response reports the topics as unknown in any case. The client's next request sees the outcome.
+        // This response reports the topics as unknown in any case. The client's next request sees
+        // the outcome.
         let _ = cx.node.controller_client.create_on_demand(&new).await;
         let image = cx.node.image();
         charge.keep(cx, each_count * new.iter().filter(|name| image.topic(name).is_some()).count());
@@ -180,8 +226,14 @@ fn broker_entry(cx: &Context, id: BrokerId, image: &ClusterImage) -> Option<Resp
     Some(ResponseBroker { node_id: id.get(), host, port: port.into(), rack })
 }
 
-/// Describes an existing topic. A partition whose leader is `unreachable` for this client has no leader and the error `not_found`.
-fn describe_topic(image: &ClusterImage, topic: &Topic, unreachable: &[BrokerId], not_found: ErrorCode) -> ResponseTopic {
+/// Describes an existing topic. A partition whose leader is `unreachable` for this client has no
+/// leader and the error `not_found`.
+fn describe_topic(
+    image: &ClusterImage,
+    topic: &Topic,
+    unreachable: &[BrokerId],
+    not_found: ErrorCode,
+) -> ResponseTopic {
     let error = |leader: Option<BrokerId>| match leader {
         Some(leader) if unreachable.contains(&leader) => not_found,
         Some(_) => ErrorCode::None,
@@ -190,7 +242,10 @@ fn describe_topic(image: &ClusterImage, topic: &Topic, unreachable: &[BrokerId],
     let partitions = topic.partitions.iter().zip(0..).map(|(partition, index)| ResponsePartition {
         error_code: error(partition.leader).code(),
         partition_index: index,
-        leader_id: partition.leader.filter(|leader| !unreachable.contains(leader)).map_or(-1, BrokerId::get),
+        leader_id: partition
+            .leader
+            .filter(|leader| !unreachable.contains(leader))
+            .map_or(-1, BrokerId::get),
         leader_epoch: partition.leader_epoch.get(),
         replica_nodes: partition.replicas.iter().map(|id| id.get()).collect(),
         isr_nodes: partition.isr.iter().map(|id| id.get()).collect(),
@@ -206,15 +261,29 @@ fn describe_topic(image: &ClusterImage, topic: &Topic, unreachable: &[BrokerId],
 }
 
 fn unknown(name: &str) -> ResponseTopic {
-    let error = if TopicName::new(name).is_ok() { ErrorCode::UnknownTopicOrPartition } else { ErrorCode::InvalidTopicException };
+    let error = if TopicName::new(name).is_ok() {
+        ErrorCode::UnknownTopicOrPartition
+    } else {
+        ErrorCode::InvalidTopicException
+    };
     failed(error, Some(name), Uuid::ZERO)
 }
 
 fn failed(code: ErrorCode, name: Option<&str>, topic_id: TopicId) -> ResponseTopic {
-    ResponseTopic { error_code: code.code(), name: name.map(str::to_owned), topic_id, ..ResponseTopic::default() }
+    ResponseTopic {
+        error_code: code.code(),
+        name: name.map(str::to_owned),
+        topic_id,
+        ..ResponseTopic::default()
+    }
 }
 
 fn invalid_topic(topic: RequestTopic) -> ResponseTopic {
     let error_code = ErrorCode::InvalidRequest.code();
-    ResponseTopic { error_code, name: Some(topic.name.unwrap_or_default()), topic_id: topic.topic_id, ..ResponseTopic::default() }
+    ResponseTopic {
+        error_code,
+        name: Some(topic.name.unwrap_or_default()),
+        topic_id: topic.topic_id,
+        ..ResponseTopic::default()
+    }
 }

@@ -1,4 +1,5 @@
-//! Key 9, OffsetFetch: returns committed offsets. A partition without one has the offset -1, which is not an error.
+//! Key 9, OffsetFetch: returns committed offsets. A partition without one has the offset -1, which
+//! is not an error.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,8 @@ use crate::broker::to_wire;
 use crate::group::{Committed, Groups};
 use crate::types::{LeaderEpoch, PartitionIndex, TopicName, TopicPartition, Uuid};
 use crate::wire::api::k09_offset_fetch::{
-    OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic, ResponseGroup, ResponseGroupTopic,
-    ResponseGroupTopicPartition, ResponsePartition, ResponseTopic,
+    OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic, ResponseGroup,
+    ResponseGroupTopic, ResponseGroupTopicPartition, ResponsePartition, ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
@@ -24,19 +25,26 @@ const GROUPS_FROM: i16 = 8;
 const IDS_FROM: i16 = 10;
 /// First version with a group-level error code.
 const GROUP_ERROR_FROM: i16 = 2;
-/// How often one request may name the same group. Further repeats are ignored; no real client sends any.
+/// How often one request may name the same group. Further repeats are ignored; no real client sends
+/// any.
 const SAME_GROUP_MAX: usize = 16;
 /// The offset of a partition that has no committed offset.
 const NONE: i64 = -1;
 
-/// Handles each group separately. A request for a single group in an older version is converted to the newer form and back.
-pub async fn handle(cx: &Context, version: i16, request: OffsetFetchRequest) -> OffsetFetchResponse {
+/// Handles each group separately. A request for a single group in an older version is converted to
+/// the newer form and back.
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: OffsetFetchRequest,
+) -> OffsetFetchResponse {
     let table = cx.node.partitions.table();
     if version >= GROUPS_FROM {
         let mut groups = Vec::with_capacity(request.groups.len());
         let mut requested = BTreeMap::<String, usize>::new();
         for group in request.groups {
-            // Limit repeats, because a group's offsets can be far larger than its entry in the request.
+            // Limit repeats, because a group's offsets can be far larger than its entry in the
+            // request.
             let count = requested.entry(group.group_id.clone()).or_default();
             *count += 1;
             if *count > SAME_GROUP_MAX {
@@ -47,20 +55,36 @@ pub async fn handle(cx: &Context, version: i16, request: OffsetFetchRequest) -> 
         return OffsetFetchResponse { groups, ..OffsetFetchResponse::default() };
     }
     let newer = |topics: Vec<_>| topics.into_iter().map(newer_topic).collect();
-    let group = RequestGroup { group_id: request.group_id, topics: request.topics.map(newer), ..RequestGroup::default() };
+    let group = RequestGroup {
+        group_id: request.group_id,
+        topics: request.topics.map(newer),
+        ..RequestGroup::default()
+    };
     let requested = group.topics.clone().unwrap_or_default();
     let mut result = fetch_group(cx, &table, version, request.require_stable, group).await;
     if version < GROUP_ERROR_FROM && result.error_code != ErrorCode::None.code() {
-        result.topics = requested.into_iter().map(|topic| failed(topic, result.error_code)).collect();
+        result.topics =
+            requested.into_iter().map(|topic| failed(topic, result.error_code)).collect();
     }
     let topics = result.topics.into_iter().map(older_topic).collect();
     OffsetFetchResponse { topics, error_code: result.error_code, ..OffsetFetchResponse::default() }
 }
 
-async fn fetch_group(cx: &Context, table: &Table, version: i16, stable: bool, requested: RequestGroup) -> ResponseGroup {
+async fn fetch_group(
+    cx: &Context,
+    table: &Table,
+    version: i16,
+    stable: bool,
+    requested: RequestGroup,
+) -> ResponseGroup {
     let group_id = requested.group_id;
     // Versions up to 8 have no member id.
-    let member = member_identity(&group_id, requested.member_id.as_deref().unwrap_or_default(), None, requested.member_epoch);
+    let member = member_identity(
+        &group_id,
+        requested.member_id.as_deref().unwrap_or_default(),
+        None,
+        requested.member_epoch,
+    );
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
         return ResponseGroup { group_id, topics: Vec::new(), error_code: code.code() };
     }
@@ -74,11 +98,18 @@ async fn fetch_group(cx: &Context, table: &Table, version: i16, stable: bool, re
                     |topic| (topic.name.clone(), topic.topic_id),
                     |first, repeat| first.partition_indexes.extend(repeat.partition_indexes),
                 );
-                topics.map(|topic| fetch_topic(groups, &group_id, table, version, topic, &may_describe)).collect()
+                topics
+                    .map(|topic| {
+                        fetch_topic(groups, &group_id, table, version, topic, &may_describe)
+                    })
+                    .collect()
             }
             None => {
                 let all = all_topics(groups, &group_id, table, version).into_iter();
-                all.filter(|topic| cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.name))).collect()
+                all.filter(|topic| {
+                    cx.has_right(AclOperation::Describe, AclResource::Topic(&topic.name))
+                })
+                .collect()
             }
         };
         if stable {
@@ -87,9 +118,15 @@ async fn fetch_group(cx: &Context, table: &Table, version: i16, stable: bool, re
         Ok(topics)
     });
     match found.await {
-        Ok(Err(error)) => ResponseGroup { group_id, topics: Vec::new(), error_code: to_wire::group(error).code() },
+        Ok(Err(error)) => {
+            ResponseGroup { group_id, topics: Vec::new(), error_code: to_wire::group(error).code() }
+        }
         Ok(Ok(topics)) => ResponseGroup { group_id, topics, error_code: ErrorCode::None.code() },
-        Err(unavailable) => ResponseGroup { group_id, topics: Vec::new(), error_code: to_wire::unavailable(unavailable).code() },
+        Err(unavailable) => ResponseGroup {
+            group_id,
+            topics: Vec::new(),
+            error_code: to_wire::unavailable(unavailable).code(),
+        },
     }
 }
 
@@ -114,41 +151,74 @@ fn fetch_topic(
         return failed(requested, code.code());
     }
     // A name refers to the topic that has it now.
-    let topic_id = if by_id { Some(requested.topic_id) } else { table.topic(&requested.name).map(|topic| topic.id) };
+    let topic_id = if by_id {
+        Some(requested.topic_id)
+    } else {
+        table.topic(&requested.name).map(|topic| topic.id)
+    };
     let partitions = once(requested.partition_indexes, |index| *index).map(|index| {
         let target = name.as_ref().zip(PartitionIndex::new(index));
-        partition(index, target.and_then(|(name, index)| groups.committed(group, name, topic_id, index)))
+        partition(
+            index,
+            target.and_then(|(name, index)| groups.committed(group, name, topic_id, index)),
+        )
     });
-    ResponseGroupTopic { name: requested.name, topic_id: requested.topic_id, partitions: partitions.collect() }
+    ResponseGroupTopic {
+        name: requested.name,
+        topic_id: requested.topic_id,
+        partitions: partitions.collect(),
+    }
 }
 
-fn all_topics(groups: &Groups, group: &str, table: &Table, version: i16) -> Vec<ResponseGroupTopic> {
+fn all_topics(
+    groups: &Groups,
+    group: &str,
+    table: &Table,
+    version: i16,
+) -> Vec<ResponseGroupTopic> {
     let mut topics: Vec<ResponseGroupTopic> = Vec::new();
     for (name, index, committed) in groups.all_committed(group) {
         let known = table.topic(name.as_str());
-        let is_replaced_topic = known.zip(committed.topic_id).is_some_and(|(topic, id)| topic.id != id);
+        let is_replaced_topic =
+            known.zip(committed.topic_id).is_some_and(|(topic, id)| topic.id != id);
         if is_replaced_topic || version >= IDS_FROM && known.is_none() {
             continue;
         }
         if topics.last().is_none_or(|last| last.name != name.as_str()) {
             let topic_id = known.map_or(Uuid::ZERO, |topic| topic.id);
-            topics.push(ResponseGroupTopic { name: name.to_string(), topic_id, partitions: Vec::new() });
+            topics.push(ResponseGroupTopic {
+                name: name.to_string(),
+                topic_id,
+                partitions: Vec::new(),
+            });
         }
-        topics.last_mut().expect("just pushed").partitions.push(partition(index.get(), Some(committed)));
+        topics
+            .last_mut()
+            .expect("just pushed")
+            .partitions
+            .push(partition(index.get(), Some(committed)));
     }
     topics
 }
 
-/// Replaces the offsets that an open transaction may still change with UNSTABLE_OFFSET_COMMIT (KIP-447). A consumer that started there
-/// would reprocess what the transaction has handled.
-fn withhold_unstable(groups: &Groups, group: &str, table: &Table, response: &mut ResponseGroupTopic) {
+/// Replaces the offsets that an open transaction may still change with UNSTABLE_OFFSET_COMMIT
+/// (KIP-447). A consumer that started there would reprocess what the transaction has handled.
+fn withhold_unstable(
+    groups: &Groups,
+    group: &str,
+    table: &Table,
+    response: &mut ResponseGroupTopic,
+) {
     let name = match response.name.is_empty() {
         true => table.topic_by_id(response.topic_id).map(|topic| topic.name.clone()),
         false => TopicName::new(&response.name).ok(),
     };
     let Some(name) = name else { return };
-    for found in response.partitions.iter_mut().filter(|found| found.error_code == ErrorCode::None.code()) {
-        let at = PartitionIndex::new(found.partition_index).map(|partition| TopicPartition { topic: name.clone(), partition });
+    for found in
+        response.partitions.iter_mut().filter(|found| found.error_code == ErrorCode::None.code())
+    {
+        let at = PartitionIndex::new(found.partition_index)
+            .map(|partition| TopicPartition { topic: name.clone(), partition });
         if at.is_some_and(|at| groups.is_unstable(group, &at)) {
             *found = ResponseGroupTopicPartition {
                 error_code: ErrorCode::UnstableOffsetCommit.code(),
@@ -162,20 +232,32 @@ fn partition(partition_index: i32, committed: Option<&Committed>) -> ResponseGro
     ResponseGroupTopicPartition {
         partition_index,
         committed_offset: committed.map_or(NONE, |committed| committed.offset),
-        committed_leader_epoch: committed.and_then(|committed| committed.leader_epoch).map_or(-1, LeaderEpoch::get),
+        committed_leader_epoch: committed
+            .and_then(|committed| committed.leader_epoch)
+            .map_or(-1, LeaderEpoch::get),
         metadata: Some(committed.map_or(String::new(), |committed| committed.metadata.to_string())),
         error_code: ErrorCode::None.code(),
     }
 }
 
 fn failed(requested: RequestGroupTopic, error_code: i16) -> ResponseGroupTopic {
-    let partitions =
-        requested.partition_indexes.into_iter().map(|index| ResponseGroupTopicPartition { error_code, ..partition(index, None) });
-    ResponseGroupTopic { name: requested.name, topic_id: requested.topic_id, partitions: partitions.collect() }
+    let partitions = requested
+        .partition_indexes
+        .into_iter()
+        .map(|index| ResponseGroupTopicPartition { error_code, ..partition(index, None) });
+    ResponseGroupTopic {
+        name: requested.name,
+        topic_id: requested.topic_id,
+        partitions: partitions.collect(),
+    }
 }
 
 fn newer_topic(topic: crate::wire::api::k09_offset_fetch::RequestTopic) -> RequestGroupTopic {
-    RequestGroupTopic { name: topic.name, topic_id: Uuid::ZERO, partition_indexes: topic.partition_indexes }
+    RequestGroupTopic {
+        name: topic.name,
+        topic_id: Uuid::ZERO,
+        partition_indexes: topic.partition_indexes,
+    }
 }
 
 fn older_topic(topic: ResponseGroupTopic) -> ResponseTopic {

@@ -1,11 +1,14 @@
-//! Key 10, FindCoordinator: finds the coordinator of a group or transactional id. The first request creates the internal topic.
+//! Key 10, FindCoordinator: finds the coordinator of a group or transactional id. The first request
+//! creates the internal topic.
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::storage::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::types::BrokerId;
-use crate::wire::api::k10_find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse, ResponseCoordinator};
+use crate::wire::api::k10_find_coordinator::{
+    FindCoordinatorRequest, FindCoordinatorResponse, ResponseCoordinator,
+};
 use crate::wire::error::ErrorCode;
 
 /// First version that can name several keys.
@@ -16,7 +19,11 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
 /// Returns the coordinator of each key.
-pub async fn handle(cx: &Context, version: i16, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: FindCoordinatorRequest,
+) -> FindCoordinatorResponse {
     let keys = if version < KEYS_FROM { vec![request.key] } else { request.coordinator_keys };
     let mut coordinators = Vec::with_capacity(keys.len());
     for key in keys {
@@ -28,10 +35,19 @@ pub async fn handle(cx: &Context, version: i16, request: FindCoordinatorRequest)
     if version >= KEYS_FROM {
         return FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() };
     }
-    let ResponseCoordinator { node_id, host, port, error_code, error_message, key: _ } = coordinators.swap_remove(0);
+    let ResponseCoordinator { node_id, host, port, error_code, error_message, key: _ } =
+        coordinators.swap_remove(0);
     // On success, older versions have the message "NONE" and newer ones an empty message.
-    let error_message = if error_code == 0 { Some(ErrorCode::None.name().to_owned()) } else { error_message };
-    FindCoordinatorResponse { node_id, host, port, error_code, error_message, ..FindCoordinatorResponse::default() }
+    let error_message =
+        if error_code == 0 { Some(ErrorCode::None.name().to_owned()) } else { error_message };
+    FindCoordinatorResponse {
+        node_id,
+        host,
+        port,
+        error_code,
+        error_message,
+        ..FindCoordinatorResponse::default()
+    }
 }
 
 async fn find(cx: &Context, key_type: i8, key: &str) -> Result<BrokerId, ErrorCode> {
@@ -49,10 +65,19 @@ async fn find(cx: &Context, key_type: i8, key: &str) -> Result<BrokerId, ErrorCo
 }
 
 fn found(cx: &Context, node: BrokerId, key: String) -> ResponseCoordinator {
-    let Some((host, port)) = cx.address_of(node, &cx.node.image()) else { return not_found(key, ErrorCode::CoordinatorNotAvailable) };
+    let Some((host, port)) = cx.address_of(node, &cx.node.image()) else {
+        return not_found(key, ErrorCode::CoordinatorNotAvailable);
+    };
     let error_code = ErrorCode::None.code();
     let error_message = Some(String::new());
-    ResponseCoordinator { key, node_id: node.get(), host, port: port.into(), error_code, error_message }
+    ResponseCoordinator {
+        key,
+        node_id: node.get(),
+        host,
+        port: port.into(),
+        error_code,
+        error_message,
+    }
 }
 
 fn not_found(key: String, code: ErrorCode) -> ResponseCoordinator {
@@ -60,5 +85,12 @@ fn not_found(key: String, code: ErrorCode) -> ResponseCoordinator {
         ErrorCode::CoordinatorNotAvailable => "The coordinator is not available.".to_owned(),
         other => other.name().to_owned(),
     };
-    ResponseCoordinator { key, node_id: -1, host: String::new(), port: -1, error_code: code.code(), error_message: Some(message) }
+    ResponseCoordinator {
+        key,
+        node_id: -1,
+        host: String::new(),
+        port: -1,
+        error_code: code.code(),
+        error_message: Some(message),
+    }
 }

@@ -1,4 +1,5 @@
-//! Key 11, JoinGroup: a member joins or rejoins a classic group. The response may wait for the other members.
+//! Key 11, JoinGroup: a member joins or rejoins a classic group. The response may wait for the
+//! other members.
 
 use bytes::Bytes;
 
@@ -26,7 +27,9 @@ pub async fn handle(cx: &Context, version: i16, request: JoinGroupRequest) -> Jo
     let join = join(cx, version, request);
     let (member_id, error) = match submit!(cx, &group, Join, |ticket| Event::Join(ticket, join)) {
         Ok(Ok(joined)) => return response(joined),
-        Ok(Err(JoinRejection { member, error })) => (member.map_or(String::new(), |member| member.to_string()), to_wire::group(error)),
+        Ok(Err(JoinRejection { member, error })) => {
+            (member.map_or(String::new(), |member| member.to_string()), to_wire::group(error))
+        }
         Err(unavailable) => (member_id, to_wire::unavailable(unavailable)),
     };
     JoinGroupResponse { error_code: error.code(), member_id, ..JoinGroupResponse::default() }

@@ -13,8 +13,15 @@ pub async fn handle(cx: &Context, _version: i16, request: HeartbeatRequest) -> H
     if let Err(code) = cx.may(AclOperation::Read, AclResource::Group(&request.group_id)) {
         return HeartbeatResponse { error_code: code.code(), ..HeartbeatResponse::default() };
     }
-    let member = member_identity(&request.group_id, &request.member_id, request.group_instance_id.as_deref(), request.generation_id);
-    let error_code = match submit!(cx, &request.group_id, Heartbeat, |ticket| Event::Heartbeat(ticket, member)) {
+    let member = member_identity(
+        &request.group_id,
+        &request.member_id,
+        request.group_instance_id.as_deref(),
+        request.generation_id,
+    );
+    let error_code = match submit!(cx, &request.group_id, Heartbeat, |ticket| Event::Heartbeat(
+        ticket, member
+    )) {
         Ok(result) => code_of(&result),
         Err(unavailable) => to_wire::unavailable(unavailable).code(),
     };

@@ -5,7 +5,9 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::group::{Event, InstanceId, LeavingMember, Reply};
-use crate::wire::api::k13_leave_group::{LeaveGroupRequest, LeaveGroupResponse, RequestMember, ResponseMember};
+use crate::wire::api::k13_leave_group::{
+    LeaveGroupRequest, LeaveGroupResponse, RequestMember, ResponseMember,
+};
 use crate::wire::error::ErrorCode;
 
 use super::groups::{code_of, member, submit};
@@ -22,12 +24,17 @@ pub async fn handle(cx: &Context, version: i16, request: LeaveGroupRequest) -> L
         true => vec![RequestMember { member_id: request.member_id, ..RequestMember::default() }],
         false => request.members,
     };
-    let leaving = members
-        .iter()
-        .map(|one| LeavingMember { member: member(&one.member_id), instance: one.group_instance_id.as_deref().map(InstanceId::new) });
+    let leaving = members.iter().map(|one| LeavingMember {
+        member: member(&one.member_id),
+        instance: one.group_instance_id.as_deref().map(InstanceId::new),
+    });
     let group = request.group_id;
     let leaving = leaving.collect();
-    let results = match submit!(cx, &group, Leave, |ticket| Event::Leave(ticket, group.as_str().into(), leaving)) {
+    let results = match submit!(cx, &group, Leave, |ticket| Event::Leave(
+        ticket,
+        group.as_str().into(),
+        leaving
+    )) {
         Ok(Ok(results)) => results,
         Ok(Err(error)) => return failed(to_wire::group(error)),
         Err(unavailable) => return failed(to_wire::unavailable(unavailable)),

@@ -21,12 +21,20 @@ pub async fn handle(cx: &Context, version: i16, request: SyncGroupRequest) -> Sy
     }
     let assignments = request.assignments.into_iter();
     let sync = Sync {
-        whom: member_identity(&request.group_id, &request.member_id, request.group_instance_id.as_deref(), request.generation_id),
+        whom: member_identity(
+            &request.group_id,
+            &request.member_id,
+            request.group_instance_id.as_deref(),
+            request.generation_id,
+        ),
         protocol_type: request.protocol_type.map(Into::into),
         protocol: request.protocol_name.map(Into::into),
         must_name_protocol: version >= MUST_NAME_PROTOCOL_FROM,
-        // Copy the assignments. They live as long as the generation, and must not keep the request frame alive.
-        assignments: assignments.map(|one| (MemberId::new(&one.member_id), Bytes::copy_from_slice(&one.assignment))).collect(),
+        // Copy the assignments. They live as long as the generation, and must not keep the request
+        // frame alive.
+        assignments: assignments
+            .map(|one| (MemberId::new(&one.member_id), Bytes::copy_from_slice(&one.assignment)))
+            .collect(),
     };
     let code = match submit!(cx, &request.group_id, Sync, |ticket| Event::Sync(ticket, sync)) {
         Ok(Ok(synced)) => {

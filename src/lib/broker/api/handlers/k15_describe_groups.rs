@@ -4,8 +4,12 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
-use crate::group::{ClassicGroupDescription, DescribedMember, GroupError, GroupState, Groups, InstanceId};
-use crate::wire::api::k15_describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse, ResponseGroup, ResponseMember};
+use crate::group::{
+    ClassicGroupDescription, DescribedMember, GroupError, GroupState, Groups, InstanceId,
+};
+use crate::wire::api::k15_describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse, ResponseGroup, ResponseMember,
+};
 
 use super::{OPERATIONS_OMITTED, once};
 
@@ -13,22 +17,37 @@ use super::{OPERATIONS_OMITTED, once};
 const MISSING_GROUPS_FROM: i16 = 6;
 
 /// Describes each group.
-pub async fn handle(cx: &Context, version: i16, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: DescribeGroupsRequest,
+) -> DescribeGroupsResponse {
     let mut groups = Vec::with_capacity(request.groups.len());
     for group_id in once(request.groups, String::clone) {
         if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
-            groups.push(ResponseGroup { error_code: code.code(), group_id, ..ResponseGroup::default() });
+            groups.push(ResponseGroup {
+                error_code: code.code(),
+                group_id,
+                ..ResponseGroup::default()
+            });
             continue;
         }
-        let operations =
-            if request.include_authorized_operations { cx.operations(AclResource::Group(&group_id)) } else { OPERATIONS_OMITTED };
-        let describe = |groups: &Groups| groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some());
+        let operations = if request.include_authorized_operations {
+            cx.operations(AclResource::Group(&group_id))
+        } else {
+            OPERATIONS_OMITTED
+        };
+        let describe = |groups: &Groups| {
+            groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some())
+        };
         let described = match cx.node.group_service.read_group(&group_id, describe).await {
             Ok(Ok(described)) => known(group_id, described),
             Ok(Err(is_consumer_group)) => missing(version, group_id, is_consumer_group),
-            Err(unavailable) => {
-                ResponseGroup { error_code: to_wire::unavailable(unavailable).code(), group_id, ..ResponseGroup::default() }
-            }
+            Err(unavailable) => ResponseGroup {
+                error_code: to_wire::unavailable(unavailable).code(),
+                group_id,
+                ..ResponseGroup::default()
+            },
         };
         groups.push(ResponseGroup { authorized_operations: operations, ..described });
     }
@@ -58,10 +77,21 @@ fn member(member: DescribedMember) -> ResponseMember {
 }
 
 fn missing(version: i16, group_id: String, is_consumer_group: bool) -> ResponseGroup {
-    let dead = ResponseGroup { group_state: GroupState::Dead.name().to_owned(), ..ResponseGroup::default() };
+    let dead = ResponseGroup {
+        group_state: GroupState::Dead.name().to_owned(),
+        ..ResponseGroup::default()
+    };
     if version < MISSING_GROUPS_FROM {
         return ResponseGroup { group_id, ..dead };
     }
-    let error_message = Some(format!("Group {group_id} {}.", if is_consumer_group { "is not a classic group" } else { "not found" }));
-    ResponseGroup { error_code: to_wire::group(GroupError::GroupNotFound).code(), error_message, group_id, ..dead }
+    let error_message = Some(format!(
+        "Group {group_id} {}.",
+        if is_consumer_group { "is not a classic group" } else { "not found" }
+    ));
+    ResponseGroup {
+        error_code: to_wire::group(GroupError::GroupNotFound).code(),
+        error_message,
+        group_id,
+        ..dead
+    }
 }

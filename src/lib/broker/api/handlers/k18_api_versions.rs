@@ -11,26 +11,44 @@ use crate::wire::error::ErrorCode;
 const FEATURES_FROM: i16 = 3;
 
 /// Lists all supported APIs. An invalid software name or version gets INVALID_REQUEST.
-pub async fn handle(cx: &Context, version: i16, request: ApiVersionsRequest, served: &[ResponseApiKey]) -> ApiVersionsResponse {
-    let named = [&request.client_software_name, &request.client_software_version].into_iter().all(|text| is_software_word(text));
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: ApiVersionsRequest,
+    served: &[ResponseApiKey],
+) -> ApiVersionsResponse {
+    let named = [&request.client_software_name, &request.client_software_version]
+        .into_iter()
+        .all(|text| is_software_word(text));
     if version >= FEATURES_FROM && !named {
-        return ApiVersionsResponse { error_code: ErrorCode::InvalidRequest.code(), ..ApiVersionsResponse::default() };
+        return ApiVersionsResponse {
+            error_code: ErrorCode::InvalidRequest.code(),
+            ..ApiVersionsResponse::default()
+        };
     }
     // Some clients that wrap librdkafka have their own name, and mention it only in their version.
-    let is_librdkafka = |text: &String| text.contains("rdkafka") || text.starts_with("confluent-kafka");
-    cx.is_librdkafka
-        .store(is_librdkafka(&request.client_software_name) || is_librdkafka(&request.client_software_version), Ordering::Relaxed);
-    let mut response = ApiVersionsResponse { api_keys: served.to_vec(), ..ApiVersionsResponse::default() };
+    let is_librdkafka =
+        |text: &String| text.contains("rdkafka") || text.starts_with("confluent-kafka");
+    cx.is_librdkafka.store(
+        is_librdkafka(&request.client_software_name)
+            || is_librdkafka(&request.client_software_version),
+        Ordering::Relaxed,
+    );
+    let mut response =
+        ApiVersionsResponse { api_keys: served.to_vec(), ..ApiVersionsResponse::default() };
     if version >= FEATURES_FROM {
         response.supported_features = features::supported(version);
         response.finalized_features = features::finalized();
-        // Clients adopt features only with a higher epoch than they have seen. As in Kafka, the epoch is the metadata log index.
-        response.finalized_features_epoch = i64::try_from(cx.node.metadata.applied()).unwrap_or(i64::MAX);
+        // Clients adopt features only with a higher epoch than they have seen. As in Kafka, the
+        // epoch is the metadata log index.
+        response.finalized_features_epoch =
+            i64::try_from(cx.node.metadata.applied()).unwrap_or(i64::MAX);
     }
     response
 }
 
-/// Builds the version 0 response to an unsupported ApiVersions version (KIP-511). It lists only this API's range.
+/// Builds the version 0 response to an unsupported ApiVersions version (KIP-511). It lists only
+/// this API's range.
 pub fn unknown_version(own_range: &ResponseApiKey) -> ApiVersionsResponse {
     ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
@@ -54,9 +72,16 @@ mod tests {
 
     #[test]
     fn software_names() {
-        for (text, good) in
-            [("librdkafka", true), ("e.d-g.e", true), ("a", true), ("", false), ("-a", false), ("a-", false), ("a b", false), ("é", false)]
-        {
+        for (text, good) in [
+            ("librdkafka", true),
+            ("e.d-g.e", true),
+            ("a", true),
+            ("", false),
+            ("-a", false),
+            ("a-", false),
+            ("a b", false),
+            ("é", false),
+        ] {
             assert_eq!(is_software_word(text), good, "{text}");
         }
     }

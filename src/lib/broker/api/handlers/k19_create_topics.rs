@@ -6,9 +6,13 @@ use crate::broker::api::context::Context;
 use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
 use crate::config::{Scope, Settings, keys};
-use crate::controller::{Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, RequestAttempt};
+use crate::controller::{
+    Assignment, ClusterImage, Command, Created, NewTopic, Replication, Reply, RequestAttempt,
+};
 use crate::types::TopicId;
-use crate::wire::api::k19_create_topics::{CreateTopicsRequest, CreateTopicsResponse, RequestTopic, ResponseConfig, ResponseTopic};
+use crate::wire::api::k19_create_topics::{
+    CreateTopicsRequest, CreateTopicsResponse, RequestTopic, ResponseConfig, ResponseTopic,
+};
 use crate::wire::error::ErrorCode;
 
 use super::configs::source_number;
@@ -18,13 +22,20 @@ use super::{NOT_AUTHORIZED, OVER_QUOTA};
 const QUOTA_ERROR_FROM: i16 = 6;
 
 /// Creates topics, or only validates the request if `validate_only` is set.
-pub async fn handle(cx: &Context, version: i16, request: CreateTopicsRequest) -> CreateTopicsResponse {
-    // An item beyond `u16::MAX` gets a random topic id. No request may create that many topics, so a retry need not recognize it.
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: CreateTopicsRequest,
+) -> CreateTopicsResponse {
+    // An item beyond `u16::MAX` gets a random topic id. No request may create that many topics, so
+    // a retry need not recognize it.
     let sending = |item: usize| u16::try_from(item).ok().and_then(|item| cx.sending(item));
-    let new = request.topics.into_iter().enumerate().map(|(item, topic)| new_topic(topic, sending(item)));
+    let new =
+        request.topics.into_iter().enumerate().map(|(item, topic)| new_topic(topic, sending(item)));
     let may_create_any = cx.has_right(AclOperation::Create, AclResource::Cluster);
-    let (topics, denied): (Vec<NewTopic>, Vec<NewTopic>) =
-        new.partition(|topic| may_create_any || cx.may(AclOperation::Create, AclResource::Topic(&topic.name)).is_ok());
+    let (topics, denied): (Vec<NewTopic>, Vec<NewTopic>) = new.partition(|topic| {
+        may_create_any || cx.may(AclOperation::Create, AclResource::Topic(&topic.name)).is_ok()
+    });
     let image = cx.node.image();
     let count = |topic: &NewTopic| match (topic.partitions, topic.assignments.len()) {
         _ if request.validate_only || image.topic(&topic.name).is_some() => 0,
@@ -32,28 +43,44 @@ pub async fn handle(cx: &Context, version: i16, request: CreateTopicsRequest) ->
         (None, 0) => usize::try_from(cx.node.settings().num_partitions).unwrap_or(0),
         (_, count) => count,
     };
-    let Mutations { allowed: topics, refused, mut charge } = cx.node.quotas.mutate(cx, topics, version >= QUOTA_ERROR_FROM, count);
+    let Mutations { allowed: topics, refused, mut charge } =
+        cx.node.quotas.mutate(cx, topics, version >= QUOTA_ERROR_FROM, count);
     let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-    let reply = cx.node.controller_client.control(Command::CreateTopics { topics, validate_only: request.validate_only }).await;
+    let reply = cx
+        .node
+        .controller_client
+        .control(Command::CreateTopics { topics, validate_only: request.validate_only })
+        .await;
     let mut topics: Vec<ResponseTopic> = match reply {
         Ok(Reply::Created(results)) => {
-            let created = results.iter().filter_map(|(_, results)| usize::try_from(results.as_ref().ok()?.partitions_count).ok());
+            let created = results.iter().filter_map(|(_, results)| {
+                usize::try_from(results.as_ref().ok()?.partitions_count).ok()
+            });
             charge.keep(cx, created.sum());
             let image = cx.node.image();
             results
                 .into_iter()
                 .map(|(name, results)| match results {
                     Ok(created) => created_result(cx, &image, name, &created),
-                    Err(rejection) => failed(name, to_wire::refusal(&rejection).code(), rejection.to_string()),
+                    Err(rejection) => {
+                        failed(name, to_wire::refusal(&rejection).code(), rejection.to_string())
+                    }
                 })
                 .collect()
         }
         Ok(other) => unreachable!("unexpected reply to CreateTopics: {other:?}"),
-        Err(error) => names.into_iter().map(|name| failed(name, to_wire::control(&error).code(), error.to_string())).collect(),
+        Err(error) => names
+            .into_iter()
+            .map(|name| failed(name, to_wire::control(&error).code(), error.to_string()))
+            .collect(),
     };
     let code = ErrorCode::TopicAuthorizationFailed;
-    topics.extend(denied.into_iter().map(|topic| failed(topic.name, code.code(), NOT_AUTHORIZED.to_owned())));
-    topics.extend(refused.into_iter().map(|topic| failed(topic.name, ErrorCode::ThrottlingQuotaExceeded.code(), OVER_QUOTA.to_owned())));
+    topics.extend(
+        denied.into_iter().map(|topic| failed(topic.name, code.code(), NOT_AUTHORIZED.to_owned())),
+    );
+    topics.extend(refused.into_iter().map(|topic| {
+        failed(topic.name, ErrorCode::ThrottlingQuotaExceeded.code(), OVER_QUOTA.to_owned())
+    }));
     CreateTopicsResponse { topics, throttle_time_ms: charge.throttle_ms() }
 }
 
@@ -62,14 +89,25 @@ fn new_topic(topic: RequestTopic, sending: Option<RequestAttempt>) -> NewTopic {
     NewTopic {
         name: topic.name,
         partitions: Some(topic.num_partitions).filter(|count| *count != -1),
-        replication: if topic.replication_factor == -1 { Replication::Default } else { Replication::Exactly(topic.replication_factor) },
-        assignments: assignments.map(|row| Assignment { partition: row.partition_index, replicas: row.broker_ids }).collect(),
+        replication: if topic.replication_factor == -1 {
+            Replication::Default
+        } else {
+            Replication::Exactly(topic.replication_factor)
+        },
+        assignments: assignments
+            .map(|row| Assignment { partition: row.partition_index, replicas: row.broker_ids })
+            .collect(),
         settings: topic.configs.into_iter().map(|config| (config.name, config.value)).collect(),
         sending,
     }
 }
 
-fn created_result(cx: &Context, image: &ClusterImage, name: String, created: &Created) -> ResponseTopic {
+fn created_result(
+    cx: &Context,
+    image: &ClusterImage,
+    name: String,
+    created: &Created,
+) -> ResponseTopic {
     if !cx.has_right(AclOperation::DescribeConfigs, AclResource::Topic(&name)) {
         return without_configs(name, created.id);
     }
@@ -86,7 +124,13 @@ fn created_result(cx: &Context, image: &ClusterImage, name: String, created: &Cr
 /// The result for a client that created a topic but may not describe its configs.
 pub fn without_configs(name: String, topic_id: TopicId) -> ResponseTopic {
     let topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
-    ResponseTopic { name, topic_id, topic_config_error_code, configs: Some(Vec::new()), ..ResponseTopic::default() }
+    ResponseTopic {
+        name,
+        topic_id,
+        topic_config_error_code,
+        configs: Some(Vec::new()),
+        ..ResponseTopic::default()
+    }
 }
 
 fn configs(cx: &Context, image: &ClusterImage, settings: &Settings) -> Vec<ResponseConfig> {
@@ -103,7 +147,14 @@ fn configs(cx: &Context, image: &ClusterImage, settings: &Settings) -> Vec<Respo
         .collect()
 }
 
-/// Builds an error result. `configs` is empty instead of null, which would make Java's admin client fail.
+/// Builds an error result. `configs` is empty instead of null, which would make Java's admin client
+/// fail.
 fn failed(name: String, error_code: i16, message: String) -> ResponseTopic {
-    ResponseTopic { name, error_code, error_message: Some(message), configs: Some(Vec::new()), ..ResponseTopic::default() }
+    ResponseTopic {
+        name,
+        error_code,
+        error_message: Some(message),
+        configs: Some(Vec::new()),
+        ..ResponseTopic::default()
+    }
 }

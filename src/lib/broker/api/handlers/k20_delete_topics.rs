@@ -7,7 +7,9 @@ use crate::broker::api::quotas::Mutations;
 use crate::broker::to_wire;
 use crate::controller::{ClusterImage, Command, ControllerError, Reply, TopicKey};
 use crate::types::Uuid;
-use crate::wire::api::k20_delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse, RequestTopic, ResponseTopic};
+use crate::wire::api::k20_delete_topics::{
+    DeleteTopicsRequest, DeleteTopicsResponse, RequestTopic, ResponseTopic,
+};
 use crate::wire::error::ErrorCode;
 
 use super::{NOT_AUTHORIZED, OVER_QUOTA};
@@ -19,13 +21,19 @@ const DISABLED_FROM: i16 = 3;
 const QUOTA_ERROR_FROM: i16 = 5;
 
 /// Deletes topics by name or by id.
-pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: DeleteTopicsRequest,
+) -> DeleteTopicsResponse {
     let mut keys = Vec::new();
     let mut responses = Vec::new();
     keys.extend(request.topic_names.into_iter().map(TopicKey::Name));
     for topic in request.topics {
         match topic {
-            RequestTopic { name: Some(name), topic_id: Uuid::ZERO } => keys.push(TopicKey::Name(name)),
+            RequestTopic { name: Some(name), topic_id: Uuid::ZERO } => {
+                keys.push(TopicKey::Name(name))
+            }
             RequestTopic { name: None, topic_id } => keys.push(TopicKey::Id(topic_id)),
             RequestTopic { name: Some(_), topic_id } => responses.push(ResponseTopic {
                 topic_id,
@@ -50,25 +58,50 @@ pub async fn handle(cx: &Context, version: i16, request: DeleteTopicsRequest) ->
         };
         topic.map_or(0, |topic| topic.partitions.len())
     };
-    let Mutations { allowed: keys, refused, mut charge } = cx.node.quotas.mutate(cx, keys, version >= QUOTA_ERROR_FROM, count);
-    responses.extend(refused.into_iter().map(|key| failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())));
-    match cx.node.controller_client.control(Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside }).await {
+    let Mutations { allowed: keys, refused, mut charge } =
+        cx.node.quotas.mutate(cx, keys, version >= QUOTA_ERROR_FROM, count);
+    responses.extend(
+        refused
+            .into_iter()
+            .map(|key| failed(key, ErrorCode::ThrottlingQuotaExceeded, OVER_QUOTA.to_owned())),
+    );
+    match cx
+        .node
+        .controller_client
+        .control(Command::DeleteTopics { topics: keys.clone(), by_operator: cx.inside })
+        .await
+    {
         Ok(Reply::Deleted(deleted)) => {
-            charge.keep(cx, deleted.iter().filter(|(_, removed)| removed.is_ok()).map(|(key, _)| count(key)).sum());
+            charge.keep(
+                cx,
+                deleted
+                    .iter()
+                    .filter(|(_, removed)| removed.is_ok())
+                    .map(|(key, _)| count(key))
+                    .sum(),
+            );
             responses.extend(deleted.into_iter().map(|(key, removed)| match removed {
-                Ok(removed) => ResponseTopic { name: Some(removed.name.to_string()), topic_id: removed.id, ..ResponseTopic::default() },
-                Err(ControllerError::UnknownTopic { .. } | ControllerError::UnknownTopicId { .. }) if cx.is_sent_again() => named(key),
+                Ok(removed) => ResponseTopic {
+                    name: Some(removed.name.to_string()),
+                    topic_id: removed.id,
+                    ..ResponseTopic::default()
+                },
+                Err(
+                    ControllerError::UnknownTopic { .. } | ControllerError::UnknownTopicId { .. },
+                ) if cx.is_sent_again() => named(key),
                 Err(rejection) => failed(key, code(version, &rejection), rejection.to_string()),
             }));
         }
         Ok(other) => unreachable!("unexpected reply to DeleteTopics: {other:?}"),
-        Err(error) => responses.extend(keys.into_iter().map(|key| failed(key, to_wire::control(&error), error.to_string()))),
+        Err(error) => responses.extend(
+            keys.into_iter().map(|key| failed(key, to_wire::control(&error), error.to_string())),
+        ),
     }
     DeleteTopicsResponse { responses, throttle_time_ms: charge.throttle_ms() }
 }
 
-/// Authorizes a deletion, and returns the topic's result if it must not reach the controller. The name of a topic that the client may not
-/// describe is not revealed.
+/// Authorizes a deletion, and returns the topic's result if it must not reach the controller. The
+/// name of a topic that the client may not describe is not revealed.
 fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), ResponseTopic> {
     if cx.has_right(AclOperation::Delete, AclResource::Cluster) {
         return Ok(());
@@ -78,17 +111,29 @@ fn may_delete(cx: &Context, image: &ClusterImage, key: &TopicKey) -> Result<(), 
         TopicKey::Id(id) => match image.topic_by_id(*id) {
             Some(topic) => topic.name.as_str(),
             None if cx.is_sent_again() => return Err(named(key.clone())),
-            // Do not pass it on: the topic may exist by the time the controller decides, and no ACL has been checked for it.
+            // Do not pass it on: the topic may exist by the time the controller decides, and no ACL
+            // has been checked for it.
             None => return Err(unknown(key, &ControllerError::UnknownTopicId { id: *id })),
         },
     };
     let denied = |code| failed(key.clone(), code, NOT_AUTHORIZED.to_owned());
-    match (key, cx.may(AclOperation::Describe, AclResource::Topic(name)), cx.may(AclOperation::Delete, AclResource::Topic(name))) {
-        // For a name, the result must not reveal whether the topic exists. A client that has its id already knows.
-        (TopicKey::Name(_), Err(code), _) | (TopicKey::Id(_), Err(_), Err(code)) => Err(denied(code)),
+    match (
+        key,
+        cx.may(AclOperation::Describe, AclResource::Topic(name)),
+        cx.may(AclOperation::Delete, AclResource::Topic(name)),
+    ) {
+        // For a name, the result must not reveal whether the topic exists. A client that has its id
+        // already knows.
+        (TopicKey::Name(_), Err(code), _) | (TopicKey::Id(_), Err(_), Err(code)) => {
+            Err(denied(code))
+        }
         (_, _, Ok(())) => Ok(()),
-        (_, Ok(()), Err(_)) if image.topic(name).is_none() => Err(unknown(key, &ControllerError::UnknownTopic { name: name.to_owned() })),
-        (_, Ok(()), Err(code)) => Err(ResponseTopic { name: Some(name.to_owned()), ..denied(code) }),
+        (_, Ok(()), Err(_)) if image.topic(name).is_none() => {
+            Err(unknown(key, &ControllerError::UnknownTopic { name: name.to_owned() }))
+        }
+        (_, Ok(()), Err(code)) => {
+            Err(ResponseTopic { name: Some(name.to_owned()), ..denied(code) })
+        }
     }
 }
 
@@ -123,11 +168,22 @@ mod tests {
     #[tokio::test]
     async fn unknown_topic_id_does_not_bypass_authorization() {
         let dir = tempfile::tempdir().expect("a directory");
-        let settings = [("authorizer.class.name", "StandardAuthorizer"), ("super.users", "User:admin")];
+        let settings =
+            [("authorizer.class.name", "StandardAuthorizer"), ("super.users", "User:admin")];
         let settings = settings.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
-        let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: dir.path().to_owned(), settings, ..ServerConfig::default() };
+        let config = ServerConfig {
+            listen: "127.0.0.1:0".to_owned(),
+            data: dir.path().to_owned(),
+            settings,
+            ..ServerConfig::default()
+        };
         let server = Server::start(config).await.expect("starts");
-        let cx = Context::of_client(server.node().clone(), server.node().listeners[0].clone(), server.address().ip(), server.address());
+        let cx = Context::of_client(
+            server.node().clone(),
+            server.node().listeners[0].clone(),
+            server.address().ip(),
+            server.address(),
+        );
         let before = cx.node.image();
         cx.node.create_on_demand(&["t"]).await.expect("creates");
         let key = TopicKey::Id(cx.node.image().topic("t").expect("the topic exists").id);

@@ -25,23 +25,39 @@ use super::merged;
 /// The offset that selects the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
-/// Advances each log start offset, waits until all live replicas have followed, and returns the low watermarks.
-pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) -> DeleteRecordsResponse {
+/// Advances each log start offset, waits until all live replicas have followed, and returns the low
+/// watermarks.
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DeleteRecordsRequest,
+) -> DeleteRecordsResponse {
     let table = cx.node.partitions.table();
-    let deadline = Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let deadline =
+        Instant::now() + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut started = Vec::new();
-    for topic in merged(request.topics, |topic| topic.name.clone(), |first, repeat| first.partitions.extend(repeat.partitions)) {
+    for topic in merged(
+        request.topics,
+        |topic| topic.name.clone(),
+        |first, repeat| first.partitions.extend(repeat.partitions),
+    ) {
         let authorized = cx.may(AclOperation::Delete, AclResource::Topic(&topic.name));
-        let known = authorized.and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
+        let known = authorized
+            .and_then(|()| table.topic(&topic.name).ok_or(ErrorCode::UnknownTopicOrPartition));
         // As in Kafka, only the last offset for a partition applies.
-        let partitions =
-            merged(topic.partitions, |requested| requested.partition_index, |first, repeat| *first = repeat).map(|requested| {
-                let deleted = known.and_then(|topic| delete(cx, topic, &requested));
-                (requested.partition_index, deleted)
-            });
+        let partitions = merged(
+            topic.partitions,
+            |requested| requested.partition_index,
+            |first, repeat| *first = repeat,
+        )
+        .map(|requested| {
+            let deleted = known.and_then(|topic| delete(cx, topic, &requested));
+            (requested.partition_index, deleted)
+        });
         started.push((topic.name, partitions.collect::<Vec<_>>()));
     }
-    let is_any = started.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
+    let is_any =
+        started.iter().flat_map(|(_, partitions)| partitions).any(|(_, deleted)| deleted.is_ok());
     let checkpointed = if is_any { checkpoint(cx).await } else { Ok(()) };
     let mut response = DeleteRecordsResponse::default();
     for (name, started) in started {
@@ -51,16 +67,22 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteRecordsRequest) 
                 Ok((partition, start)) => wait(&partition, start, deadline).await,
                 Err(code) => Err(code),
             };
-            let (low_watermark, code) = replicated.map_or_else(|code| (-1, code), |low| (low.get(), ErrorCode::None));
-            partitions.push(ResponsePartition { partition_index, low_watermark, error_code: code.code() });
+            let (low_watermark, code) =
+                replicated.map_or_else(|code| (-1, code), |low| (low.get(), ErrorCode::None));
+            partitions.push(ResponsePartition {
+                partition_index,
+                low_watermark,
+                error_code: code.code(),
+            });
         }
         response.topics.push(ResponseTopic { name, partitions });
     }
     response
 }
 
-/// Checkpoints the log start offsets, so that a restart does not bring the records back. A full disk is not an error, because this request
-/// is how space is freed, and the offsets are then stored as marker files.
+/// Checkpoints the log start offsets, so that a restart does not bring the records back. A full
+/// disk is not an error, because this request is how space is freed, and the offsets are then
+/// stored as marker files.
 async fn checkpoint(cx: &Context) -> Result<(), ErrorCode> {
     match cx.node.partitions.checkpoint_offsets().await {
         Some(FolderError::Io { source, .. }) if is_disk_full(&source) => Ok(()),
@@ -70,7 +92,11 @@ async fn checkpoint(cx: &Context) -> Result<(), ErrorCode> {
 }
 
 /// Waits until the log start offset of every live replica is at least `start`.
-async fn wait(partition: &Arc<Partition>, start: Offset, deadline: Instant) -> Result<Offset, ErrorCode> {
+async fn wait(
+    partition: &Arc<Partition>,
+    start: Offset,
+    deadline: Instant,
+) -> Result<Offset, ErrorCode> {
     let waiter = Arc::<Waiter>::default();
     let watch = waiter.watch(0);
     partition.watch(Reader::Consumer, &watch);
@@ -85,14 +111,21 @@ async fn wait(partition: &Arc<Partition>, start: Offset, deadline: Instant) -> R
     }
 }
 
-fn delete(cx: &Context, topic: &Arc<Topic>, requested: &RequestPartition) -> Result<(Arc<Partition>, Offset), ErrorCode> {
+fn delete(
+    cx: &Context,
+    topic: &Arc<Topic>,
+    requested: &RequestPartition,
+) -> Result<(Arc<Partition>, Offset), ErrorCode> {
     if topic.name.is_internal() {
         return Err(ErrorCode::InvalidTopicException);
     }
-    let not_here = || cx.node.metadata.missing_replica_error(Some(topic), requested.partition_index);
+    let not_here =
+        || cx.node.metadata.missing_replica_error(Some(topic), requested.partition_index);
     let partition = topic.partition(requested.partition_index).ok_or_else(not_here)?;
-    // As in Kafka, a topic with only `cleanup.policy=compact` is protected, because old records may be the latest values of their keys.
-    let is_compact_only = partition.with_log(|log| log.config().topic.compact && !log.config().topic.delete);
+    // As in Kafka, a topic with only `cleanup.policy=compact` is protected, because old records may
+    // be the latest values of their keys.
+    let is_compact_only =
+        partition.with_log(|log| log.config().topic.compact && !log.config().topic.delete);
     if is_compact_only.ok_or_else(not_here)? {
         return Err(ErrorCode::PolicyViolation);
     }
@@ -103,7 +136,9 @@ fn delete(cx: &Context, topic: &Arc<Topic>, requested: &RequestPartition) -> Res
     match partition.delete_records(before) {
         Ok(start) => Ok((Arc::clone(partition), start)),
         // The records are already deleted, which counts as a success.
-        Err(DeleteRecordsError::OutOfRange { before, start, .. }) if before < start => Ok((Arc::clone(partition), start)),
+        Err(DeleteRecordsError::OutOfRange { before, start, .. }) if before < start => {
+            Ok((Arc::clone(partition), start))
+        }
         Err(error) => Err(to_wire::delete_records(&error)),
     }
 }

@@ -1,5 +1,5 @@
-//! Key 24, AddPartitionsToTxn: adds partitions to a transaction. From version 4, brokers use it to add or verify partitions for several
-//! transactions at once.
+//! Key 24, AddPartitionsToTxn: adds partitions to a transaction. From version 4, brokers use it to
+//! add or verify partitions for several transactions at once.
 
 use tokio::task::JoinSet;
 
@@ -11,8 +11,8 @@ use crate::broker::to_wire;
 use crate::txn::{Protocol, TxnRequest, TxnResponse};
 use crate::types::{OrderBy as _, TopicName, TopicPartition, limits};
 use crate::wire::api::k24_add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction, ResponseResultsByPartition,
-    ResponseResultsByTransaction, ResponseTopic, ResponseTopicResult,
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, RequestTopic, RequestTransaction,
+    ResponseResultsByPartition, ResponseResultsByTransaction, ResponseTopic, ResponseTopicResult,
 };
 use crate::wire::error::ErrorCode;
 
@@ -24,11 +24,18 @@ const SEVERAL_FROM: i16 = 4;
 const FENCED_FROM: i16 = 2;
 
 /// Returns a result for each partition of each transaction, in request order.
-pub async fn handle(cx: &Context, version: i16, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: AddPartitionsToTxnRequest,
+) -> AddPartitionsToTxnResponse {
     if version >= SEVERAL_FROM {
         // Only brokers may use these versions.
         if let Err(code) = cx.may(AclOperation::ClusterAction, AclResource::Cluster) {
-            return AddPartitionsToTxnResponse { error_code: code.code(), ..AddPartitionsToTxnResponse::default() };
+            return AddPartitionsToTxnResponse {
+                error_code: code.code(),
+                ..AddPartitionsToTxnResponse::default()
+            };
         }
         return handle_batch(cx, request.transactions).await;
     }
@@ -43,39 +50,64 @@ pub async fn handle(cx: &Context, version: i16, request: AddPartitionsToTxnReque
         Some(codes) => codes,
         None => add_partitions(cx, &one, Protocol::V1).await,
     };
-    let codes = codes.into_iter().map(|code| downgrade_fenced(FENCED_FROM, version, code)).collect();
+    let codes =
+        codes.into_iter().map(|code| downgrade_fenced(FENCED_FROM, version, code)).collect();
     let results = results(one.topics, codes).into_iter();
-    let results_by_topic_v3_and_below =
-        results.map(|ResponseTopicResult { name, results_by_partition }| ResponseTopic { name, results_by_partition }).collect();
-    AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..AddPartitionsToTxnResponse::default() }
+    let results_by_topic_v3_and_below = results
+        .map(|ResponseTopicResult { name, results_by_partition }| ResponseTopic {
+            name,
+            results_by_partition,
+        })
+        .collect();
+    AddPartitionsToTxnResponse {
+        results_by_topic_v3_and_below,
+        ..AddPartitionsToTxnResponse::default()
+    }
 }
 
-/// Returns the error code of each partition if any part of the request is denied. Nothing is added in that case.
+/// Returns the error code of each partition if any part of the request is denied. Nothing is added
+/// in that case.
 fn denied(cx: &Context, transaction: &RequestTransaction) -> Option<Vec<ErrorCode>> {
-    let of_id = cx.may(AclOperation::Write, AclResource::Transaction(&transaction.transactional_id));
+    let of_id =
+        cx.may(AclOperation::Write, AclResource::Transaction(&transaction.transactional_id));
     let of_topic = |name: &str| match TopicName::new(name).is_ok_and(|name| name.is_internal()) {
         // Only coordinators write to internal topics, whatever the ACLs say.
         true => Err(ErrorCode::TopicAuthorizationFailed),
         false => cx.may(AclOperation::Write, AclResource::Topic(name)),
     };
     let code = |topic: &RequestTopic| of_id.and_then(|()| of_topic(&topic.name)).err();
-    let codes: Vec<(Option<ErrorCode>, usize)> = transaction.topics.iter().map(|topic| (code(topic), topic.partitions.len())).collect();
-    let each = || codes.iter().flat_map(|(code, count)| std::iter::repeat_n(code.unwrap_or(ErrorCode::OperationNotAttempted), *count));
+    let codes: Vec<(Option<ErrorCode>, usize)> =
+        transaction.topics.iter().map(|topic| (code(topic), topic.partitions.len())).collect();
+    let each = || {
+        codes.iter().flat_map(|(code, count)| {
+            std::iter::repeat_n(code.unwrap_or(ErrorCode::OperationNotAttempted), *count)
+        })
+    };
     (of_id.is_err() || codes.iter().any(|(code, _)| code.is_some())).then(|| each().collect())
 }
 
-/// Handles a bounded number of transactions concurrently, so that their records are replicated together.
-async fn handle_batch(cx: &Context, transactions: Vec<RequestTransaction>) -> AddPartitionsToTxnResponse {
+/// Handles a bounded number of transactions concurrently, so that their records are replicated
+/// together.
+async fn handle_batch(
+    cx: &Context,
+    transactions: Vec<RequestTransaction>,
+) -> AddPartitionsToTxnResponse {
     let mut response = AddPartitionsToTxnResponse::default();
     let mut transactions = transactions.into_iter();
     let is_single = transactions.len() == 1;
     loop {
         let mut tasks = JoinSet::new();
-        for (nth, transaction) in transactions.by_ref().take(limits::TRANSACTIONS_AT_ONCE_MAX).enumerate() {
+        for (nth, transaction) in
+            transactions.by_ref().take(limits::TRANSACTIONS_AT_ONCE_MAX).enumerate()
+        {
             let cx = cx.clone();
             match is_single {
-                true => response.results_by_transaction.push(handle_transaction(&cx, transaction).await),
-                false => drop(tasks.spawn(async move { (nth, handle_transaction(&cx, transaction).await) })),
+                true => {
+                    response.results_by_transaction.push(handle_transaction(&cx, transaction).await)
+                }
+                false => drop(
+                    tasks.spawn(async move { (nth, handle_transaction(&cx, transaction).await) }),
+                ),
             }
         }
         if tasks.is_empty() {
@@ -87,14 +119,22 @@ async fn handle_batch(cx: &Context, transactions: Vec<RequestTransaction>) -> Ad
     }
 }
 
-async fn handle_transaction(cx: &Context, transaction: RequestTransaction) -> ResponseResultsByTransaction {
-    // These versions add partitions on a client's behalf, which implies the newer transaction protocol.
+async fn handle_transaction(
+    cx: &Context,
+    transaction: RequestTransaction,
+) -> ResponseResultsByTransaction {
+    // These versions add partitions on a client's behalf, which implies the newer transaction
+    // protocol.
     let codes = add_partitions(cx, &transaction, Protocol::V2).await;
     let RequestTransaction { transactional_id, topics, .. } = transaction;
     ResponseResultsByTransaction { transactional_id, topic_results: results(topics, codes) }
 }
 
-async fn add_partitions(cx: &Context, transaction: &RequestTransaction, protocol: Protocol) -> Vec<ErrorCode> {
+async fn add_partitions(
+    cx: &Context,
+    transaction: &RequestTransaction,
+    protocol: Protocol,
+) -> Vec<ErrorCode> {
     let named = partitions_of(&cx.node.image(), &transaction.topics);
     let all = |code: ErrorCode| named.iter().map(|_| code).collect::<Vec<_>>();
     if transaction.transactional_id.is_empty() {
@@ -115,7 +155,12 @@ async fn add_partitions(cx: &Context, transaction: &RequestTransaction, protocol
     };
     let id = transaction.transactional_id.as_str().into();
     if transaction.verify_only {
-        let mut codes = cx.node.txn_service.add_or_verify_locally(InTxn::Verify, &id, producer, &known).await.into_iter();
+        let mut codes = cx
+            .node
+            .txn_service
+            .add_or_verify_locally(InTxn::Verify, &id, producer, &known)
+            .await
+            .into_iter();
         let code = |tp: &Option<TopicPartition>| match tp.is_some() {
             true => codes.next().and_then(Result::err).unwrap_or(ErrorCode::None),
             false => ErrorCode::UnknownTopicOrPartition,
@@ -124,7 +169,9 @@ async fn add_partitions(cx: &Context, transaction: &RequestTransaction, protocol
     }
     let add = TxnRequest::Add { producer, partitions: known.into_iter().collect(), protocol };
     match cx.node.txn_service.submit(&id, add).await {
-        Ok(Ok(TxnResponse::Added | TxnResponse::Producer(_) | TxnResponse::Verified(_))) => all(ErrorCode::None),
+        Ok(Ok(TxnResponse::Added | TxnResponse::Producer(_) | TxnResponse::Verified(_))) => {
+            all(ErrorCode::None)
+        }
         Ok(Err(error)) => all(to_wire::transaction(error)),
         Err(unavailable) => all(to_wire::unavailable(unavailable)),
     }
@@ -134,9 +181,12 @@ async fn add_partitions(cx: &Context, transaction: &RequestTransaction, protocol
 fn results(topics: Vec<RequestTopic>, codes: Vec<ErrorCode>) -> Vec<ResponseTopicResult> {
     let mut codes = codes.into_iter();
     let of_topic = |topic: RequestTopic| {
-        let result =
-            |(partition_index, code): (i32, ErrorCode)| ResponseResultsByPartition { partition_index, partition_error_code: code.code() };
-        let results_by_partition = topic.partitions.into_iter().zip(codes.by_ref()).map(result).collect();
+        let result = |(partition_index, code): (i32, ErrorCode)| ResponseResultsByPartition {
+            partition_index,
+            partition_error_code: code.code(),
+        };
+        let results_by_partition =
+            topic.partitions.into_iter().zip(codes.by_ref()).map(result).collect();
         ResponseTopicResult { name: topic.name, results_by_partition }
     };
     topics.into_iter().map(of_topic).collect()

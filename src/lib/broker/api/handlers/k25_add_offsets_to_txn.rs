@@ -19,9 +19,16 @@ use super::downgrade_fenced;
 const FENCED_FROM: i16 = 2;
 
 /// Adds the group's partition of `__consumer_offsets` to the transaction.
-pub async fn handle(cx: &Context, version: i16, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: AddOffsetsToTxnRequest,
+) -> AddOffsetsToTxnResponse {
     let code = add(cx, &request).await.err().unwrap_or(ErrorCode::None);
-    AddOffsetsToTxnResponse { error_code: downgrade_fenced(FENCED_FROM, version, code).code(), ..AddOffsetsToTxnResponse::default() }
+    AddOffsetsToTxnResponse {
+        error_code: downgrade_fenced(FENCED_FROM, version, code).code(),
+        ..AddOffsetsToTxnResponse::default()
+    }
 }
 
 async fn add(cx: &Context, request: &AddOffsetsToTxnRequest) -> Result<(), ErrorCode> {
@@ -30,11 +37,20 @@ async fn add(cx: &Context, request: &AddOffsetsToTxnRequest) -> Result<(), Error
     if cx.node.image().topic(OFFSETS_TOPIC).is_none() {
         let _ = cx.node.controller_client.create_on_demand(&[OFFSETS_TOPIC]).await;
     }
-    let index = cx.node.metadata.partition_of_key(OFFSETS_TOPIC, &request.group_id).and_then(PartitionIndex::new);
+    let index = cx
+        .node
+        .metadata
+        .partition_of_key(OFFSETS_TOPIC, &request.group_id)
+        .and_then(PartitionIndex::new);
     let partition = index.ok_or(ErrorCode::CoordinatorNotAvailable)?;
     let topic = TopicName::new(OFFSETS_TOPIC).expect("it is a topic's name");
-    let producer = producer_of(request.producer_id, request.producer_epoch).map_err(to_wire::transaction)?;
-    let add = TxnRequest::Add { producer, partitions: BTreeSet::from([TopicPartition { topic, partition }]), protocol: Protocol::V1 };
+    let producer =
+        producer_of(request.producer_id, request.producer_epoch).map_err(to_wire::transaction)?;
+    let add = TxnRequest::Add {
+        producer,
+        partitions: BTreeSet::from([TopicPartition { topic, partition }]),
+        protocol: Protocol::V1,
+    };
     let id = request.transactional_id.as_str().into();
     let reply = cx.node.txn_service.submit(&id, add).await.map_err(to_wire::unavailable)?;
     reply.map(drop).map_err(to_wire::transaction)

@@ -20,16 +20,26 @@ const BUMPS_FROM: i16 = 5;
 pub async fn handle(cx: &Context, version: i16, request: EndTxnRequest) -> EndTxnResponse {
     let protocol = if version >= BUMPS_FROM { Protocol::V2 } else { Protocol::V1 };
     match end(cx, protocol, &request).await {
-        Ok(producer) => {
-            EndTxnResponse { producer_id: producer.id.get(), producer_epoch: producer.epoch.get(), ..EndTxnResponse::default() }
-        }
-        Err(code) => EndTxnResponse { error_code: downgrade_fenced(FENCED_FROM, version, code).code(), ..EndTxnResponse::default() },
+        Ok(producer) => EndTxnResponse {
+            producer_id: producer.id.get(),
+            producer_epoch: producer.epoch.get(),
+            ..EndTxnResponse::default()
+        },
+        Err(code) => EndTxnResponse {
+            error_code: downgrade_fenced(FENCED_FROM, version, code).code(),
+            ..EndTxnResponse::default()
+        },
     }
 }
 
-async fn end(cx: &Context, protocol: Protocol, request: &EndTxnRequest) -> Result<Producer, ErrorCode> {
+async fn end(
+    cx: &Context,
+    protocol: Protocol,
+    request: &EndTxnRequest,
+) -> Result<Producer, ErrorCode> {
     cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id))?;
-    let producer = producer_of(request.producer_id, request.producer_epoch).map_err(to_wire::transaction)?;
+    let producer =
+        producer_of(request.producer_id, request.producer_epoch).map_err(to_wire::transaction)?;
     let ending = if request.committed { TxnResult::Commit } else { TxnResult::Abort };
     let id = request.transactional_id.as_str().into();
     let mut fresh = None;
@@ -37,7 +47,8 @@ async fn end(cx: &Context, protocol: Protocol, request: &EndTxnRequest) -> Resul
         let end_txn = TxnRequest::End { producer, ending, protocol, fresh };
         match cx.node.txn_service.submit(&id, end_txn).await.map_err(to_wire::unavailable)? {
             Ok(TxnResponse::Producer(producer)) => return Ok(producer),
-            // The producer's epochs are exhausted: the markers use the last one, so it needs a new id.
+            // The producer's epochs are exhausted: the markers use the last one, so it needs a new
+            // id.
             Err(TxnError::ProducerIdNeeded) => {
                 fresh = Some(
                     cx.node
@@ -48,7 +59,9 @@ async fn end(cx: &Context, protocol: Protocol, request: &EndTxnRequest) -> Resul
                 );
             }
             Err(error) => return Err(to_wire::transaction(error)),
-            Ok(other @ (TxnResponse::Added | TxnResponse::Verified(_))) => unreachable!("unexpected reply to End: {other:?}"),
+            Ok(other @ (TxnResponse::Added | TxnResponse::Verified(_))) => {
+                unreachable!("unexpected reply to End: {other:?}")
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Key 28, TxnOffsetCommit: stores group offsets that take effect when the producer's transaction commits (KIP-98, KIP-447).
+//! Key 28, TxnOffsetCommit: stores group offsets that take effect when the producer's transaction
+//! commits (KIP-98, KIP-447).
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
@@ -6,7 +7,9 @@ use crate::broker::api::context::Context;
 use crate::broker::drivers::txn::{InTxn, producer_error_code};
 use crate::broker::to_wire;
 use crate::group::{CommitOffsets, OffsetToCommit};
-use crate::wire::api::k28_txn_offset_commit::{ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use crate::wire::api::k28_txn_offset_commit::{
+    ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+};
 use crate::wire::error::ErrorCode;
 use crate::wire::records::ProducerStamp;
 
@@ -14,19 +17,28 @@ use super::groups::{commit_codes, commit_event, member_identity, to_commit};
 
 /// First version whose clients understand TRANSACTION_ABORTABLE (KIP-890).
 const ABORTABLE_VERSION: i16 = 4;
-/// First version in which the broker adds the offsets partition to the transaction for the client (KIP-890).
+/// First version in which the broker adds the offsets partition to the transaction for the client
+/// (KIP-890).
 const ADDING_VERSION: i16 = 5;
 
 /// Stores the valid offsets as pending. Each partition gets its own result.
-pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: TxnOffsetCommitRequest,
+) -> TxnOffsetCommitResponse {
     let table = cx.node.partitions.table();
     let mut topics = Vec::with_capacity(request.topics.len());
     let mut offsets = Vec::new();
     let mut positions = Vec::new();
-    let may_write = cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id));
-    let request_denied = may_write.and_then(|()| cx.may(AclOperation::Read, AclResource::Group(&request.group_id))).err();
+    let may_write =
+        cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id));
+    let request_denied = may_write
+        .and_then(|()| cx.may(AclOperation::Read, AclResource::Group(&request.group_id)))
+        .err();
     for (at, requested) in request.topics.iter().enumerate() {
-        let denied = request_denied.or_else(|| cx.may(AclOperation::Read, AclResource::Topic(&requested.name)).err());
+        let denied = request_denied
+            .or_else(|| cx.may(AclOperation::Read, AclResource::Topic(&requested.name)).err());
         let topic = table.topic(&requested.name).filter(|_| denied.is_none());
         let unknown = denied.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
@@ -34,7 +46,13 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
             let index = partition.partition_index;
             let metadata = partition.committed_metadata.as_deref();
             partitions.push(ResponsePartition { partition_index: index, error_code: unknown });
-            if let Some(offset) = to_commit(topic, index, partition.committed_offset, partition.committed_leader_epoch, metadata) {
+            if let Some(offset) = to_commit(
+                topic,
+                index,
+                partition.committed_offset,
+                partition.committed_leader_epoch,
+                metadata,
+            ) {
                 positions.push((at, nth));
                 offsets.push(offset);
             }
@@ -42,7 +60,9 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
         topics.push(ResponseTopic { name: requested.name.clone(), partitions });
     }
     if !offsets.is_empty() {
-        let codes = stage(cx, version, &request, offsets, &mut positions).await.unwrap_or_else(|code| vec![code; positions.len()]);
+        let codes = stage(cx, version, &request, offsets, &mut positions)
+            .await
+            .unwrap_or_else(|code| vec![code; positions.len()]);
         for ((at, nth), code) in positions.into_iter().zip(codes) {
             topics[at].partitions[nth].error_code = code.code();
         }
@@ -50,7 +70,8 @@ pub async fn handle(cx: &Context, version: i16, request: TxnOffsetCommitRequest)
     TxnOffsetCommitResponse { topics, ..TxnOffsetCommitResponse::default() }
 }
 
-/// Verifies the transaction and stores the offsets. Returns one code for each entry that remains in `positions`, or an error for all.
+/// Verifies the transaction and stores the offsets. Returns one code for each entry that remains in
+/// `positions`, or an error for all.
 async fn stage(
     cx: &Context,
     version: i16,
@@ -59,19 +80,49 @@ async fn stage(
     positions: &mut Vec<(usize, usize)>,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
     let mode = if version < ADDING_VERSION { InTxn::Verify } else { InTxn::Add };
-    let producer = ProducerStamp { id: request.producer_id, epoch: request.producer_epoch, base_sequence: -1 };
-    let partition = cx.node.group_service.partition_of_group(&request.group_id).map_err(to_wire::unavailable)?;
-    let proofs =
-        cx.node.txn_service.verify_transaction(mode, &request.transactional_id, producer, &[(partition, producer.base_sequence)]).await;
+    let producer =
+        ProducerStamp { id: request.producer_id, epoch: request.producer_epoch, base_sequence: -1 };
+    let partition = cx
+        .node
+        .group_service
+        .partition_of_group(&request.group_id)
+        .map_err(to_wire::unavailable)?;
+    let proofs = cx
+        .node
+        .txn_service
+        .verify_transaction(
+            mode,
+            &request.transactional_id,
+            producer,
+            &[(partition, producer.base_sequence)],
+        )
+        .await;
     let proof = proofs.into_iter().next().unwrap_or(Err(ErrorCode::UnknownServerError));
-    let proof = proof.map_err(|code| producer_error_code(code, mode, version >= ABORTABLE_VERSION, ErrorCode::CoordinatorNotAvailable))?;
+    let proof = proof.map_err(|code| {
+        producer_error_code(
+            code,
+            mode,
+            version >= ABORTABLE_VERSION,
+            ErrorCode::CoordinatorNotAvailable,
+        )
+    })?;
     let commit = CommitOffsets {
-        whom: member_identity(&request.group_id, &request.member_id, request.group_instance_id.as_deref(), request.generation_id),
+        whom: member_identity(
+            &request.group_id,
+            &request.member_id,
+            request.group_instance_id.as_deref(),
+            request.generation_id,
+        ),
         knows_missing_groups: false,
         retention_ms: None,
         producer_id: Some(producer.id),
         offsets,
     };
     let event = |ticket| commit_event(&cx.node, ticket, commit, positions);
-    commit_codes(cx.node.group_service.submit_in_transaction(&request.group_id, (producer, proof), event).await)
+    commit_codes(
+        cx.node
+            .group_service
+            .submit_in_transaction(&request.group_id, (producer, proof), event)
+            .await,
+    )
 }

@@ -3,7 +3,9 @@
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
-use crate::wire::api::k29_describe_acls::{DescribeAclsRequest, DescribeAclsResponse, ResponseAcl, ResponseResource};
+use crate::wire::api::k29_describe_acls::{
+    DescribeAclsRequest, DescribeAclsResponse, ResponseAcl, ResponseResource,
+};
 use crate::wire::api::k31_delete_acls::RequestFilter;
 use crate::wire::error::ErrorCode;
 
@@ -11,7 +13,11 @@ use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, filter};
 
 /// Returns the matching ACLs from this node's image, grouped by resource.
-pub async fn handle(cx: &Context, _version: i16, request: DescribeAclsRequest) -> DescribeAclsResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DescribeAclsRequest,
+) -> DescribeAclsResponse {
     let failed = |code: ErrorCode, text: String| DescribeAclsResponse {
         error_code: code.code(),
         error_message: Some(text),
@@ -41,7 +47,9 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeAclsRequest) -
         let resource_type = acl.kind.number();
         let pattern_type = acl.pattern.number();
         let is_same = |last: &&mut ResponseResource| {
-            last.resource_type == resource_type && last.pattern_type == pattern_type && last.resource_name == acl.name
+            last.resource_type == resource_type
+                && last.pattern_type == pattern_type
+                && last.resource_name == acl.name
         };
         let rule = ResponseAcl {
             principal: acl.rule.principal,
@@ -51,8 +59,17 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeAclsRequest) -
         };
         match resources.last_mut().filter(is_same) {
             Some(last) => last.acls.push(rule),
-            None => resources.push(ResponseResource { resource_type, resource_name: acl.name, pattern_type, acls: vec![rule] }),
+            None => resources.push(ResponseResource {
+                resource_type,
+                resource_name: acl.name,
+                pattern_type,
+                acls: vec![rule],
+            }),
         }
     }
-    DescribeAclsResponse { error_message: Some(String::new()), resources, ..DescribeAclsResponse::default() }
+    DescribeAclsResponse {
+        error_message: Some(String::new()),
+        resources,
+        ..DescribeAclsResponse::default()
+    }
 }

@@ -1,4 +1,5 @@
-//! Key 30009, MaintainLogs: runs compaction or retention on this node's replicas of a topic now, and responds when that is done.
+//! Key 30009, MaintainLogs: runs compaction or retention on this node's replicas of a topic now,
+//! and responds when that is done.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +12,14 @@ use crate::log::{Log, LogError};
 use crate::partition::CompactionTrigger;
 use crate::types::{Clock as _, Offset, WallMs};
 use crate::wire::api::k30009_maintain_logs::{
-    CHECKPOINT, COMPACT, DESCRIBE, MaintainLogsRequest, MaintainLogsResponse, RequestPartition, ResponsePartition,
+    CHECKPOINT, COMPACT, DESCRIBE, MaintainLogsRequest, MaintainLogsResponse, RequestPartition,
+    ResponsePartition,
 };
 
 /// How long to wait for the metadata log or for other replicas.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for a transaction's markers, which are written after its producer has been told the outcome.
+/// How long to wait for a transaction's markers, which are written after its producer has been told
+/// the outcome.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -26,11 +29,19 @@ pub async fn handle(node: &Node, request: MaintainLogsRequest) -> MaintainLogsRe
         Ok(replicas) => (replicas.iter().filter_map(|replica| describe(replica)).collect(), None),
         Err(message) => (Vec::new(), Some(message)),
     };
-    MaintainLogsResponse { error_message, metadata_index: node.metadata.applied().cast_signed(), partitions }
+    MaintainLogsResponse {
+        error_message,
+        metadata_index: node.metadata.applied().cast_signed(),
+        partitions,
+    }
 }
 
 async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Partition>>, String> {
-    if !node.metadata.wait_for(request.metadata_index.unsigned_abs(), Instant::now() + CATCH_UP_TIMEOUT).await {
+    if !node
+        .metadata
+        .wait_for(request.metadata_index.unsigned_abs(), Instant::now() + CATCH_UP_TIMEOUT)
+        .await
+    {
         return Err("its metadata is out of date".to_owned());
     }
     let table = node.partitions.table();
@@ -42,19 +53,31 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
         return Ok(Vec::new());
     }
     let find = |requested: &RequestPartition| {
-        let replica = table.topic(&request.topic).and_then(|topic| topic.partition(requested.index));
+        let replica =
+            table.topic(&request.topic).and_then(|topic| topic.partition(requested.index));
         let is_usable = |log: &Log| !log.needs_repair();
         let replica = replica.filter(|replica| replica.with_log(is_usable) == Some(true)).cloned();
-        replica.ok_or_else(|| format!("its replica of {}-{} is offline or damaged", request.topic, requested.index))
+        replica.ok_or_else(|| {
+            format!("its replica of {}-{} is offline or damaged", request.topic, requested.index)
+        })
     };
     if request.action == DESCRIBE {
         // This node may not have created the replicas of a new topic yet.
-        return Ok(request.partitions.iter().filter_map(|requested| find(requested).ok()).collect());
+        return Ok(request
+            .partitions
+            .iter()
+            .filter_map(|requested| find(requested).ok())
+            .collect());
     }
     let replicas = request.partitions.iter().map(find).collect::<Result<Vec<_>, _>>()?;
     for (replica, requested) in replicas.iter().zip(&request.partitions) {
-        let has_start = || replica.with_log(Log::start).is_some_and(|start| start.get() >= requested.start_offset);
-        catch_up(replica, &|| has_start() && replica.high_watermark().get() >= requested.end_offset).await?;
+        let has_start = || {
+            replica.with_log(Log::start).is_some_and(|start| start.get() >= requested.start_offset)
+        };
+        catch_up(replica, &|| {
+            has_start() && replica.high_watermark().get() >= requested.end_offset
+        })
+        .await?;
         run_blocking(node, replica, Partition::roll).await?;
     }
     let marker_deadline = Instant::now() + MARKER_TIMEOUT;
@@ -63,7 +86,10 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
         let end = replica.with_log(Log::active_base).unwrap_or_default();
         catch_up(replica, &|| replica.high_watermark() >= end).await?;
         if request.action == COMPACT {
-            wait_until(marker_deadline, &|| first_unstable(replica).is_none_or(|first| first >= end)).await;
+            wait_until(marker_deadline, &|| {
+                first_unstable(replica).is_none_or(|first| first >= end)
+            })
+            .await;
             compact(node, replica).await?;
         } else {
             run_blocking(node, replica, Partition::expire).await?;
@@ -80,7 +106,8 @@ async fn run(node: &Node, request: &MaintainLogsRequest) -> Result<Vec<Arc<Parti
 async fn compact(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {
     let keys_bytes_max = node.settings().cleaner_keys_bytes_max;
     // The first pass over a tombstone only sets the time at which it expires.
-    let expires_at_once = replica.with_log(|log| log.config().topic.delete_retention_ms == 0) == Some(true);
+    let expires_at_once =
+        replica.with_log(|log| log.config().topic.delete_retention_ms == 0) == Some(true);
     let passes = move |replica: &Partition, now| {
         replica.flush_closed(now)?;
         for _ in 0..=usize::from(expires_at_once) {
@@ -94,14 +121,17 @@ async fn compact(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {
     Ok(())
 }
 
-/// An expired tombstone or marker stays until all replicas have compacted up to it. Waits for them, and then compacts again.
+/// An expired tombstone or marker stays until all replicas have compacted up to it. Waits for them,
+/// and then compacts again.
 async fn remove_blocked_tombstones(node: &Node, replica: &Arc<Partition>) -> Result<(), String> {
     let blocked_to = replica.compaction_report().blocked_to;
     if blocked_to <= replica.with_log(Log::start).unwrap_or_default() {
         return Ok(());
     }
     let is_unblocked = || replica.removal_limit() >= blocked_to;
-    if first_unstable(replica).is_some() || replica.with_log(|log| log.config().topic.min_compaction_lag_ms > 0) == Some(true) {
+    if first_unstable(replica).is_some()
+        || replica.with_log(|log| log.config().topic.min_compaction_lag_ms > 0) == Some(true)
+    {
         // Another replica may have these offsets in a segment that it must not compact yet.
         wait_until(Instant::now() + MARKER_TIMEOUT, &is_unblocked).await;
     } else {
@@ -117,14 +147,24 @@ async fn run_blocking(
 ) -> Result<(), String> {
     let replica = replica.clone();
     let now = node.clock.wall();
-    let done = node.tasks.supervisor().spawn_blocking("log maintenance", move || work(&replica, now)).await;
+    let done = node
+        .tasks
+        .supervisor()
+        .spawn_blocking("log maintenance", move || work(&replica, now))
+        .await;
     done.ok_or("it is shutting down")?.map_err(|error| error.to_string())
 }
 
-async fn catch_up(replica: &Partition, condition: &(dyn Fn() -> bool + Sync)) -> Result<(), String> {
+async fn catch_up(
+    replica: &Partition,
+    condition: &(dyn Fn() -> bool + Sync),
+) -> Result<(), String> {
     match wait_until(Instant::now() + CATCH_UP_TIMEOUT, condition).await {
         true => Ok(()),
-        false => Err(format!("the replicas of {} did not catch up with each other within {CATCH_UP_TIMEOUT:?}", replica.tp())),
+        false => Err(format!(
+            "the replicas of {} did not catch up with each other within {CATCH_UP_TIMEOUT:?}",
+            replica.tp()
+        )),
     }
 }
 

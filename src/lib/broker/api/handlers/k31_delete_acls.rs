@@ -5,17 +5,22 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::controller::{Command, Reply};
-use crate::wire::api::k31_delete_acls::{DeleteAclsRequest, DeleteAclsResponse, ResponseFilterResult, ResponseMatchingAcl};
+use crate::wire::api::k31_delete_acls::{
+    DeleteAclsRequest, DeleteAclsResponse, ResponseFilterResult, ResponseMatchingAcl,
+};
 use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
 use super::acls::{NO_AUTHORIZER, filter};
 
-/// Deletes the ACLs that match the filters, and returns them. Every filter gets a result, because librdkafka checks their number.
+/// Deletes the ACLs that match the filters, and returns them. Every filter gets a result, because
+/// librdkafka checks their number.
 pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let denied = match cx.may(AclOperation::Alter, AclResource::Cluster) {
         Err(code) => Some((code, NOT_AUTHORIZED.to_owned())),
-        Ok(()) if cx.node.authorizer.is_none() => Some((ErrorCode::SecurityDisabled, NO_AUTHORIZER.to_owned())),
+        Ok(()) if cx.node.authorizer.is_none() => {
+            Some((ErrorCode::SecurityDisabled, NO_AUTHORIZER.to_owned()))
+        }
         Ok(()) => None,
     };
     let requested = request.filters.into_iter().map(|requested| match &denied {
@@ -23,22 +28,34 @@ pub async fn handle(cx: &Context, _version: i16, request: DeleteAclsRequest) -> 
         None => filter(requested).map_err(|text| (ErrorCode::InvalidRequest, text)),
     });
     let requested: Vec<Result<_, _>> = requested.collect();
-    let filters: Vec<_> = requested.iter().filter_map(|filter| filter.as_ref().ok()).cloned().collect();
+    let filters: Vec<_> =
+        requested.iter().filter_map(|filter| filter.as_ref().ok()).cloned().collect();
     let deleted = match cx.node.controller_client.control(Command::DeleteAcls(filters)).await {
         Ok(Reply::AclsDeleted(deleted)) => Ok(deleted),
         Ok(other) => unreachable!("unexpected reply to DeleteAcls: {other:?}"),
         Err(error) => Err((to_wire::control(&error), error.to_string())),
     };
-    let (mut deleted, failed) = deleted.map_or_else(|error| (Vec::new(), Some(error)), |deleted| (deleted, None));
-    let mut deleted = deleted.drain(..).map(|removed| removed.map_err(|rejection| (to_wire::refusal(&rejection), rejection.to_string())));
+    let (mut deleted, failed) =
+        deleted.map_or_else(|error| (Vec::new(), Some(error)), |deleted| (deleted, None));
+    let mut deleted = deleted.drain(..).map(|removed| {
+        removed.map_err(|rejection| (to_wire::refusal(&rejection), rejection.to_string()))
+    });
     let mut next = || failed.clone().map_or_else(|| deleted.next().unwrap_or(Ok(Vec::new())), Err);
     let result = |filter: Result<_, (ErrorCode, String)>| match filter.and_then(|_| next()) {
-        Ok(removed) => {
-            ResponseFilterResult { matching_acls: removed.into_iter().map(matching).collect(), ..ResponseFilterResult::default() }
-        }
-        Err((code, text)) => ResponseFilterResult { error_code: code.code(), error_message: Some(text), ..ResponseFilterResult::default() },
+        Ok(removed) => ResponseFilterResult {
+            matching_acls: removed.into_iter().map(matching).collect(),
+            ..ResponseFilterResult::default()
+        },
+        Err((code, text)) => ResponseFilterResult {
+            error_code: code.code(),
+            error_message: Some(text),
+            ..ResponseFilterResult::default()
+        },
     };
-    DeleteAclsResponse { filter_results: requested.into_iter().map(result).collect(), ..DeleteAclsResponse::default() }
+    DeleteAclsResponse {
+        filter_results: requested.into_iter().map(result).collect(),
+        ..DeleteAclsResponse::default()
+    }
 }
 
 fn matching(acl: Acl) -> ResponseMatchingAcl {

@@ -9,11 +9,14 @@ use crate::controller::{ClusterImage, Resource};
 use crate::types::TopicName;
 use crate::types::limits::DESCRIBED_RESOURCES_MAX;
 use crate::wire::api::k32_describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig, ResponseResult, ResponseSynonym,
+    DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
+    ResponseResult, ResponseSynonym,
 };
 use crate::wire::error::ErrorCode;
 
-use super::configs::{Failure, SOURCE_OF_LOGGERS, authorize, broker_named, kind, source_number, type_number};
+use super::configs::{
+    Failure, SOURCE_OF_LOGGERS, authorize, broker_named, kind, source_number, type_number,
+};
 use super::merged;
 
 /// The optional details that the client requested.
@@ -24,10 +27,21 @@ struct DescribeOptions {
 }
 
 /// Responds from the image and the node's static configs.
-pub async fn handle(cx: &Context, _version: i16, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DescribeConfigsRequest,
+) -> DescribeConfigsResponse {
     let image = cx.node.image();
-    let options = DescribeOptions { synonyms: request.include_synonyms, documentation: request.include_documentation };
-    let requested = merged(request.resources, |resource| (resource.resource_type, resource.resource_name.clone()), merge_keys);
+    let options = DescribeOptions {
+        synonyms: request.include_synonyms,
+        documentation: request.include_documentation,
+    };
+    let requested = merged(
+        request.resources,
+        |resource| (resource.resource_type, resource.resource_name.clone()),
+        merge_keys,
+    );
     // Topics need no limit, because only existing ones have configs. Any name is a valid group.
     let mut others_count = 0;
     let results = requested.map(|resource| {
@@ -36,9 +50,15 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeConfigsRequest
         let allowed = if resource_type == kind::TOPIC || others_count <= DESCRIBED_RESOURCES_MAX {
             authorize(cx, AclOperation::DescribeConfigs, resource_type, &resource_name)
         } else {
-            Err((ErrorCode::InvalidRequest, format!("A request can describe at most {DESCRIBED_RESOURCES_MAX} groups and brokers.")))
+            Err((
+                ErrorCode::InvalidRequest,
+                format!(
+                    "A request can describe at most {DESCRIBED_RESOURCES_MAX} groups and brokers."
+                ),
+            ))
         };
-        let described = allowed.and_then(|()| describe(cx, &image, resource_type, &resource_name, options));
+        let described =
+            allowed.and_then(|()| describe(cx, &image, resource_type, &resource_name, options));
         let (error_code, error_message, configs) = match described {
             Ok(configs) => (0, None, filter_keys(configs, configuration_keys)),
             Err((code, text)) => (code.code(), Some(text), Vec::new()),
@@ -72,14 +92,21 @@ fn describe(
     let layers = cx.node.metadata.layers(image);
     match resource_type {
         kind::TOPIC => {
-            TopicName::new(name).map_err(|error| (ErrorCode::InvalidTopicException, error.to_string()))?;
-            let unknown = || (ErrorCode::UnknownTopicOrPartition, format!("The topic '{name}' does not exist."));
+            TopicName::new(name)
+                .map_err(|error| (ErrorCode::InvalidTopicException, error.to_string()))?;
+            let unknown = || {
+                (ErrorCode::UnknownTopicOrPartition, format!("The topic '{name}' does not exist."))
+            };
             let topic = image.topic(name).ok_or_else(unknown)?;
-            Ok(keys(Scope::Topic).map(|key| to_response(layers.own_entry(key, &topic.settings), options)).collect())
+            Ok(keys(Scope::Topic)
+                .map(|key| to_response(layers.own_entry(key, &topic.settings), options))
+                .collect())
         }
         kind::BROKER => match broker_named(cx, name)? {
             Some(_) => {
-                let ignored = unimplemented::keys().map(|key| layers.broker_entry(key)).filter(|entry| entry.source != Source::Default);
+                let ignored = unimplemented::keys()
+                    .map(|key| layers.broker_entry(key))
+                    .filter(|entry| entry.source != Source::Default);
                 Ok(keys(Scope::Broker)
                     .map(|key| layers.broker_entry(key))
                     .chain(ignored)
@@ -102,22 +129,29 @@ fn describe(
             Some(_) => Ok(vec![root_logger()]),
             None => Err((ErrorCode::InvalidRequest, "Broker id must not be empty".to_owned())),
         },
-        kind::GROUP if name.is_empty() => Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned())),
+        kind::GROUP if name.is_empty() => {
+            Err((ErrorCode::InvalidRequest, "Group name must not be empty".to_owned()))
+        }
         kind::GROUP => {
             let own = image.settings(&Resource::Group(name.to_owned()));
-            Ok(keys(Scope::Group).map(|key| to_response(layers.own_entry(key, own), options)).collect())
+            Ok(keys(Scope::Group)
+                .map(|key| to_response(layers.own_entry(key, own), options))
+                .collect())
         }
-        kind::CLIENT_METRICS => Err((ErrorCode::InvalidRequest, "Client metrics are not supported.".to_owned())),
+        kind::CLIENT_METRICS => {
+            Err((ErrorCode::InvalidRequest, "Client metrics are not supported.".to_owned()))
+        }
         other => Err((ErrorCode::InvalidRequest, format!("Unsupported resource type: {other}"))),
     }
 }
 
 fn to_response(entry: Entry, options: DescribeOptions) -> ResponseConfig {
-    let synonyms = entry.synonyms.into_iter().filter(|_| options.synonyms).map(|setting| ResponseSynonym {
-        name: setting.name.to_owned(),
-        value: setting.value,
-        source: source_number(setting.source),
-    });
+    let synonyms =
+        entry.synonyms.into_iter().filter(|_| options.synonyms).map(|setting| ResponseSynonym {
+            name: setting.name.to_owned(),
+            value: setting.value,
+            source: source_number(setting.source),
+        });
     ResponseConfig {
         name: entry.key.name.to_owned(),
         value: entry.value,

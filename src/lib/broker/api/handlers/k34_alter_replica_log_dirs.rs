@@ -1,4 +1,5 @@
-//! Key 34, AlterReplicaLogDirs: moves replicas between the log directories of a broker. A klog node has only one.
+//! Key 34, AlterReplicaLogDirs: moves replicas between the log directories of a broker. A klog node
+//! has only one.
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
@@ -11,8 +12,13 @@ use crate::wire::error::ErrorCode;
 
 use super::{log_dir, merged, once};
 
-/// A move to the only directory succeeds without doing anything, unless it is cordoned. Any other directory gets LOG_DIR_NOT_FOUND.
-pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsRequest) -> AlterReplicaLogDirsResponse {
+/// A move to the only directory succeeds without doing anything, unless it is cordoned. Any other
+/// directory gets LOG_DIR_NOT_FOUND.
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: AlterReplicaLogDirsRequest,
+) -> AlterReplicaLogDirsResponse {
     let authorized = cx.may(AclOperation::Alter, AclResource::Cluster);
     let table = cx.node.partitions.table();
     let own_dir = log_dir(cx);
@@ -26,10 +32,17 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsReq
         } else {
             Ok(())
         });
-        for topic in merged(dir.topics, |topic| topic.name.clone(), |first, repeat| first.partitions.extend(repeat.partitions)) {
+        for topic in merged(
+            dir.topics,
+            |topic| topic.name.clone(),
+            |first, repeat| first.partitions.extend(repeat.partitions),
+        ) {
             let partitions = once(topic.partitions, |index| *index).map(|index| {
                 let outcome = found.and_then(|()| check_hosted(cx, &table, &topic.name, index));
-                ResponsePartition { partition_index: index, error_code: outcome.err().unwrap_or(ErrorCode::None).code() }
+                ResponsePartition {
+                    partition_index: index,
+                    error_code: outcome.err().unwrap_or(ErrorCode::None).code(),
+                }
             });
             let partitions = partitions.collect();
             response.results.push(ResponseResult { topic_name: topic.name, partitions });
@@ -38,12 +51,15 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterReplicaLogDirsReq
     response
 }
 
-/// Checks that this node has the replica. A partition on other nodes gets a different error from one that does not exist.
+/// Checks that this node has the replica. A partition on other nodes gets a different error from
+/// one that does not exist.
 fn check_hosted(cx: &Context, table: &Table, topic: &str, index: i32) -> Result<(), ErrorCode> {
     let topic = table.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     match topic.partition(index) {
         Some(_) => Ok(()),
-        None if cx.node.metadata.not_leader_error(topic, index).is_some() => Err(ErrorCode::ReplicaNotAvailable),
+        None if cx.node.metadata.not_leader_error(topic, index).is_some() => {
+            Err(ErrorCode::ReplicaNotAvailable)
+        }
         None => Err(ErrorCode::UnknownTopicOrPartition),
     }
 }

@@ -9,21 +9,31 @@ use crate::os;
 use crate::types::OrderBy as _;
 use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k35_describe_log_dirs::{
-    DescribeLogDirsRequest, DescribeLogDirsResponse, ResponsePartition, ResponseResult, ResponseTopic,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, ResponsePartition, ResponseResult,
+    ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
 use super::log_dir;
 
-/// Describes the node's only data directory, with all its partitions or the requested ones that it has.
-pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest) -> DescribeLogDirsResponse {
+/// Describes the node's only data directory, with all its partitions or the requested ones that it
+/// has.
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DescribeLogDirsRequest,
+) -> DescribeLogDirsResponse {
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Cluster) {
-        return DescribeLogDirsResponse { error_code: code.code(), ..DescribeLogDirsResponse::default() };
+        return DescribeLogDirsResponse {
+            error_code: code.code(),
+            ..DescribeLogDirsResponse::default()
+        };
     }
     let table = cx.node.partitions.table();
     let requested = request.topics.as_ref().map(|topics| {
         let possible = topics.iter().filter(|topic| topic.topic.len() <= TOPIC_NAME_LEN_MAX);
-        let each = possible.flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
+        let each = possible
+            .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)));
         each.collect::<BTreeSet<_>>()
     });
     let mut topics: BTreeMap<String, Vec<ResponsePartition>> = BTreeMap::new();
@@ -35,7 +45,11 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeLogDirsRequest
         }
         let Some(bytes_len) = partition.with_log(|log| log.size_bytes()) else { continue };
         let partition_size = i64::try_from(bytes_len).unwrap_or(i64::MAX);
-        let row = ResponsePartition { partition_index: index, partition_size, ..ResponsePartition::default() };
+        let row = ResponsePartition {
+            partition_index: index,
+            partition_size,
+            ..ResponsePartition::default()
+        };
         topics.entry(name.to_owned()).or_default().push(row);
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {

@@ -5,21 +5,31 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::group::GroupError;
-use crate::wire::api::k42_delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse, ResponseResult};
+use crate::wire::api::k42_delete_groups::{
+    DeleteGroupsRequest, DeleteGroupsResponse, ResponseResult,
+};
 use crate::wire::error::ErrorCode;
 
 use super::groups::{code_of, delete};
 use super::once;
 
 /// Deletes each group.
-pub async fn handle(cx: &Context, _version: i16, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DeleteGroupsRequest,
+) -> DeleteGroupsResponse {
     let mut results = Vec::with_capacity(request.groups_names.len());
     for group_id in once(request.groups_names, String::clone) {
         let error_code = match cx.may(AclOperation::Delete, AclResource::Group(&group_id)) {
             Err(code) => code.code(),
             Ok(()) => match delete(cx, &group_id).await {
                 Ok(Err(GroupError::GroupNotFound)) if !group_id.is_empty() => {
-                    let deleted = cx.node.group_service.with_share_groups(&group_id, |groups, env| groups.delete(env, &group_id)).await;
+                    let deleted = cx
+                        .node
+                        .group_service
+                        .with_share_groups(&group_id, |groups, env| groups.delete(env, &group_id))
+                        .await;
                     deleted.map_or_else(to_wire::share, |()| ErrorCode::None).code()
                 }
                 Ok(result) => code_of(&result),

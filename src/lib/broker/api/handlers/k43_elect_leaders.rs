@@ -9,7 +9,8 @@ use crate::broker::to_wire;
 use crate::controller::{Command, ControllerError, Election, Reply, TooLarge};
 use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k43_elect_leaders::{
-    ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult, ResponseReplicaElectionResult,
+    ElectLeadersRequest, ElectLeadersResponse, RequestTopicPartition, ResponsePartitionResult,
+    ResponseReplicaElectionResult,
 };
 use crate::wire::error::ErrorCode;
 
@@ -17,19 +18,29 @@ const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
 /// Runs preferred or unclean leader elections. Version 0 supports only preferred ones.
-pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -> ElectLeadersResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: ElectLeadersRequest,
+) -> ElectLeadersResponse {
     // Version 0 has no top-level error code, so each partition gets the error too.
     let failed = |topics, code: ErrorCode| ElectLeadersResponse {
         error_code: code.code(),
         replica_election_results: rejected(topics, code),
         ..ElectLeadersResponse::default()
     };
-    let named_count: usize = request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
-    let within_limit = if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
+    let named_count: usize =
+        request.topic_partitions.iter().flatten().map(|row| row.partitions.len()).sum();
+    let within_limit =
+        if named_count <= NAMED_PARTITIONS_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation) };
     if let Err(code) = cx.may(AclOperation::Alter, AclResource::Cluster).and(within_limit) {
         let mut response = failed(request.topic_partitions.unwrap_or_default(), code);
         // No version has a top-level message, so the first partition carries it.
-        let first = response.replica_election_results.iter_mut().flat_map(|row| &mut row.partition_result).next();
+        let first = response
+            .replica_election_results
+            .iter_mut()
+            .flat_map(|row| &mut row.partition_result)
+            .next();
         if let Some(first) = first.filter(|_| within_limit == Err(code)) {
             first.error_message = Some(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.to_string());
         }
@@ -43,16 +54,28 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
     };
     let mut results = Vec::new();
     let named = request.topic_partitions.map(|topics| {
-        // The command has a copy of the name for each partition, so names that are too long for a topic are rejected here.
-        let (topics, unknown): (Vec<_>, Vec<_>) = topics.into_iter().partition(|row| row.topic.len() <= TOPIC_NAME_LEN_MAX);
+        // The command has a copy of the name for each partition, so names that are too long for a
+        // topic are rejected here.
+        let (topics, unknown): (Vec<_>, Vec<_>) =
+            topics.into_iter().partition(|row| row.topic.len() <= TOPIC_NAME_LEN_MAX);
         results = rejected(unknown, ErrorCode::UnknownTopicOrPartition);
-        let pairs = topics.into_iter().flat_map(|row| row.partitions.into_iter().map(move |partition| (row.topic.clone(), partition)));
+        let pairs = topics.into_iter().flat_map(|row| {
+            row.partitions.into_iter().map(move |partition| (row.topic.clone(), partition))
+        });
         pairs.collect()
     });
     let reply = match election {
-        Election::Preferred => cx.node.controller_client.control(Command::ElectLeaders { election, partitions: named }).await,
+        Election::Preferred => {
+            cx.node
+                .controller_client
+                .control(Command::ElectLeaders { election, partitions: named })
+                .await
+        }
         Election::Unclean => {
-            let timeout = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
+            let timeout = u64::try_from(request.timeout_ms)
+                .ok()
+                .filter(|ms| *ms > 0)
+                .map(Duration::from_millis);
             cx.node.elections().elect_uncleanly(named, timeout).await
         }
     };
@@ -70,14 +93,22 @@ pub async fn handle(cx: &Context, _version: i16, request: ElectLeadersRequest) -
         let result = ResponsePartitionResult { partition_id, error_code, error_message };
         match results.last_mut().filter(|row| row.topic == topic) {
             Some(row) => row.partition_result.push(result),
-            None => results.push(ResponseReplicaElectionResult { topic, partition_result: vec![result] }),
+            None => results
+                .push(ResponseReplicaElectionResult { topic, partition_result: vec![result] }),
         }
     }
     ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() }
 }
 
-fn rejected(topics: Vec<RequestTopicPartition>, code: ErrorCode) -> Vec<ResponseReplicaElectionResult> {
-    let partition = |partition_id| ResponsePartitionResult { partition_id, error_code: code.code(), error_message: None };
+fn rejected(
+    topics: Vec<RequestTopicPartition>,
+    code: ErrorCode,
+) -> Vec<ResponseReplicaElectionResult> {
+    let partition = |partition_id| ResponsePartitionResult {
+        partition_id,
+        error_code: code.code(),
+        error_message: None,
+    };
     let topic = |row: RequestTopicPartition| ResponseReplicaElectionResult {
         topic: row.topic,
         partition_result: row.partitions.into_iter().map(partition).collect(),

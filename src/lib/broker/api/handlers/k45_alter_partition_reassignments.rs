@@ -7,11 +7,16 @@ use crate::broker::to_wire;
 use crate::controller::{Command, ControllerError, Reassigned, Reassignment, Reply, TooLarge};
 use crate::types::limits::{NAMED_PARTITIONS_MAX, TOPIC_NAME_LEN_MAX};
 use crate::wire::api::k45_alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic, ResponsePartition, ResponseTopic,
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, RequestTopic,
+    ResponsePartition, ResponseTopic,
 };
 
 /// Starts or cancels reassignments. Each partition succeeds or fails independently.
-pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassignmentsRequest) -> AlterPartitionReassignmentsResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: AlterPartitionReassignmentsRequest,
+) -> AlterPartitionReassignmentsResponse {
     let replication_may_change = request.allow_replication_factor_change;
     let response = AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: replication_may_change,
@@ -20,19 +25,25 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassign
     if let Err(code) = cx.may(AclOperation::Alter, AclResource::Cluster) {
         return AlterPartitionReassignmentsResponse { error_code: code.code(), ..response };
     }
-    let decided = match request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>() <= NAMED_PARTITIONS_MAX {
+    let decided = match request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
+        <= NAMED_PARTITIONS_MAX
+    {
         true => {
             cx.node
                 .controller_client
-                .control(Command::Reassign { partitions: reassignments(&request.topics), replication_may_change })
+                .control(Command::Reassign {
+                    partitions: reassignments(&request.topics),
+                    replication_may_change,
+                })
                 .await
         }
         false => Err(TooLarge::Count { limit: NAMED_PARTITIONS_MAX }.into()),
     };
     match decided {
-        Ok(Reply::Reassigned(rows)) => {
-            AlterPartitionReassignmentsResponse { responses: topic_results(cx, request.topics, rows), ..response }
-        }
+        Ok(Reply::Reassigned(rows)) => AlterPartitionReassignmentsResponse {
+            responses: topic_results(cx, request.topics, rows),
+            ..response
+        },
         Ok(other) => unreachable!("unexpected reply to Reassign: {other:?}"),
         Err(error) => AlterPartitionReassignmentsResponse {
             error_code: to_wire::control(&error).code(),
@@ -43,9 +54,12 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterPartitionReassign
 }
 
 fn reassignments(topics: &[RequestTopic]) -> Vec<Reassignment> {
-    let rows = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (&topic.name, partition)));
+    let rows = topics
+        .iter()
+        .flat_map(|topic| topic.partitions.iter().map(move |partition| (&topic.name, partition)));
     rows.map(|(topic, partition)| Reassignment {
-        // Each partition gets a copy of the name. One character over the limit is enough to show that it is invalid.
+        // Each partition gets a copy of the name. One character over the limit is enough to show
+        // that it is invalid.
         topic: topic.chars().take(TOPIC_NAME_LEN_MAX + 1).collect(),
         partition: partition.partition_index,
         replicas: partition.replicas.clone(),
@@ -61,17 +75,22 @@ fn topic_results(
 ) -> Vec<ResponseTopic> {
     let mut rows = rows.into_iter();
     let topics = topics.into_iter().map(|topic| {
-        let partitions = rows.by_ref().take(topic.partitions.len()).map(|((_, partition_index), outcome)| match outcome {
-            Ok(Reassigned) => ResponsePartition { partition_index, ..ResponsePartition::default() },
-            Err(ControllerError::NoReassignment) if cx.is_sent_again() => {
-                ResponsePartition { partition_index, ..ResponsePartition::default() }
-            }
-            Err(rejection) => ResponsePartition {
-                partition_index,
-                error_code: to_wire::refusal(&rejection).code(),
-                error_message: Some(rejection.to_string()),
-            },
-        });
+        let partitions =
+            rows.by_ref().take(topic.partitions.len()).map(|((_, partition_index), outcome)| {
+                match outcome {
+                    Ok(Reassigned) => {
+                        ResponsePartition { partition_index, ..ResponsePartition::default() }
+                    }
+                    Err(ControllerError::NoReassignment) if cx.is_sent_again() => {
+                        ResponsePartition { partition_index, ..ResponsePartition::default() }
+                    }
+                    Err(rejection) => ResponsePartition {
+                        partition_index,
+                        error_code: to_wire::refusal(&rejection).code(),
+                        error_message: Some(rejection.to_string()),
+                    },
+                }
+            });
         ResponseTopic { partitions: partitions.collect(), name: topic.name }
     });
     topics.collect()

@@ -8,18 +8,29 @@ use crate::broker::api::context::Context;
 use crate::types::BrokerId;
 use crate::types::limits::TOPIC_NAME_LEN_MAX;
 use crate::wire::api::k46_list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ResponsePartition, ResponseTopic,
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse, ResponsePartition,
+    ResponseTopic,
 };
 
-/// Lists the ongoing reassignments of the requested partitions, or of all. Other and unknown partitions are omitted.
-pub async fn handle(cx: &Context, _version: i16, request: ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
+/// Lists the ongoing reassignments of the requested partitions, or of all. Other and unknown
+/// partitions are omitted.
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Cluster) {
-        return ListPartitionReassignmentsResponse { error_code: code.code(), ..ListPartitionReassignmentsResponse::default() };
+        return ListPartitionReassignmentsResponse {
+            error_code: code.code(),
+            ..ListPartitionReassignmentsResponse::default()
+        };
     }
     let image = cx.node.image();
     let requested = request.topics.as_ref().map(|topics| {
         let possible = topics.iter().filter(|topic| topic.name.len() <= TOPIC_NAME_LEN_MAX);
-        let each = possible.flat_map(|topic| topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)));
+        let each = possible.flat_map(|topic| {
+            topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index))
+        });
         each.collect::<BTreeSet<_>>()
     });
     let mut topics: Vec<ResponseTopic> = Vec::new();

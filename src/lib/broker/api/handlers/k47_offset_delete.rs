@@ -5,13 +5,19 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::group::{Event, Reply};
-use crate::wire::api::k47_offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse, ResponsePartition, ResponseTopic};
+use crate::wire::api::k47_offset_delete::{
+    OffsetDeleteRequest, OffsetDeleteResponse, ResponsePartition, ResponseTopic,
+};
 use crate::wire::error::ErrorCode;
 
 use super::groups::{code_of, partition_of, submit};
 
 /// Deletes the offsets. Each partition gets its own result.
-pub async fn handle(cx: &Context, _version: i16, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: OffsetDeleteRequest,
+) -> OffsetDeleteResponse {
     if let Err(code) = cx.may(AclOperation::Delete, AclResource::Group(&request.group_id)) {
         return failed(code);
     }
@@ -35,7 +41,11 @@ pub async fn handle(cx: &Context, _version: i16, request: OffsetDeleteRequest) -
         topics.push(ResponseTopic { name: requested.name, partitions });
     }
     let group = request.group_id;
-    let results = match submit!(cx, &group, DeleteOffsets, |ticket| Event::DeleteOffsets(ticket, group.as_str().into(), targets)) {
+    let results = match submit!(cx, &group, DeleteOffsets, |ticket| Event::DeleteOffsets(
+        ticket,
+        group.as_str().into(),
+        targets
+    )) {
         Ok(Ok(results)) => results,
         Ok(Err(error)) => return failed(to_wire::group(error)),
         Err(unavailable) => return failed(to_wire::unavailable(unavailable)),

@@ -7,7 +7,8 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::types::CollectMap as _;
 use crate::wire::api::k48_describe_client_quotas::{
-    DescribeClientQuotasRequest, DescribeClientQuotasResponse, RequestComponent, ResponseEntity, ResponseEntry, ResponseValue,
+    DescribeClientQuotasRequest, DescribeClientQuotasResponse, RequestComponent, ResponseEntity,
+    ResponseEntry, ResponseValue,
 };
 use crate::wire::error::ErrorCode;
 
@@ -22,8 +23,14 @@ enum Match {
 }
 
 /// Returns the quotas of the matching entities, from this node's image.
-pub async fn handle(cx: &Context, _version: i16, request: DescribeClientQuotasRequest) -> DescribeClientQuotasResponse {
-    let allowed = cx.may(AclOperation::DescribeConfigs, AclResource::Cluster).map_err(|code| (code, NOT_AUTHORIZED.to_owned()));
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DescribeClientQuotasRequest,
+) -> DescribeClientQuotasResponse {
+    let allowed = cx
+        .may(AclOperation::DescribeConfigs, AclResource::Cluster)
+        .map_err(|code| (code, NOT_AUTHORIZED.to_owned()));
     let wanted = match allowed.and_then(|()| filter(&request.components)) {
         Ok(wanted) => wanted,
         Err((code, text)) => {
@@ -36,15 +43,25 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeClientQuotasRe
         }
     };
     let image = cx.node.image();
-    let matching = image.access().quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict));
+    let matching =
+        image.access().quotas.iter().filter(|(entity, _)| matches(entity, &wanted, request.strict));
     let entry = |(entity, limits): (&QuotaEntity, &BTreeMap<QuotaKey, Quota>)| ResponseEntry {
         entity: entity
             .parts()
-            .map(|(kind, named)| ResponseEntity { entity_type: kind.to_owned(), entity_name: named.name().map(str::to_owned) })
+            .map(|(kind, named)| ResponseEntity {
+                entity_type: kind.to_owned(),
+                entity_name: named.name().map(str::to_owned),
+            })
             .collect(),
-        values: limits.iter().map(|(key, quota)| ResponseValue { key: key.name().to_owned(), value: quota.get() }).collect(),
+        values: limits
+            .iter()
+            .map(|(key, quota)| ResponseValue { key: key.name().to_owned(), value: quota.get() })
+            .collect(),
     };
-    DescribeClientQuotasResponse { entries: Some(matching.map(entry).collect()), ..DescribeClientQuotasResponse::default() }
+    DescribeClientQuotasResponse {
+        entries: Some(matching.map(entry).collect()),
+        ..DescribeClientQuotasResponse::default()
+    }
 }
 
 fn matches(entity: &QuotaEntity, filter: &BTreeMap<&str, Match>, strict: bool) -> bool {
@@ -62,21 +79,34 @@ fn filter(components: &[RequestComponent]) -> Result<BTreeMap<&str, Match>, (Err
     let invalid = |text: String| Err((ErrorCode::InvalidRequest, text));
     for RequestComponent { entity_type: kind, match_type, match_name } in components {
         if !["user", "client-id", "ip"].contains(&kind.as_str()) {
-            return Err((ErrorCode::UnsupportedVersion, format!("Custom entity type '{kind}' not supported")));
+            return Err((
+                ErrorCode::UnsupportedVersion,
+                format!("Custom entity type '{kind}' not supported"),
+            ));
         }
         let is = match (match_type, match_name) {
             (0, Some(name)) => Match::Exactly(EntityName::sought(kind, name)),
             (1, None) => Match::Exactly(EntityName::Default),
             (2, None) => Match::Any,
-            (0..=2, _) => return invalid(format!("Match type {match_type} is not valid for {kind} with the name {match_name:?}.")),
+            (0..=2, _) => {
+                return invalid(format!(
+                    "Match type {match_type} is not valid for {kind} with the name {match_name:?}."
+                ));
+            }
             (other, _) => return invalid(format!("Unknown match type {other}")),
         };
         if filter.insert(kind.as_str(), is).is_some() {
-            return invalid(format!("Entity type {kind} cannot appear more than once in the filter."));
+            return invalid(format!(
+                "Entity type {kind} cannot appear more than once in the filter."
+            ));
         }
     }
     if filter.contains_key("ip") && filter.len() > 1 {
-        return invalid("Invalid entity filter component combination: ip cannot be combined with other entity types.".to_owned());
+        return invalid(
+            "Invalid entity filter component combination: ip cannot be combined with other entity \
+             types."
+                .to_owned(),
+        );
     }
     Ok(filter)
 }

@@ -8,23 +8,37 @@ use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::controller::{Command, QuotaChange};
 use crate::wire::api::k49_alter_client_quotas::{
-    AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntry, ResponseEntity, ResponseEntry,
+    AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntry, ResponseEntity,
+    ResponseEntry,
 };
 use crate::wire::error::ErrorCode;
 
 use super::{NOT_AUTHORIZED, merged};
 
 /// Alters client quotas. The changes to one entity are applied atomically.
-pub async fn handle(cx: &Context, _version: i16, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: AlterClientQuotasRequest,
+) -> AlterClientQuotasResponse {
     let denied = cx.may(AclOperation::AlterConfigs, AclResource::Cluster).err();
-    let checked = request.entries.into_iter().map(|entry| (checked_change(&entry), entry)).collect();
-    let distinct = merged(checked, |(_, entry)| entity_of(entry), |(change, _), _| *change = Err("Duplicate quota entity.".to_owned()));
+    let checked =
+        request.entries.into_iter().map(|entry| (checked_change(&entry), entry)).collect();
+    let distinct = merged(
+        checked,
+        |(_, entry)| entity_of(entry),
+        |(change, _), _| *change = Err("Duplicate quota entity.".to_owned()),
+    );
     let (read, entries): (Vec<_>, Vec<_>) = distinct.unzip();
     let changes = read.iter().filter_map(|change| change.as_ref().ok()).cloned().collect();
     let failed = match denied {
         Some(code) => Some((code, NOT_AUTHORIZED.to_owned())),
         None => {
-            let altered = cx.node.controller_client.control(Command::AlterQuotas { changes, validate_only: request.validate_only }).await;
+            let altered = cx
+                .node
+                .controller_client
+                .control(Command::AlterQuotas { changes, validate_only: request.validate_only })
+                .await;
             altered.err().map(|error| (to_wire::control(&error), error.to_string()))
         }
     };
@@ -37,14 +51,23 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterClientQuotasReque
         ResponseEntry {
             error_code: failure.as_ref().map_or(0, |(code, _)| code.code()),
             error_message: failure.map(|(_, text)| text),
-            entity: entity.map(|part| ResponseEntity { entity_type: part.entity_type, entity_name: part.entity_name }).collect(),
+            entity: entity
+                .map(|part| ResponseEntity {
+                    entity_type: part.entity_type,
+                    entity_name: part.entity_name,
+                })
+                .collect(),
         }
     });
     AlterClientQuotasResponse { entries: entries.collect(), ..AlterClientQuotasResponse::default() }
 }
 
 fn entity_of(entry: &RequestEntry) -> Vec<(String, Option<String>)> {
-    let mut parts: Vec<_> = entry.entity.iter().map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect();
+    let mut parts: Vec<_> = entry
+        .entity
+        .iter()
+        .map(|part| (part.entity_type.clone(), part.entity_name.clone()))
+        .collect();
     parts.sort();
     parts
 }
@@ -58,7 +81,9 @@ fn checked_change(entry: &RequestEntry) -> Result<QuotaChange, String> {
 }
 
 fn change(entry: &RequestEntry) -> Result<QuotaChange, QuotaError> {
-    let entity = QuotaEntity::read(entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())))?;
+    let entity = QuotaEntity::read(
+        entry.entity.iter().map(|part| (part.entity_type.as_str(), part.entity_name.as_deref())),
+    )?;
     let mut limits = Vec::new();
     for op in &entry.ops {
         match op.remove {

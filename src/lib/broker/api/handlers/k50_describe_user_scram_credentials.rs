@@ -7,18 +7,28 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::types::OrderBy as _;
 use crate::wire::api::k50_describe_user_scram_credentials::{
-    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse, ResponseCredentialInfo, ResponseResult,
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    ResponseCredentialInfo, ResponseResult,
 };
 use crate::wire::error::ErrorCode;
 
-/// Lists each user's mechanisms and iteration counts, never salts or keys. Every named user gets a result.
-pub async fn handle(cx: &Context, _version: i16, request: DescribeUserScramCredentialsRequest) -> DescribeUserScramCredentialsResponse {
+/// Lists each user's mechanisms and iteration counts, never salts or keys. Every named user gets a
+/// result.
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DescribeUserScramCredentialsRequest,
+) -> DescribeUserScramCredentialsResponse {
     if let Err(code) = cx.may(AclOperation::Describe, AclResource::Cluster) {
-        return DescribeUserScramCredentialsResponse { error_code: code.code(), ..DescribeUserScramCredentialsResponse::default() };
+        return DescribeUserScramCredentialsResponse {
+            error_code: code.code(),
+            ..DescribeUserScramCredentialsResponse::default()
+        };
     }
     let image = cx.node.image();
     let known = &image.access().credentials;
-    let named: Vec<String> = request.users.unwrap_or_default().into_iter().map(|user| user.name).collect();
+    let named: Vec<String> =
+        request.users.unwrap_or_default().into_iter().map(|user| user.name).collect();
     let results = match named.is_empty() {
         true => known.iter().map(|(user, credentials)| found(user, credentials)).collect(),
         false => {
@@ -29,18 +39,26 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeUserScramCrede
             let describe = |user: &String| match (counts.get(user), known.get(user)) {
                 (Some(1), Some(credentials)) => found(user, credentials),
                 (Some(1), None) => {
-                    let text = format!("Attempt to describe a user credential that does not exist: {user}");
+                    let text = format!(
+                        "Attempt to describe a user credential that does not exist: {user}"
+                    );
                     failed(user, ErrorCode::ResourceNotFound, text)
                 }
                 (_, _) => {
-                    let text = format!("Cannot describe SCRAM credentials for the same user twice in a single request: {user}");
+                    let text = format!(
+                        "Cannot describe SCRAM credentials for the same user twice in a single \
+                         request: {user}"
+                    );
                     failed(user, ErrorCode::DuplicateResource, text)
                 }
             };
             once.map(describe).collect()
         }
     };
-    DescribeUserScramCredentialsResponse { results, ..DescribeUserScramCredentialsResponse::default() }
+    DescribeUserScramCredentialsResponse {
+        results,
+        ..DescribeUserScramCredentialsResponse::default()
+    }
 }
 
 fn found(user: &str, credentials: &[(Mechanism, Credential)]) -> ResponseResult {
@@ -60,5 +78,10 @@ fn found(user: &str, credentials: &[(Mechanism, Credential)]) -> ResponseResult 
 }
 
 fn failed(user: &str, code: ErrorCode, text: String) -> ResponseResult {
-    ResponseResult { user: user.to_owned(), error_code: code.code(), error_message: Some(text), credential_infos: Vec::new() }
+    ResponseResult {
+        user: user.to_owned(),
+        error_code: code.code(),
+        error_message: Some(text),
+        credential_infos: Vec::new(),
+    }
 }

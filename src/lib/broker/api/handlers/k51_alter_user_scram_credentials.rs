@@ -13,7 +13,11 @@ use crate::wire::error::ErrorCode;
 use super::NOT_AUTHORIZED;
 
 /// Sets and deletes SCRAM credentials. Each user gets one result.
-pub async fn handle(cx: &Context, _version: i16, request: AlterUserScramCredentialsRequest) -> AlterUserScramCredentialsResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: AlterUserScramCredentialsRequest,
+) -> AlterUserScramCredentialsResponse {
     let deletions = request.deletions.into_iter();
     let deletions = deletions.map(|deletion| CredentialChange {
         user: deletion.name,
@@ -23,18 +27,29 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterUserScramCredenti
     let upsertions = request.upsertions.into_iter().map(|new| CredentialChange {
         user: new.name,
         mechanism: Mechanism::of_number(new.mechanism),
-        password: Some(SaltedPassword { salt: new.salt.into(), salted: new.salted_password.into(), iterations: new.iterations }),
+        password: Some(SaltedPassword {
+            salt: new.salt.into(),
+            salted: new.salted_password.into(),
+            iterations: new.iterations,
+        }),
     });
     let changes: Vec<CredentialChange> = deletions.chain(upsertions).collect();
     let mut users: Vec<String> = changes.iter().map(|change| change.user.clone()).collect();
     let command = Command::AlterCredentials { changes, is_sent_again: cx.is_sent_again() };
     let altered = match cx.may(AclOperation::Alter, AclResource::Cluster) {
-        Ok(()) => cx.node.controller_client.control(command).await.map_err(|error| (to_wire::control(&error), error.to_string())),
+        Ok(()) => cx
+            .node
+            .controller_client
+            .control(command)
+            .await
+            .map_err(|error| (to_wire::control(&error), error.to_string())),
         Err(code) => Err((code, NOT_AUTHORIZED.to_owned())),
     };
     let results: Vec<(String, Option<(ErrorCode, String)>)> = match altered {
         Ok(Reply::CredentialsAltered(results)) => {
-            let failure = |rejection: CredentialError| (to_wire::credential(&rejection), rejection.to_string());
+            let failure = |rejection: CredentialError| {
+                (to_wire::credential(&rejection), rejection.to_string())
+            };
             results.into_iter().map(|(user, outcome)| (user, outcome.err().map(failure))).collect()
         }
         Ok(other) => unreachable!("unexpected reply to AlterCredentials: {other:?}"),
@@ -45,8 +60,12 @@ pub async fn handle(cx: &Context, _version: i16, request: AlterUserScramCredenti
         }
     };
     let result = |(user, failure): (String, Option<(ErrorCode, String)>)| {
-        let (error_code, error_message) = failure.map_or((0, None), |(code, text)| (code.code(), Some(text)));
+        let (error_code, error_message) =
+            failure.map_or((0, None), |(code, text)| (code.code(), Some(text)));
         ResponseResult { user, error_code, error_message }
     };
-    AlterUserScramCredentialsResponse { results: results.into_iter().map(result).collect(), ..AlterUserScramCredentialsResponse::default() }
+    AlterUserScramCredentialsResponse {
+        results: results.into_iter().map(result).collect(),
+        ..AlterUserScramCredentialsResponse::default()
+    }
 }

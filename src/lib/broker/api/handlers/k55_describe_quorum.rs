@@ -1,4 +1,5 @@
-//! Key 55, DescribeQuorum: the members of the metadata quorum and their progress, which only its leader knows.
+//! Key 55, DescribeQuorum: the members of the metadata quorum and their progress, which only its
+//! leader knows.
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
@@ -6,28 +7,43 @@ use crate::broker::api::context::Context;
 use crate::raft::Status;
 use crate::types::{BrokerId, Clock as _};
 use crate::wire::api::k55_describe_quorum::{
-    DescribeQuorumRequest, DescribeQuorumResponse, ResponseCurrentVoter, ResponseListener, ResponseNode, ResponseObserver,
-    ResponsePartition, ResponseTopic,
+    DescribeQuorumRequest, DescribeQuorumResponse, ResponseCurrentVoter, ResponseListener,
+    ResponseNode, ResponseObserver, ResponsePartition, ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
 use super::NOT_AUTHORIZED;
 
 /// Describes partition 0 of `__cluster_metadata`, the only quorum.
-pub async fn handle(cx: &Context, _version: i16, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    // A denial is not logged. klog's CLI sends this to find a node that can reach the controller, and works without the result.
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: DescribeQuorumRequest,
+) -> DescribeQuorumResponse {
+    // A denial is not logged. klog's CLI sends this to find a node that can reach the controller,
+    // and works without the result.
     if !cx.has_right(AclOperation::Describe, AclResource::Cluster) {
         let code = ErrorCode::ClusterAuthorizationFailed;
         let error_message = Some(NOT_AUTHORIZED.to_owned());
-        return DescribeQuorumResponse { error_code: code.code(), error_message, ..DescribeQuorumResponse::default() };
+        return DescribeQuorumResponse {
+            error_code: code.code(),
+            error_message,
+            ..DescribeQuorumResponse::default()
+        };
     }
     let status = cx.node.quorum.status().await.ok().filter(|status| status.i_lead);
     let topics = request.topics.into_iter().map(|topic| {
         let is_metadata = topic.topic_name == "__cluster_metadata";
-        let partitions = topic.partitions.into_iter().map(|partition| match (partition.partition_index, &status) {
-            (0, Some(status)) if is_metadata => quorum(cx, status),
-            (0, None) if is_metadata => failed(0, ErrorCode::NotLeaderOrFollower, "This node is not the quorum leader."),
-            (index, _) => failed(index, ErrorCode::UnknownTopicOrPartition, "There is no such quorum."),
+        let partitions = topic.partitions.into_iter().map(|partition| {
+            match (partition.partition_index, &status) {
+                (0, Some(status)) if is_metadata => quorum(cx, status),
+                (0, None) if is_metadata => {
+                    failed(0, ErrorCode::NotLeaderOrFollower, "This node is not the quorum leader.")
+                }
+                (index, _) => {
+                    failed(index, ErrorCode::UnknownTopicOrPartition, "There is no such quorum.")
+                }
+            }
         });
         ResponseTopic { partitions: partitions.collect(), topic_name: topic.topic_name }
     });
@@ -36,16 +52,30 @@ pub async fn handle(cx: &Context, _version: i16, request: DescribeQuorumRequest)
     let members = status.iter().flat_map(|status| status.voters.union(&status.learners));
     let nodes = members.filter_map(|id| {
         let (host, port) = cx.address_of(*id, &image)?;
-        Some(ResponseNode { node_id: id.get(), listeners: vec![ResponseListener { name: cx.listener.name.clone(), host, port }] })
+        Some(ResponseNode {
+            node_id: id.get(),
+            listeners: vec![ResponseListener { name: cx.listener.name.clone(), host, port }],
+        })
     });
-    DescribeQuorumResponse { error_message: Some(String::new()), topics, nodes: nodes.collect(), ..DescribeQuorumResponse::default() }
+    DescribeQuorumResponse {
+        error_message: Some(String::new()),
+        topics,
+        nodes: nodes.collect(),
+        ..DescribeQuorumResponse::default()
+    }
 }
 
 fn failed(partition_index: i32, code: ErrorCode, text: &str) -> ResponsePartition {
-    ResponsePartition { partition_index, error_code: code.code(), error_message: Some(text.to_owned()), ..ResponsePartition::default() }
+    ResponsePartition {
+        partition_index,
+        error_code: code.code(),
+        error_message: Some(text.to_owned()),
+        ..ResponsePartition::default()
+    }
 }
 
-/// Offsets count metadata log entries. As in any Kafka log, an end offset is one past the last entry.
+/// Offsets count metadata log entries. As in any Kafka log, an end offset is one past the last
+/// entry.
 fn quorum(cx: &Context, status: &Status) -> ResponsePartition {
     let now = cx.node.clock.wall().0;
     let end = |index: u64| i64::try_from(index).unwrap_or(i64::MAX).saturating_add(1);
@@ -59,7 +89,11 @@ fn quorum(cx: &Context, status: &Status) -> ResponsePartition {
             replica_id: id.get(),
             log_end_offset: end(matched),
             last_fetch_timestamp: if is_active { now } else { -1 },
-            last_caught_up_timestamp: if is_active && matched == status.last_index { now } else { -1 },
+            last_caught_up_timestamp: if is_active && matched == status.last_index {
+                now
+            } else {
+                -1
+            },
             ..ResponseCurrentVoter::default()
         }
     };

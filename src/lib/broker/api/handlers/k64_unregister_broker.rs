@@ -12,7 +12,11 @@ use crate::wire::error::ErrorCode;
 use super::NOT_AUTHORIZED;
 
 /// Removes a broker's registration from the cluster metadata.
-pub async fn handle(cx: &Context, _version: i16, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: UnregisterBrokerRequest,
+) -> UnregisterBrokerResponse {
     let failed = |code: ErrorCode, message: String| UnregisterBrokerResponse {
         error_code: code.code(),
         error_message: Some(message),
@@ -22,12 +26,19 @@ pub async fn handle(cx: &Context, _version: i16, request: UnregisterBrokerReques
         return failed(code, NOT_AUTHORIZED.to_owned());
     }
     let Some(broker) = BrokerId::new(request.broker_id) else {
-        return failed(ErrorCode::BrokerIdNotRegistered, format!("Broker ID {} is not currently registered.", request.broker_id));
+        return failed(
+            ErrorCode::BrokerIdNotRegistered,
+            format!("Broker ID {} is not currently registered.", request.broker_id),
+        );
     };
     match cx.node.controller_client.control(Command::UnregisterBroker { broker }).await {
         Ok(Reply::Broker(Ok(()))) => UnregisterBrokerResponse::default(),
-        Ok(Reply::Broker(Err(ControllerError::NotRegistered { .. }))) if cx.is_sent_again() => UnregisterBrokerResponse::default(),
-        Ok(Reply::Broker(Err(rejection))) => failed(to_wire::refusal(&rejection), rejection.to_string()),
+        Ok(Reply::Broker(Err(ControllerError::NotRegistered { .. }))) if cx.is_sent_again() => {
+            UnregisterBrokerResponse::default()
+        }
+        Ok(Reply::Broker(Err(rejection))) => {
+            failed(to_wire::refusal(&rejection), rejection.to_string())
+        }
         Ok(other) => unreachable!("unexpected reply to UnregisterBroker: {other:?}"),
         Err(error) => failed(to_wire::control(&error), error.to_string()),
     }

@@ -1,4 +1,5 @@
-//! Key 66, ListTransactions: the transactional ids that this node coordinates (KIP-664, KIP-994, KIP-1152).
+//! Key 66, ListTransactions: the transactional ids that this node coordinates (KIP-664, KIP-994,
+//! KIP-1152).
 
 use std::collections::BTreeSet;
 
@@ -8,14 +9,24 @@ use crate::broker::api::context::Context;
 use crate::broker::to_wire;
 use crate::txn::{Txn, TxnState};
 use crate::types::{Clock as _, TransactionalId, WallMs, limits, pattern};
-use crate::wire::api::k66_list_transactions::{ListTransactionsRequest, ListTransactionsResponse, ResponseTransactionState};
+use crate::wire::api::k66_list_transactions::{
+    ListTransactionsRequest, ListTransactionsResponse, ResponseTransactionState,
+};
 use crate::wire::error::ErrorCode;
 
 /// Lists the transactions that match all given filters.
-pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsRequest) -> ListTransactionsResponse {
-    let failed = |code: ErrorCode| ListTransactionsResponse { error_code: code.code(), ..ListTransactionsResponse::default() };
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: ListTransactionsRequest,
+) -> ListTransactionsResponse {
+    let failed = |code: ErrorCode| ListTransactionsResponse {
+        error_code: code.code(),
+        ..ListTransactionsResponse::default()
+    };
     let is_state = |name: &String| TxnState::ALL.iter().any(|state| state.name() == name);
-    let unknown_state_filters = request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
+    let unknown_state_filters =
+        request.state_filters.iter().filter(|name| !is_state(name)).cloned().collect();
     let states: BTreeSet<&str> = request.state_filters.iter().map(String::as_str).collect();
     let producers: BTreeSet<i64> = request.producer_id_filters.iter().copied().collect();
     let now = cx.node.clock.wall();
@@ -42,16 +53,23 @@ pub async fn handle(cx: &Context, _version: i16, request: ListTransactionsReques
             transaction_states.retain(|state| pattern.is_match(&state.transactional_id));
             Some(transaction_states)
         };
-        let Some(Some(matching)) = cx.node.pools.cpu.run(matching).await else { return failed(ErrorCode::InvalidRegularExpression) };
+        let Some(Some(matching)) = cx.node.pools.cpu.run(matching).await else {
+            return failed(ErrorCode::InvalidRegularExpression);
+        };
         transaction_states = matching;
     }
     match listed {
-        Ok(()) => ListTransactionsResponse { unknown_state_filters, transaction_states, ..ListTransactionsResponse::default() },
+        Ok(()) => ListTransactionsResponse {
+            unknown_state_filters,
+            transaction_states,
+            ..ListTransactionsResponse::default()
+        },
         Err(unavailable) => failed(to_wire::unavailable(unavailable)),
     }
 }
 
-/// Returns the milliseconds since the transaction began. As in Kafka, an id that never had a transaction passes any duration filter.
+/// Returns the milliseconds since the transaction began. As in Kafka, an id that never had a
+/// transaction passes any duration filter.
 fn age(txn: &Txn, now: WallMs) -> i64 {
     txn.started_at.map_or(i64::MAX, |at| now.0 - at.0)
 }

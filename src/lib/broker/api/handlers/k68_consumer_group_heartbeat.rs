@@ -6,10 +6,14 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::to_wire;
-use crate::group::{ConsumerHeartbeat, ConsumerHeartbeatReply, Event, HeartbeatKind, InstanceId, MemberId, Reply, TopicIdPartition};
+use crate::group::{
+    ConsumerHeartbeat, ConsumerHeartbeatReply, Event, HeartbeatKind, InstanceId, MemberId, Reply,
+    TopicIdPartition,
+};
 use crate::types::PartitionIndex;
 use crate::wire::api::k68_consumer_group_heartbeat::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseAssignment, ResponseTopicPartition,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
+    ResponseAssignment, ResponseTopicPartition,
 };
 use crate::wire::error::ErrorCode;
 
@@ -19,30 +23,52 @@ use super::groups::{NOT_SERVED, member, random_uuid, submit};
 const OWN_IDS_FROM: i16 = 1;
 
 /// Processes the heartbeat, and returns the member's epoch and any new assignment.
-pub async fn handle(cx: &Context, version: i16, request: ConsumerGroupHeartbeatRequest) -> ConsumerGroupHeartbeatResponse {
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: ConsumerGroupHeartbeatRequest,
+) -> ConsumerGroupHeartbeatResponse {
     if !cx.node.settings().group_consumer.served {
         let error_message = Some(NOT_SERVED.to_owned());
-        return ConsumerGroupHeartbeatResponse { error_code: ErrorCode::UnsupportedVersion.code(), error_message, ..Default::default() };
+        return ConsumerGroupHeartbeatResponse {
+            error_code: ErrorCode::UnsupportedVersion.code(),
+            error_message,
+            ..Default::default()
+        };
     }
     let may_see = |topic: &String| cx.may(AclOperation::Describe, AclResource::Topic(topic));
     let subscribed = request.subscribed_topic_names.as_deref().unwrap_or_default();
-    if let Err(code) =
-        cx.may(AclOperation::Read, AclResource::Group(&request.group_id)).and_then(|()| subscribed.iter().try_for_each(may_see))
+    if let Err(code) = cx
+        .may(AclOperation::Read, AclResource::Group(&request.group_id))
+        .and_then(|()| subscribed.iter().try_for_each(may_see))
     {
-        return ConsumerGroupHeartbeatResponse { error_code: code.code(), ..ConsumerGroupHeartbeatResponse::default() };
+        return ConsumerGroupHeartbeatResponse {
+            error_code: code.code(),
+            ..ConsumerGroupHeartbeatResponse::default()
+        };
     }
     let group = request.group_id.clone();
     let epoch = request.member_epoch;
     let beat = Box::new(heartbeat(cx, version, request));
     let (error, message) = match submit!(cx, &group, Beat, |ticket| Event::Beat(ticket, beat)) {
         Ok(Ok(reply)) => return response(reply, epoch),
-        Ok(Err(error)) => (super::heartbeat_error(&cx.node, epoch, to_wire::group(error)), error.to_string()),
+        Ok(Err(error)) => {
+            (super::heartbeat_error(&cx.node, epoch, to_wire::group(error)), error.to_string())
+        }
         Err(unavailable) => (to_wire::unavailable(unavailable), unavailable.to_string()),
     };
-    ConsumerGroupHeartbeatResponse { error_code: error.code(), error_message: Some(message), ..ConsumerGroupHeartbeatResponse::default() }
+    ConsumerGroupHeartbeatResponse {
+        error_code: error.code(),
+        error_message: Some(message),
+        ..ConsumerGroupHeartbeatResponse::default()
+    }
 }
 
-fn heartbeat(cx: &Context, version: i16, request: ConsumerGroupHeartbeatRequest) -> ConsumerHeartbeat {
+fn heartbeat(
+    cx: &Context,
+    version: i16,
+    request: ConsumerGroupHeartbeatRequest,
+) -> ConsumerHeartbeat {
     let purpose = HeartbeatKind::of(request.member_epoch);
     let needs_id = version < OWN_IDS_FROM && purpose == Some(HeartbeatKind::Join);
     let topics = request.subscribed_topic_names.map(|mut topics| {
@@ -52,7 +78,8 @@ fn heartbeat(cx: &Context, version: i16, request: ConsumerGroupHeartbeatRequest)
     });
     ConsumerHeartbeat {
         group: request.group_id.into(),
-        member: member(&request.member_id).or_else(|| needs_id.then(|| MemberId::new(&random_uuid()))),
+        member: member(&request.member_id)
+            .or_else(|| needs_id.then(|| MemberId::new(&random_uuid()))),
         purpose,
         instance: request.instance_id.as_deref().map(InstanceId::new),
         rack: request.rack_id.map(Into::into),
@@ -69,14 +96,20 @@ fn heartbeat(cx: &Context, version: i16, request: ConsumerGroupHeartbeatRequest)
 
 fn slots(topics: Vec<RequestTopicPartition>) -> BTreeSet<TopicIdPartition> {
     let of_topic = |topic: RequestTopicPartition| {
-        topic.partitions.into_iter().filter_map(PartitionIndex::new).map(move |partition| (topic.topic_id, partition))
+        topic
+            .partitions
+            .into_iter()
+            .filter_map(PartitionIndex::new)
+            .map(move |partition| (topic.topic_id, partition))
     };
     topics.into_iter().flat_map(of_topic).collect()
 }
 
 fn response(reply: ConsumerHeartbeatReply, request_epoch: i32) -> ConsumerGroupHeartbeatResponse {
     let assignment = reply.assignment.map(|topics| {
-        let topics = topics.into_iter().map(|(topic_id, partitions)| ResponseTopicPartition { topic_id, partitions });
+        let topics = topics
+            .into_iter()
+            .map(|(topic_id, partitions)| ResponseTopicPartition { topic_id, partitions });
         ResponseAssignment { topic_partitions: topics.collect() }
     });
     ConsumerGroupHeartbeatResponse {

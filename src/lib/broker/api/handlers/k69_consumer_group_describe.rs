@@ -1,4 +1,5 @@
-//! Key 69, ConsumerGroupDescribe: the members of KIP-848 groups, with their current and target assignments.
+//! Key 69, ConsumerGroupDescribe: the members of KIP-848 groups, with their current and target
+//! assignments.
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
@@ -7,8 +8,8 @@ use crate::broker::to_wire;
 use crate::group::{ConsumerDescription, ConsumerGroupDescription, GroupError, Groups, InstanceId};
 use crate::types::{TopicId, TopicName};
 use crate::wire::api::k69_consumer_group_describe::{
-    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseAssignment, ResponseGroup, ResponseMember,
-    ResponseTargetAssignment, ResponseTopicPartition,
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ResponseAssignment, ResponseGroup,
+    ResponseMember, ResponseTargetAssignment, ResponseTopicPartition,
 };
 use crate::wire::error::ErrorCode;
 
@@ -22,7 +23,11 @@ const CONSUMER: i8 = 1;
 const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// Describes each group. As in Kafka, the results for empty group ids come first.
-pub async fn handle(cx: &Context, _version: i16, request: ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: ConsumerGroupDescribeRequest,
+) -> ConsumerGroupDescribeResponse {
     if !cx.node.settings().group_consumer.served {
         let rejected = |group_id| ResponseGroup {
             error_code: ErrorCode::UnsupportedVersion.code(),
@@ -31,27 +36,50 @@ pub async fn handle(cx: &Context, _version: i16, request: ConsumerGroupDescribeR
             ..ResponseGroup::default()
         };
         let groups = request.group_ids.into_iter().map(rejected).collect();
-        return ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() };
+        return ConsumerGroupDescribeResponse {
+            groups,
+            ..ConsumerGroupDescribeResponse::default()
+        };
     }
-    let (nameless, named): (Vec<String>, Vec<String>) = request.group_ids.into_iter().partition(String::is_empty);
-    let rejected = |group_id| ResponseGroup { error_code: ErrorCode::InvalidGroupId.code(), group_id, ..ResponseGroup::default() };
+    let (nameless, named): (Vec<String>, Vec<String>) =
+        request.group_ids.into_iter().partition(String::is_empty);
+    let rejected = |group_id| ResponseGroup {
+        error_code: ErrorCode::InvalidGroupId.code(),
+        group_id,
+        ..ResponseGroup::default()
+    };
     let mut groups: Vec<ResponseGroup> = nameless.into_iter().map(rejected).collect();
     for group_id in once(named, String::clone) {
         if let Err(code) = cx.may(AclOperation::Describe, AclResource::Group(&group_id)) {
-            groups.push(ResponseGroup { error_code: code.code(), group_id, ..ResponseGroup::default() });
+            groups.push(ResponseGroup {
+                error_code: code.code(),
+                group_id,
+                ..ResponseGroup::default()
+            });
             continue;
         }
-        let operations =
-            if request.include_authorized_operations { cx.operations(AclResource::Group(&group_id)) } else { OPERATIONS_OMITTED };
-        let describe = |groups: &Groups| groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some());
+        let operations = if request.include_authorized_operations {
+            cx.operations(AclResource::Group(&group_id))
+        } else {
+            OPERATIONS_OMITTED
+        };
+        let describe = |groups: &Groups| {
+            groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some())
+        };
         let described = match cx.node.group_service.read_group(&group_id, describe).await {
             Ok(Ok(described)) if !may_describe_topics(cx, &described) => ResponseGroup {
                 error_code: ErrorCode::TopicAuthorizationFailed.code(),
-                error_message: Some("The group has described topic(s) that the client is not authorized to describe.".to_owned()),
+                error_message: Some(
+                    "The group has described topic(s) that the client is not authorized to \
+                     describe."
+                        .to_owned(),
+                ),
                 group_id,
                 ..ResponseGroup::default()
             },
-            Ok(Ok(described)) => ResponseGroup { authorized_operations: operations, ..known(group_id, described) },
+            Ok(Ok(described)) => {
+                ResponseGroup { authorized_operations: operations, ..known(group_id, described) }
+            }
             Ok(Err(is_classic)) => ResponseGroup {
                 error_code: to_wire::group(GroupError::GroupNotFound).code(),
                 error_message: Some(match is_classic {
@@ -61,19 +89,23 @@ pub async fn handle(cx: &Context, _version: i16, request: ConsumerGroupDescribeR
                 group_id,
                 ..ResponseGroup::default()
             },
-            Err(unavailable) => {
-                ResponseGroup { error_code: to_wire::unavailable(unavailable).code(), group_id, ..ResponseGroup::default() }
-            }
+            Err(unavailable) => ResponseGroup {
+                error_code: to_wire::unavailable(unavailable).code(),
+                group_id,
+                ..ResponseGroup::default()
+            },
         };
         groups.push(described);
     }
     ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }
 }
 
-/// Returns whether the client may describe every topic in the group's assignments. As in Kafka, mere subscriptions do not count.
+/// Returns whether the client may describe every topic in the group's assignments. As in Kafka,
+/// mere subscriptions do not count.
 fn may_describe_topics(cx: &Context, described: &ConsumerGroupDescription) -> bool {
     let read = |member: &ConsumerDescription| {
-        let mut topics = member.assigned.iter().chain(&member.target).map(|(_, name, _)| name.as_str());
+        let mut topics =
+            member.assigned.iter().chain(&member.target).map(|(_, name, _)| name.as_str());
         topics.all(|topic| cx.may(AclOperation::Describe, AclResource::Topic(topic)).is_ok())
     };
     described.members.iter().all(read)
@@ -109,10 +141,8 @@ fn member(member: ConsumerDescription) -> ResponseMember {
 }
 
 fn partitions(topics: Vec<(TopicId, TopicName, Vec<i32>)>) -> Vec<ResponseTopicPartition> {
-    let topic = |(topic_id, name, partitions): (TopicId, TopicName, Vec<i32>)| ResponseTopicPartition {
-        topic_id,
-        topic_name: name.to_string(),
-        partitions,
+    let topic = |(topic_id, name, partitions): (TopicId, TopicName, Vec<i32>)| {
+        ResponseTopicPartition { topic_id, topic_name: name.to_string(), partitions }
     };
     topics.into_iter().map(topic).collect()
 }

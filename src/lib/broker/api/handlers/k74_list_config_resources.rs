@@ -4,18 +4,28 @@ use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::controller::Resource;
-use crate::wire::api::k74_list_config_resources::{ListConfigResourcesRequest, ListConfigResourcesResponse, ResponseConfigResource};
+use crate::wire::api::k74_list_config_resources::{
+    ListConfigResourcesRequest, ListConfigResourcesResponse, ResponseConfigResource,
+};
 use crate::wire::error::ErrorCode;
 
 use super::configs::kind;
 
-const ALL: [i8; 5] = [kind::TOPIC, kind::BROKER, kind::BROKER_LOGGER, kind::CLIENT_METRICS, kind::GROUP];
+const ALL: [i8; 5] =
+    [kind::TOPIC, kind::BROKER, kind::BROKER_LOGGER, kind::CLIENT_METRICS, kind::GROUP];
 
-/// Lists the resources of the requested types, or of all types if none is given. Version 0 lists only client metrics, of which klog has
-/// none.
-pub async fn handle(cx: &Context, version: i16, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
+/// Lists the resources of the requested types, or of all types if none is given. Version 0 lists
+/// only client metrics, of which klog has none.
+pub async fn handle(
+    cx: &Context,
+    version: i16,
+    request: ListConfigResourcesRequest,
+) -> ListConfigResourcesResponse {
     if let Err(code) = cx.may(AclOperation::DescribeConfigs, AclResource::Cluster) {
-        return ListConfigResourcesResponse { error_code: code.code(), ..ListConfigResourcesResponse::default() };
+        return ListConfigResourcesResponse {
+            error_code: code.code(),
+            ..ListConfigResourcesResponse::default()
+        };
     }
     let kinds = match request.resource_types {
         _ if version == 0 => vec![kind::CLIENT_METRICS],
@@ -23,7 +33,10 @@ pub async fn handle(cx: &Context, version: i16, request: ListConfigResourcesRequ
         kinds => kinds,
     };
     if kinds.iter().any(|kind| !ALL.contains(kind)) {
-        return ListConfigResourcesResponse { error_code: ErrorCode::UnsupportedVersion.code(), ..ListConfigResourcesResponse::default() };
+        return ListConfigResourcesResponse {
+            error_code: ErrorCode::UnsupportedVersion.code(),
+            ..ListConfigResourcesResponse::default()
+        };
     }
     let image = cx.node.image();
     let nodes = || image.brokers().map(|broker| broker.id.to_string());
@@ -35,7 +48,9 @@ pub async fn handle(cx: &Context, version: i16, request: ListConfigResourcesRequ
     };
     let mut config_resources = Vec::new();
     for kind in ALL.into_iter().filter(|kind| kinds.contains(kind)) {
-        let mut list = |resource_name| config_resources.push(ResponseConfigResource { resource_name, resource_type: kind });
+        let mut list = |resource_name| {
+            config_resources.push(ResponseConfigResource { resource_name, resource_type: kind })
+        };
         match kind {
             kind::TOPIC => image.topics().map(|topic| topic.name.to_string()).for_each(&mut list),
             kind::BROKER | kind::BROKER_LOGGER => nodes().for_each(&mut list),

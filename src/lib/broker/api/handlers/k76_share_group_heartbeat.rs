@@ -1,14 +1,21 @@
-//! Key 76, ShareGroupHeartbeat: a member joins, stays in or leaves a share group, and learns its assignment.
+//! Key 76, ShareGroupHeartbeat: a member joins, stays in or leaves a share group, and learns its
+//! assignment.
 
 use crate::access::AclOperation;
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::share::Heartbeat;
-use crate::wire::api::k76_share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use crate::wire::api::k76_share_group_heartbeat::{
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+};
 
 use super::share::Failure;
 
-pub async fn handle(cx: &Context, _version: i16, request: ShareGroupHeartbeatRequest) -> ShareGroupHeartbeatResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: ShareGroupHeartbeatRequest,
+) -> ShareGroupHeartbeatResponse {
     let epoch = request.member_epoch;
     let failed = |failure: Failure| ShareGroupHeartbeatResponse {
         error_code: super::heartbeat_error(&cx.node, epoch, failure.0).code(),
@@ -18,10 +25,21 @@ pub async fn handle(cx: &Context, _version: i16, request: ShareGroupHeartbeatReq
     heartbeat(cx, request).await.unwrap_or_else(failed)
 }
 
-async fn heartbeat(cx: &Context, request: ShareGroupHeartbeatRequest) -> Result<ShareGroupHeartbeatResponse, Failure> {
+async fn heartbeat(
+    cx: &Context,
+    request: ShareGroupHeartbeatRequest,
+) -> Result<ShareGroupHeartbeatResponse, Failure> {
     let group = request.group_id.clone();
     cx.may(AclOperation::Read, AclResource::Group(&group))?;
-    request.subscribed_topic_names.iter().flatten().try_for_each(|topic| cx.may(AclOperation::Describe, AclResource::Topic(topic)))?;
+    request
+        .subscribed_topic_names
+        .iter()
+        .flatten()
+        .try_for_each(|topic| cx.may(AclOperation::Describe, AclResource::Topic(topic)))?;
     let heartbeat = Heartbeat { request, client_id: &cx.client_id, client_host: &cx.client_host };
-    Ok(cx.node.group_service.with_share_groups(&group, |groups, env| groups.heartbeat(env, heartbeat)).await?)
+    Ok(cx
+        .node
+        .group_service
+        .with_share_groups(&group, |groups, env| groups.heartbeat(env, heartbeat))
+        .await?)
 }

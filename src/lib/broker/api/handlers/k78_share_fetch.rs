@@ -1,4 +1,5 @@
-//! Key 78, ShareFetch: applies acknowledgements, then acquires records from the session's partitions, waiting if there are none.
+//! Key 78, ShareFetch: applies acknowledgements, then acquires records from the session's
+//! partitions, waiting if there are none.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,9 +18,13 @@ use crate::fault::InjectedErrors;
 use crate::log::{ReadError, ReadFrom};
 use crate::os::{DESCRIPTORS, FileSlice, Uncached};
 use crate::partition::SpanParams;
-use crate::share::{AcquireParams, OPEN_EPOCH, PartitionId, SessionUpdate, ShareError, SharePartition};
+use crate::share::{
+    AcquireParams, OPEN_EPOCH, PartitionId, SessionUpdate, ShareError, SharePartition,
+};
 use crate::types::Tick;
-use crate::wire::api::k78_share_fetch::{AcquiredRecords, ResponsePartition, ResponseTopic, ShareFetchRequest, ShareFetchResponse};
+use crate::wire::api::k78_share_fetch::{
+    AcquiredRecords, ResponsePartition, ResponseTopic, ShareFetchRequest, ShareFetchResponse,
+};
 use crate::wire::error::ErrorCode;
 
 use super::k01_fetch::response_records;
@@ -29,7 +34,8 @@ const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 /// How long a fetch waits for share-partition state to load, even if `max_wait_ms` is less.
 const LOAD_WAIT_MS: u64 = 500;
-/// How many reads in a row may find only aborted or compacted records before the share-partition is unlocked.
+/// How many reads in a row may find only aborted or compacted records before the share-partition is
+/// unlocked.
 const READS_MAX: usize = 8;
 
 pub fn begin(
@@ -40,11 +46,21 @@ pub fn begin(
     connection: &mut WriteCoalescer,
 ) -> Result<Reply, Close> {
     let injected = std::mem::take(&mut connection.injected);
-    let (cx, connection) = (cx.clone(), connection.share_sessions.get_or_insert_with(|| cx.node.share_service.connect()).id);
-    let failed =
-        |failure: Failure| ShareFetchResponse { error_code: failure.code(), error_message: failure.message(), ..Default::default() }.into();
+    let (cx, connection) = (
+        cx.clone(),
+        connection.share_sessions.get_or_insert_with(|| cx.node.share_service.connect()).id,
+    );
+    let failed = |failure: Failure| {
+        ShareFetchResponse {
+            error_code: failure.code(),
+            error_message: failure.message(),
+            ..Default::default()
+        }
+        .into()
+    };
     Ok(Reply::Pending(Box::pin(async move {
-        Ok(responder.encode(&cx, handle(&cx, connection, request, injected).await.unwrap_or_else(failed)))
+        Ok(responder
+            .encode(&cx, handle(&cx, connection, request, injected).await.unwrap_or_else(failed)))
     })))
 }
 
@@ -54,12 +70,17 @@ async fn handle(
     request: ShareFetchRequest,
     injected: InjectedErrors,
 ) -> Result<WithRecords<ShareFetchResponse>, Failure> {
-    let mut session =
-        SessionRequest::begin(cx, request.group_id.as_deref(), request.member_id.as_deref(), session_update(&request, connection)?)?;
+    let mut session = SessionRequest::begin(
+        cx,
+        request.group_id.as_deref(),
+        request.member_id.as_deref(),
+        session_update(&request, connection)?,
+    )?;
     session.injected = injected;
     let settings = cx.node.settings();
     let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_bytes_max);
-    let bytes_max = cx.node.quotas.fetch_bytes_max(cx).map_or(bytes_max, |quota| bytes_max.min(quota.max(1)));
+    let bytes_max =
+        cx.node.quotas.fetch_bytes_max(cx).map_or(bytes_max, |quota| bytes_max.min(quota.max(1)));
     let mut fetch = Fetch {
         session: &session,
         records_left: request.max_records.into(),
@@ -73,26 +94,55 @@ async fn handle(
     };
     for (id, failure) in session.acknowledge(request.topics, request.is_renew_ack).await {
         let result = fetch.results.entry(id).or_default();
-        (result.acknowledge_error_code, result.acknowledge_error_message) = (failure.code(), failure.message());
+        (result.acknowledge_error_code, result.acknowledge_error_message) =
+            (failure.code(), failure.message());
     }
     // A client must not receive records long after its authentication has expired.
-    fetch.run(u64::try_from(request.max_wait_ms).unwrap_or(0).min(settings.connections_reauth_ms_max.unwrap_or(u64::MAX))).await;
+    fetch
+        .run(
+            u64::try_from(request.max_wait_ms)
+                .unwrap_or(0)
+                .min(settings.connections_reauth_ms_max.unwrap_or(u64::MAX)),
+        )
+        .await;
     Ok(fetch.into_response())
 }
 
-fn session_update(request: &ShareFetchRequest, connection: u64) -> Result<SessionUpdate, ShareError> {
+fn session_update(
+    request: &ShareFetchRequest,
+    connection: u64,
+) -> Result<SessionUpdate, ShareError> {
     if ![BATCH_OPTIMIZED, RECORD_LIMIT].contains(&request.share_acquire_mode) {
         return Err(ShareError::Invalid("unknown share acquire mode"));
     }
-    if request.is_renew_ack && [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms] != [0; 4] {
-        return Err(ShareError::Invalid("a request that renews locks must set MaxBytes, MinBytes, MaxRecords and MaxWaitMs to 0"));
+    if request.is_renew_ack
+        && [request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms]
+            != [0; 4]
+    {
+        return Err(ShareError::Invalid(
+            "a request that renews locks must set MaxBytes, MinBytes, MaxRecords and MaxWaitMs to \
+             0",
+        ));
     }
-    let mut update = SessionUpdate { epoch: request.share_session_epoch, connection, ..SessionUpdate::default() };
+    let mut update = SessionUpdate {
+        epoch: request.share_session_epoch,
+        connection,
+        ..SessionUpdate::default()
+    };
     for topic in &request.topics {
-        if update.epoch == OPEN_EPOCH && topic.partitions.iter().any(|partition| !partition.acknowledgement_batches.is_empty()) {
-            return Err(ShareError::Invalid("a request that opens a share session cannot acknowledge records"));
+        if update.epoch == OPEN_EPOCH
+            && topic
+                .partitions
+                .iter()
+                .any(|partition| !partition.acknowledgement_batches.is_empty())
+        {
+            return Err(ShareError::Invalid(
+                "a request that opens a share session cannot acknowledge records",
+            ));
         }
-        update.added.extend(topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index)));
+        update.added.extend(
+            topic.partitions.iter().map(|partition| (topic.topic_id, partition.partition_index)),
+        );
     }
     for topic in &request.forgotten_topics_data {
         update.forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
@@ -127,7 +177,8 @@ impl Fetch<'_> {
     async fn run(&mut self, wait_ms: u64) {
         let cx = self.session.cx;
         let waiter = Arc::<Waiter>::default();
-        let (mut partitions, began, mut watch) = (self.enqueue(&waiter), cx.node.clock().tick(), None);
+        let (mut partitions, began, mut watch) =
+            (self.enqueue(&waiter), cx.node.clock().tick(), None);
         loop {
             let now = cx.node.clock().tick();
             if self.is_full() || cx.node.quotas.has_read_too_much(cx, now) {
@@ -136,32 +187,44 @@ impl Fetch<'_> {
             let is_due = now >= began.plus_ms(wait_ms);
             let may_acquire = is_due || self.has_min_bytes(&partitions, now);
             let mut attempt = Attempt::default();
-            // Waiting fetches are served in order of arrival, so that a slow stream of records is spread over the members.
+            // Waiting fetches are served in order of arrival, so that a slow stream of records is
+            // spread over the members.
             partitions.retain(|(id, queued)| {
-                let result = self.attempt(*id, &queued.leader, may_acquire && (is_due || queued.is_first()), &mut attempt);
+                let result = self.attempt(
+                    *id,
+                    &queued.leader,
+                    may_acquire && (is_due || queued.is_first()),
+                    &mut attempt,
+                );
                 result.map_err(|failure| self.fail(*id, failure)).is_ok()
             });
             if self.is_urgent || !self.slices.is_empty() || partitions.is_empty() {
                 return;
             }
             if let Some(uncached) = attempt.uncached {
-                // If loading keeps failing, the last attempt reads the disk itself and reports the error.
+                // If loading keeps failing, the last attempt reads the disk itself and reports the
+                // error.
                 spawn_blocking_isolated("a disk read", move || drop(uncached.load())).await;
                 self.loads_count += 1;
                 continue;
             }
-            let deadline = began.plus_ms(if attempt.is_loading { wait_ms.max(LOAD_WAIT_MS) } else { wait_ms });
+            let deadline =
+                began.plus_ms(if attempt.is_loading { wait_ms.max(LOAD_WAIT_MS) } else { wait_ms });
             if now >= deadline {
                 return;
             }
             if watch.is_none() {
                 // One more attempt follows, so that an append just before this is not missed.
                 let watch = &*watch.insert(waiter.watch(0));
-                partitions.iter().for_each(|(_, queued)| queued.leader.partition.watch(Reader::Consumer, watch));
+                partitions
+                    .iter()
+                    .for_each(|(_, queued)| queued.leader.partition.watch(Reader::Consumer, watch));
                 continue;
             }
             let wake_at = attempt.next_lock_expiry.map_or(deadline, |expiry| expiry.min(deadline));
-            let _ = tokio::time::timeout(Duration::from_millis(wake_at.ms_since(now)), waiter.woken()).await;
+            let _ =
+                tokio::time::timeout(Duration::from_millis(wake_at.ms_since(now)), waiter.woken())
+                    .await;
             // Skipping a long aborted transaction wakes this fetch again and again.
             tokio::task::consume_budget().await;
         }
@@ -181,41 +244,68 @@ impl Fetch<'_> {
     }
 
     fn is_full(&self) -> bool {
-        self.records_left <= 0 || self.bytes_left == 0 || (!self.slices.is_empty() && DESCRIPTORS.are_very_short())
+        self.records_left <= 0
+            || self.bytes_left == 0
+            || (!self.slices.is_empty() && DESCRIPTORS.are_very_short())
     }
 
-    /// Whether the logs have `min_bytes` from their first available offsets on. Errors count as enough, so that they are reported.
+    /// Whether the logs have `min_bytes` from their first available offsets on. Errors count as
+    /// enough, so that they are reported.
     fn has_min_bytes(&self, partitions: &[(PartitionId, QueuedFetch)], now: Tick) -> bool {
         let available = |leader: &ShareLeader| {
-            let from = leader.fetch(now, &self.session.config, |share| share.plan(&self.acquire_params())).ok()???.offsets.start;
-            let params = SpanParams { bytes_max: self.bytes_min, ..self.span_params(leader, from..i64::MAX) };
+            let from = leader
+                .fetch(now, &self.session.config, |share| share.plan(&self.acquire_params()))
+                .ok()???
+                .offsets
+                .start;
+            let params = SpanParams {
+                bytes_max: self.bytes_min,
+                ..self.span_params(leader, from..i64::MAX)
+            };
             let Ok(span) = leader.partition.read_span(&params) else { return Some(self.bytes_min) };
             span.map(|span| if span.has_more { self.bytes_min } else { span.slice.bytes_len })
         };
-        self.bytes_min <= 1 || partitions.iter().filter_map(|(_, queued)| available(&queued.leader)).sum::<usize>() >= self.bytes_min
+        self.bytes_min <= 1
+            || partitions.iter().filter_map(|(_, queued)| available(&queued.leader)).sum::<usize>()
+                >= self.bytes_min
     }
 
-    fn attempt(&mut self, id: PartitionId, leader: &ShareLeader, may_acquire: bool, attempt: &mut Attempt) -> Result<(), Failure> {
+    fn attempt(
+        &mut self,
+        id: PartitionId,
+        leader: &ShareLeader,
+        may_acquire: bool,
+        attempt: &mut Attempt,
+    ) -> Result<(), Failure> {
         if self.is_full() || attempt.uncached.is_some() {
             return Ok(());
         }
         let node = &self.session.cx.node;
-        let (now, offsets) = (node.clock().tick(), leader.partition.marks(Some(leader.epoch)).map_err(|error| to_wire::read(&error))?);
+        let (now, offsets) = (
+            node.clock().tick(),
+            leader.partition.marks(Some(leader.epoch)).map_err(|error| to_wire::read(&error))?,
+        );
         let outcome = leader.fetch(now, &self.session.config, |share| {
             share.archive(0..offsets.log_start.get());
-            attempt.next_lock_expiry = attempt.next_lock_expiry.into_iter().chain(share.next_deadline()).min();
+            attempt.next_lock_expiry =
+                attempt.next_lock_expiry.into_iter().chain(share.next_deadline()).min();
             if may_acquire { self.acquire(leader, share, now) } else { Ok(None) }
         })?;
         match outcome {
             None => attempt.is_loading = true,
             Some(Ok(None)) => (),
             Some(Ok(Some((slice, acquired)))) => {
-                self.records_left -= acquired.iter().map(|range| range.last_offset - range.first_offset + 1).sum::<i64>();
+                self.records_left -= acquired
+                    .iter()
+                    .map(|range| range.last_offset - range.first_offset + 1)
+                    .sum::<i64>();
                 self.bytes_left = self.bytes_left.saturating_sub(slice.bytes_len);
                 self.results.entry(id).or_default().acquired_records = acquired;
                 self.slices.push((id, slice));
             }
-            Some(Err(PartitionReadError::Read(ReadError::OnDisk(uncached)))) => attempt.uncached = Some(uncached),
+            Some(Err(PartitionReadError::Read(ReadError::OnDisk(uncached)))) => {
+                attempt.uncached = Some(uncached)
+            }
             Some(Err(error)) => {
                 if let PartitionReadError::Read(ReadError::Io(error)) = &error {
                     node.partitions.report_read_error(&leader.partition, error);
@@ -235,7 +325,11 @@ impl Fetch<'_> {
         let params = self.acquire_params();
         for _ in 0..READS_MAX {
             let Some(plan) = share.plan(&params) else { break };
-            let Some(span) = leader.partition.read_span(&self.span_params(leader, plan.offsets.clone()))? else { break };
+            let Some(span) =
+                leader.partition.read_span(&self.span_params(leader, plan.offsets.clone()))?
+            else {
+                break;
+            };
             let acquired = share.acquire(now, &params, &plan, span.offsets, &span.skipped);
             if !acquired.is_empty() {
                 return Ok(Some((span.slice, acquired)));
@@ -286,12 +380,15 @@ impl Fetch<'_> {
             }
         }
         let partitions = self.results.into_iter().map(|(id, result)| {
-            let current_leader = redirects.add(cx, id, &[result.error_code, result.acknowledge_error_code]);
+            let current_leader =
+                redirects.add(cx, id, &[result.error_code, result.acknowledge_error_code]);
             (id.0, ResponsePartition { partition_index: id.1, current_leader, ..result })
         });
         let response = ShareFetchResponse {
             acquisition_lock_timeout_ms: self.session.config.lock_ms.cast_signed(),
-            responses: by_topic(partitions).map(|(topic_id, partitions)| ResponseTopic { topic_id, partitions }).collect(),
+            responses: by_topic(partitions)
+                .map(|(topic_id, partitions)| ResponseTopic { topic_id, partitions })
+                .collect(),
             node_endpoints: redirects.endpoints(cx),
             ..Default::default()
         };

@@ -7,42 +7,61 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::types::TopicId;
 use crate::wire::api::k91_alter_share_group_offsets::{
-    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, RequestPartition, ResponsePartition, ResponseTopic,
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, RequestPartition,
+    ResponsePartition, ResponseTopic,
 };
 use crate::wire::error::ErrorCode;
 
 use super::share::{Failure, readable_topic};
 
-pub async fn handle(cx: &Context, _version: i16, request: AlterShareGroupOffsetsRequest) -> AlterShareGroupOffsetsResponse {
+pub async fn handle(
+    cx: &Context,
+    _version: i16,
+    request: AlterShareGroupOffsetsRequest,
+) -> AlterShareGroupOffsetsResponse {
     match alter(cx, request).await {
         Ok(responses) => AlterShareGroupOffsetsResponse { responses, ..Default::default() },
-        Err(failure) => {
-            AlterShareGroupOffsetsResponse { error_code: failure.code(), error_message: failure.message(), ..Default::default() }
-        }
+        Err(failure) => AlterShareGroupOffsetsResponse {
+            error_code: failure.code(),
+            error_message: failure.message(),
+            ..Default::default()
+        },
     }
 }
 
-async fn alter(cx: &Context, request: AlterShareGroupOffsetsRequest) -> Result<Vec<ResponseTopic>, Failure> {
+async fn alter(
+    cx: &Context,
+    request: AlterShareGroupOffsetsRequest,
+) -> Result<Vec<ResponseTopic>, Failure> {
     let id = &request.group_id;
     cx.may(AclOperation::Read, AclResource::Group(id))?;
     let mut offsets = BTreeMap::new();
     let mut responses = Vec::new();
     for topic in request.topics {
         let found = readable_topic(cx, &topic.topic_name);
-        let partitions = topic.partitions.into_iter().map(|RequestPartition { partition_index, start_offset }| {
-            let code = match found {
-                Ok((topic_id, count)) if (0..count).contains(&partition_index) => {
-                    offsets.insert((topic_id, partition_index), start_offset);
-                    ErrorCode::None
-                }
-                Ok(_) => ErrorCode::UnknownTopicOrPartition,
-                Err(code) => code,
-            };
-            ResponsePartition { partition_index, error_code: code.code(), error_message: None }
-        });
+        let partitions = topic.partitions.into_iter().map(
+            |RequestPartition { partition_index, start_offset }| {
+                let code = match found {
+                    Ok((topic_id, count)) if (0..count).contains(&partition_index) => {
+                        offsets.insert((topic_id, partition_index), start_offset);
+                        ErrorCode::None
+                    }
+                    Ok(_) => ErrorCode::UnknownTopicOrPartition,
+                    Err(code) => code,
+                };
+                ResponsePartition { partition_index, error_code: code.code(), error_message: None }
+            },
+        );
         let topic_id = found.map_or(TopicId::ZERO, |(topic_id, _)| topic_id);
-        responses.push(ResponseTopic { topic_name: topic.topic_name, topic_id, partitions: partitions.collect() });
+        responses.push(ResponseTopic {
+            topic_name: topic.topic_name,
+            topic_id,
+            partitions: partitions.collect(),
+        });
     }
-    cx.node.group_service.with_share_groups(id, |groups, env| groups.alter_offsets(env, id, &offsets)).await?;
+    cx.node
+        .group_service
+        .with_share_groups(id, |groups, env| groups.alter_offsets(env, id, &offsets))
+        .await?;
     Ok(responses)
 }

@@ -91,7 +91,8 @@ const OVER_QUOTA: &str = "The throttling quota has been exceeded.";
 /// The value of an `authorized_operations` field that the client did not request.
 const OPERATIONS_OMITTED: i32 = i32::MIN;
 
-/// Returns the `cluster_authorized_operations` field. It needs the Describe permission on the cluster.
+/// Returns the `cluster_authorized_operations` field. It needs the Describe permission on the
+/// cluster.
 fn cluster_operations(cx: &Context, requested: bool) -> i32 {
     match (requested, cx.has_right(AclOperation::Describe, AclResource::Cluster)) {
         (false, _) => OPERATIONS_OMITTED,
@@ -100,15 +101,20 @@ fn cluster_operations(cx: &Context, requested: bool) -> i32 {
     }
 }
 
-/// Removes duplicate entries and keeps the order. Otherwise a request that repeats one name could cause a response thousands of times its
-/// size.
+/// Removes duplicate entries and keeps the order. Otherwise a request that repeats one name could
+/// cause a response thousands of times its size.
 fn once<T, K: Ord>(requested: Vec<T>, named: impl Fn(&T) -> K) -> impl Iterator<Item = T> {
     let mut seen = BTreeSet::new();
     requested.into_iter().filter(move |one| seen.insert(named(one)))
 }
 
-/// Like [`once`], for entries that have contents, such as a topic's partitions: `merge` adds each repeat to the first entry of its name.
-fn merged<T, K: Ord>(entries: Vec<T>, name_of: impl Fn(&T) -> K, merge: impl Fn(&mut T, T)) -> std::vec::IntoIter<T> {
+/// Like [`once`], for entries that have contents, such as a topic's partitions: `merge` adds each
+/// repeat to the first entry of its name.
+fn merged<T, K: Ord>(
+    entries: Vec<T>,
+    name_of: impl Fn(&T) -> K,
+    merge: impl Fn(&mut T, T),
+) -> std::vec::IntoIter<T> {
     let mut positions = BTreeMap::new();
     let mut distinct = Vec::new();
     for entry in entries {
@@ -133,9 +139,13 @@ fn offline(image: &ClusterImage, replicas: &[BrokerId]) -> Vec<i32> {
     replicas.iter().filter(|id| !is_online(id)).map(|id| id.get()).collect()
 }
 
-/// Returns the endpoints of the leaders that a response names (KIP-951). Each API has its own endpoint type, which `build` creates from the
-/// id, host, port and rack.
-fn leader_endpoints<T>(cx: &Context, leaders: &BTreeSet<BrokerId>, build: impl Fn(i32, String, i32, Option<String>) -> T) -> Vec<T> {
+/// Returns the endpoints of the leaders that a response names (KIP-951). Each API has its own
+/// endpoint type, which `build` creates from the id, host, port and rack.
+fn leader_endpoints<T>(
+    cx: &Context,
+    leaders: &BTreeSet<BrokerId>,
+    build: impl Fn(i32, String, i32, Option<String>) -> T,
+) -> Vec<T> {
     if leaders.is_empty() {
         return Vec::new();
     }
@@ -147,21 +157,38 @@ fn leader_endpoints<T>(cx: &Context, leaders: &BTreeSet<BrokerId>, build: impl F
     leaders.iter().filter_map(|id| image.broker(*id)).filter_map(endpoint).collect()
 }
 
-/// Returns the controller id for a response: the actual controller if the client can reach it, or -1 if there is none.
+/// Returns the controller id for a response: the actual controller if the client can reach it, or
+/// -1 if there is none.
 fn controller_id(cx: &Context, image: &ClusterImage) -> i32 {
-    let serving = cx.node.controller_client.controller_id().filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
+    let serving = cx
+        .node
+        .controller_client
+        .controller_id()
+        .filter(|id| image.broker(*id).is_some_and(|broker| !broker.fenced));
     // Otherwise name this node, since any node forwards controller requests.
-    serving.map(|id| if cx.address_of(id, image).is_some() { id } else { cx.node.id() }).map_or(-1, BrokerId::get)
+    serving
+        .map(|id| if cx.address_of(id, image).is_some() { id } else { cx.node.id() })
+        .map_or(-1, BrokerId::get)
 }
 
-/// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below `from`, which do not know it.
+/// Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below `from`, which do
+/// not know it.
 fn downgrade_fenced(from: i16, version: i16, code: ErrorCode) -> ErrorCode {
-    if version < from && code == ErrorCode::ProducerFenced { ErrorCode::InvalidProducerEpoch } else { code }
+    if version < from && code == ErrorCode::ProducerFenced {
+        ErrorCode::InvalidProducerEpoch
+    } else {
+        code
+    }
 }
 
-/// Returns the error for a member's heartbeat that failed with `code`. A reset or restore of a local cluster can remove the whole group.
-/// Clients treat GROUP_ID_NOT_FOUND as fatal, but join again after UNKNOWN_MEMBER_ID.
+/// Returns the error for a member's heartbeat that failed with `code`. A reset or restore of a
+/// local cluster can remove the whole group. Clients treat GROUP_ID_NOT_FOUND as fatal, but join
+/// again after UNKNOWN_MEMBER_ID.
 fn heartbeat_error(node: &Node, member_epoch: i32, code: ErrorCode) -> ErrorCode {
     let was_restored = || node.image().annotations().restore_epoch.get() > 0;
-    if code == ErrorCode::GroupIdNotFound && member_epoch > 0 && was_restored() { ErrorCode::UnknownMemberId } else { code }
+    if code == ErrorCode::GroupIdNotFound && member_epoch > 0 && was_restored() {
+        ErrorCode::UnknownMemberId
+    } else {
+        code
+    }
 }

@@ -11,12 +11,18 @@ use crate::broker::drivers::share::ShareLeader;
 use crate::broker::to_wire;
 use crate::config::share::ShareConfig;
 use crate::fault::InjectedErrors;
-use crate::share::{CLOSE_EPOCH, PartitionId, SessionKey, SessionUpdate, ShareError, validate_acknowledgements, validate_member_id};
+use crate::share::{
+    CLOSE_EPOCH, PartitionId, SessionKey, SessionUpdate, ShareError, validate_acknowledgements,
+    validate_member_id,
+};
 use crate::types::{BrokerId, PartitionIndex, TopicId};
-use crate::wire::api::k78_share_fetch::{AcknowledgementBatch, CurrentLeader, NodeEndpoint, RequestTopic};
+use crate::wire::api::k78_share_fetch::{
+    AcknowledgementBatch, CurrentLeader, NodeEndpoint, RequestTopic,
+};
 use crate::wire::error::ErrorCode;
 
-/// How long an acknowledgement waits to become durable: longer than a coordinator failover, shorter than a client's request timeout.
+/// How long an acknowledgement waits to become durable: longer than a coordinator failover, shorter
+/// than a client's request timeout.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// An error code, and the cause if there is more to say.
@@ -61,19 +67,33 @@ pub struct SessionRequest<'a> {
 
 impl<'a> SessionRequest<'a> {
     /// Authorizes a request and applies it to its session.
-    pub fn begin(cx: &'a Context, group: Option<&str>, member: Option<&str>, update: SessionUpdate) -> Result<SessionRequest<'a>, Failure> {
-        let group = group.filter(|group| !group.is_empty()).ok_or(ShareError::Invalid("the group id must not be empty"))?;
+    pub fn begin(
+        cx: &'a Context,
+        group: Option<&str>,
+        member: Option<&str>,
+        update: SessionUpdate,
+    ) -> Result<SessionRequest<'a>, Failure> {
+        let group = group
+            .filter(|group| !group.is_empty())
+            .ok_or(ShareError::Invalid("the group id must not be empty"))?;
         cx.may(AclOperation::Read, AclResource::Group(group))?;
         let key = SessionKey { group: group.into(), member: member.unwrap_or_default().into() };
         validate_member_id(&key.member)?;
         let config = cx.node.group_service.share_config(group);
         let is_final = update.epoch == CLOSE_EPOCH;
-        let cluster_partitions = || cx.node.image().topics().map(|topic| topic.partitions.len()).sum();
-        let added = cx.node.share_service.sessions().update(&key, update, config.sessions_max as usize, &cluster_partitions)?;
+        let cluster_partitions =
+            || cx.node.image().topics().map(|topic| topic.partitions.len()).sum();
+        let added = cx.node.share_service.sessions().update(
+            &key,
+            update,
+            config.sessions_max as usize,
+            &cluster_partitions,
+        )?;
         Ok(SessionRequest { cx, key, config, added, injected: InjectedErrors::default(), is_final })
     }
 
-    /// Returns the share-partition, if the client may read the topic and this node leads the partition.
+    /// Returns the share-partition, if the client may read the topic and this node leads the
+    /// partition.
     pub fn leader(&self, (topic_id, index): PartitionId) -> Result<Arc<ShareLeader>, Failure> {
         if let Some(code) = self.injected.of_partition("", topic_id, index) {
             return Err(code.into());
@@ -82,24 +102,44 @@ impl<'a> SessionRequest<'a> {
         let table = self.cx.node.partitions.table();
         let topic = table.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
         self.cx.may(AclOperation::Read, AclResource::Topic(topic.name.as_str()))?;
-        let partition = topic.partition(index).ok_or_else(|| node.metadata.missing_replica_error(Some(topic), index))?;
+        let partition = topic
+            .partition(index)
+            .ok_or_else(|| node.metadata.missing_replica_error(Some(topic), index))?;
         let epoch = partition.marks(None).map_err(|error| to_wire::read(&error))?.leader_epoch;
         Ok(node.share_service.leader(&self.key.group, partition, epoch))
     }
 
-    /// Applies the request's acknowledgements and waits until they are durable. A session's final request releases all other records.
-    pub async fn acknowledge(&self, topics: Vec<RequestTopic>, is_renewal: bool) -> Vec<(PartitionId, Failure)> {
+    /// Applies the request's acknowledgements and waits until they are durable. A session's final
+    /// request releases all other records.
+    pub async fn acknowledge(
+        &self,
+        topics: Vec<RequestTopic>,
+        is_renewal: bool,
+    ) -> Vec<(PartitionId, Failure)> {
         let mut batches = BTreeMap::<PartitionId, Vec<AcknowledgementBatch>>::new();
         for topic in topics {
-            for partition in topic.partitions.into_iter().filter(|partition| !partition.acknowledgement_batches.is_empty()) {
-                batches.entry((topic.topic_id, partition.partition_index)).or_default().extend(partition.acknowledgement_batches);
+            for partition in topic
+                .partitions
+                .into_iter()
+                .filter(|partition| !partition.acknowledgement_batches.is_empty())
+            {
+                batches
+                    .entry((topic.topic_id, partition.partition_index))
+                    .or_default()
+                    .extend(partition.acknowledgement_batches);
             }
         }
         let apply = |id, batches: &[AcknowledgementBatch]| -> Result<_, Failure> {
             validate_acknowledgements(batches, is_renewal)?;
-            Ok(self.leader(id)?.acknowledge(self.cx.node.clock().tick(), &self.config, &self.key.member, batches)?)
+            Ok(self.leader(id)?.acknowledge(
+                self.cx.node.clock().tick(),
+                &self.config,
+                &self.key.member,
+                batches,
+            )?)
         };
-        let applied: Vec<_> = batches.into_iter().map(|(id, batches)| (id, apply(id, &batches))).collect();
+        let applied: Vec<_> =
+            batches.into_iter().map(|(id, batches)| (id, apply(id, &batches))).collect();
         if self.is_final {
             self.cx.node.share_service.release_all(&self.key);
         }
@@ -126,20 +166,33 @@ pub struct Redirects(BTreeSet<BrokerId>);
 
 impl Redirects {
     /// Returns the `current_leader` field for a partition with these error codes.
-    pub fn add(&mut self, cx: &Context, (topic_id, index): PartitionId, codes: &[i16]) -> CurrentLeader {
+    pub fn add(
+        &mut self,
+        cx: &Context,
+        (topic_id, index): PartitionId,
+        codes: &[i16],
+    ) -> CurrentLeader {
         let mut find = || {
             codes.iter().find(|code| is_leadership_error(ErrorCode::from(**code)))?;
             let image = cx.node.image();
             let partition = image.topic_by_id(topic_id)?.partition(PartitionIndex::new(index)?)?;
             let leader = partition.leader.filter(|leader| *leader != cx.node.id())?;
             self.0.insert(leader);
-            Some(CurrentLeader { leader_id: leader.get(), leader_epoch: partition.leader_epoch.get() })
+            Some(CurrentLeader {
+                leader_id: leader.get(),
+                leader_epoch: partition.leader_epoch.get(),
+            })
         };
         find().unwrap_or(CurrentLeader { leader_id: -1, leader_epoch: -1 })
     }
 
     pub fn endpoints(&self, cx: &Context) -> Vec<NodeEndpoint> {
-        super::leader_endpoints(cx, &self.0, |node_id, host, port, rack| NodeEndpoint { node_id, host, port, rack })
+        super::leader_endpoints(cx, &self.0, |node_id, host, port, rack| NodeEndpoint {
+            node_id,
+            host,
+            port,
+            rack,
+        })
     }
 }
 
@@ -148,7 +201,9 @@ pub fn is_leadership_error(code: ErrorCode) -> bool {
 }
 
 /// Groups per-partition values by topic.
-pub fn by_topic<T>(values: impl Iterator<Item = (TopicId, T)>) -> impl Iterator<Item = (TopicId, Vec<T>)> {
+pub fn by_topic<T>(
+    values: impl Iterator<Item = (TopicId, T)>,
+) -> impl Iterator<Item = (TopicId, Vec<T>)> {
     let mut topics = BTreeMap::<TopicId, Vec<T>>::new();
     values.for_each(|(topic, value)| topics.entry(topic).or_default().push(value));
     topics.into_iter()
@@ -157,5 +212,9 @@ pub fn by_topic<T>(values: impl Iterator<Item = (TopicId, T)>) -> impl Iterator<
 /// Returns the id and partition count of a topic that the client may read.
 pub fn readable_topic(cx: &Context, name: &str) -> Result<(TopicId, i32), ErrorCode> {
     cx.may(AclOperation::Read, AclResource::Topic(name))?;
-    cx.node.image().topic(name).map(|topic| (topic.id, topic.partitions_count())).ok_or(ErrorCode::UnknownTopicOrPartition)
+    cx.node
+        .image()
+        .topic(name)
+        .map(|topic| (topic.id, topic.partitions_count()))
+        .ok_or(ErrorCode::UnknownTopicOrPartition)
 }

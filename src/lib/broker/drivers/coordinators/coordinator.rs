@@ -1,4 +1,5 @@
-//! One coordinator: a state machine, the log that stores its records, and the requests that wait for its replies.
+//! One coordinator: a state machine, the log that stores its records, and the requests that wait
+//! for its replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,7 +20,8 @@ pub struct Coordinator<S: CoordinatorService> {
     /// Unset while the log is loading, and `None` if loading failed.
     state: OnceLock<Option<Mutex<State<S>>>>,
     has_loaded: Notify,
-    /// Set when the leader epoch ends, possibly before the log has loaded. A retired coordinator must not respond to any request.
+    /// Set when the leader epoch ends, possibly before the log has loaded. A retired coordinator
+    /// must not respond to any request.
     is_retired: AtomicBool,
 }
 
@@ -47,7 +49,10 @@ impl<S: CoordinatorService> State<S> {
 
     /// Removes and returns the tickets of requests whose clients have stopped waiting.
     pub fn take_disconnected(&mut self) -> BTreeSet<u64> {
-        self.pending.extract_if(.., |_, sender| sender.is_closed()).map(|(ticket, _)| ticket).collect()
+        self.pending
+            .extract_if(.., |_, sender| sender.is_closed())
+            .map(|(ticket, _)| ticket)
+            .collect()
     }
 
     /// Completes a pending request.
@@ -58,13 +63,20 @@ impl<S: CoordinatorService> State<S> {
 }
 
 impl<S: CoordinatorService> Coordinator<S> {
-    /// Creates a coordinator and loads it in the background, once all records of earlier leaders are committed. See
-    /// [`CoordinatorLog::wait_until_committed`].
+    /// Creates a coordinator and loads it in the background, once all records of earlier leaders
+    /// are committed. See [`CoordinatorLog::wait_until_committed`].
     pub(super) fn begin(service: &Arc<S>, log: CoordinatorLog) -> Arc<Coordinator<S>> {
-        let coordinator = Arc::new(Self { log, state: OnceLock::new(), has_loaded: Notify::new(), is_retired: AtomicBool::new(false) });
-        // The task holds only a weak reference to the service, so it does not keep a stopped node alive.
+        let coordinator = Arc::new(Self {
+            log,
+            state: OnceLock::new(),
+            has_loaded: Notify::new(),
+            is_retired: AtomicBool::new(false),
+        });
+        // The task holds only a weak reference to the service, so it does not keep a stopped node
+        // alive.
         let CoordinatorRuntime { tasks, clock, .. } = service.runtime();
-        let (clock, service, loading) = (clock.clone(), Arc::downgrade(service), coordinator.clone());
+        let (clock, service, loading) =
+            (clock.clone(), Arc::downgrade(service), coordinator.clone());
         tasks.spawn(async move {
             let is_leader = loading.log.wait_until_committed(&clock).await;
             let Some(service) = service.upgrade() else { return };
@@ -78,7 +90,8 @@ impl<S: CoordinatorService> Coordinator<S> {
                 .await;
             S::after_load(&loading, &service, follow_up.unwrap_or_default());
             if !is_leader {
-                // The node was isolated. If that has already ended, this failed coordinator kept a new one from starting, so start it now.
+                // The node was isolated. If that has already ended, this failed coordinator kept a
+                // new one from starting, so start it now.
                 service.coordinators().ensure_all(&service);
             }
         });
@@ -94,7 +107,8 @@ impl<S: CoordinatorService> Coordinator<S> {
         if self.log.has_transient_error.load(Ordering::SeqCst) {
             service.coordinators().load_later(service);
         }
-        let state = core.map(|core| Mutex::new(State { core, pending: BTreeMap::new(), last_ticket: 0 }));
+        let state =
+            core.map(|core| Mutex::new(State { core, pending: BTreeMap::new(), last_ticket: 0 }));
         assert!(self.state.set(state).is_ok(), "a coordinator loads once");
         // Only after `state` is set, because the timer task that this wakes must find the deadline.
         service.coordinators().schedule(deadline);
@@ -102,8 +116,9 @@ impl<S: CoordinatorService> Coordinator<S> {
         follow_up.unwrap_or_default()
     }
 
-    /// Retires the coordinator and fails its pending requests, so that their clients look for the new one. A request that takes the lock
-    /// later sees the flag, and one that took it earlier is among the pending ones.
+    /// Retires the coordinator and fails its pending requests, so that their clients look for the
+    /// new one. A request that takes the lock later sees the flag, and one that took it earlier is
+    /// among the pending ones.
     pub(super) fn retire(&self) {
         self.is_retired.store(true, Ordering::SeqCst);
         if let Some(Some(state)) = self.state.get() {
@@ -111,7 +126,8 @@ impl<S: CoordinatorService> Coordinator<S> {
         }
     }
 
-    /// Fails the pending requests without retiring. The state machine later sees them as disconnected clients.
+    /// Fails the pending requests without retiring. The state machine later sees them as
+    /// disconnected clients.
     pub(super) fn fail_pending(&self) {
         if let Ok(mut state) = self.lock() {
             state.pending.values_mut().for_each(|sender| (*sender, _) = oneshot::channel());
@@ -127,16 +143,30 @@ impl<S: CoordinatorService> Coordinator<S> {
         self.lock().map(drop)
     }
 
-    /// Locks the state. Fails if the coordinator is loading, has failed to load or is retired. Call [`Coordinator::loaded`] first.
+    /// Locks the state. Fails if the coordinator is loading, has failed to load or is retired. Call
+    /// [`Coordinator::loaded`] first.
     pub fn lock(&self) -> Result<MutexGuard<'_, State<S>>, Unavailable> {
-        let state = self.state.get().ok_or(Unavailable::Loading)?.as_ref().ok_or(Unavailable::Unreadable)?;
+        let state = self
+            .state
+            .get()
+            .ok_or(Unavailable::Loading)?
+            .as_ref()
+            .ok_or(Unavailable::Unreadable)?;
         let state = state.locked();
-        if self.is_retired.load(Ordering::SeqCst) { Err(Unavailable::NotCoordinator) } else { Ok(state) }
+        if self.is_retired.load(Ordering::SeqCst) {
+            Err(Unavailable::NotCoordinator)
+        } else {
+            Ok(state)
+        }
     }
 
-    /// Reads the state machine once it has loaded. Returns `None` if this node no longer leads the partition: as in Kafka, a client that
-    /// lists all groups or transactions gets that part from the new leader.
-    pub async fn read<R>(&self, read: impl FnOnce(&S::Core) -> R) -> Result<Option<R>, Unavailable> {
+    /// Reads the state machine once it has loaded. Returns `None` if this node no longer leads the
+    /// partition: as in Kafka, a client that lists all groups or transactions gets that part from
+    /// the new leader.
+    pub async fn read<R>(
+        &self,
+        read: impl FnOnce(&S::Core) -> R,
+    ) -> Result<Option<R>, Unavailable> {
         match self.loaded().await.and_then(|()| Ok(read(&self.lock()?.core))) {
             Err(_) if !self.log.is_leader() => Ok(None),
             // This node leads the partition in a new epoch, whose coordinator is loading.

@@ -1,4 +1,5 @@
-//! A coordinator's access to its partition of an internal topic: replaying it, appending to it, and waiting for commits.
+//! A coordinator's access to its partition of an internal topic: replaying it, appending to it, and
+//! waiting for commits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +14,10 @@ use crate::log::{ReadError, ValidBatch};
 use crate::replica::{Acks, Outcome, ReplicaError};
 use crate::types::{Clock as _, LeaderEpoch, Offset, SystemClock, WallMs, limits};
 use crate::wire::codec::DecodeError;
-use crate::wire::records::{Attributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, ProducerStamp, RecordError, split_batches};
+use crate::wire::records::{
+    Attributes, BatchBuilder, BatchHeader, BatchOptions, BatchView, ProducerStamp, RecordError,
+    split_batches,
+};
 
 use super::CoordinatorRuntime;
 
@@ -78,11 +82,12 @@ impl CoordinatorLog {
         self.partition.marks(Some(self.leader_epoch)).is_ok()
     }
 
-    /// Returns whether the epoch is still current as far as this node knows. Unlike [`CoordinatorLog::is_active`], this holds during
-    /// isolation.
+    /// Returns whether the epoch is still current as far as this node knows. Unlike
+    /// [`CoordinatorLog::is_active`], this holds during isolation.
     pub fn is_current(&self) -> bool {
         let is_same_epoch = |(_, epoch)| epoch == self.leader_epoch;
-        self.partition.leader().is_some_and(is_same_epoch) && self.partition.with_log(|_| ()).is_some()
+        self.partition.leader().is_some_and(is_same_epoch)
+            && self.partition.with_log(|_| ()).is_some()
     }
 
     /// Returns whether this node can act as the leader right now, in any epoch.
@@ -90,24 +95,33 @@ impl CoordinatorLog {
         self.partition.marks(None).is_ok()
     }
 
-    /// Returns whether `image` has this leader epoch. It may not yet, because partitions are updated before an image is published.
+    /// Returns whether `image` has this leader epoch. It may not yet, because partitions are
+    /// updated before an image is published.
     pub fn is_published_in(&self, image: &ClusterImage) -> bool {
         let at = self.partition.tp();
-        let published = image.topic(at.topic.as_str()).and_then(|topic| topic.partition(at.partition));
+        let published =
+            image.topic(at.topic.as_str()).and_then(|topic| topic.partition(at.partition));
         published.is_some_and(|published| self.leader_epoch == published.leader_epoch)
     }
 
-    /// Waits until all records now in the log are committed. Returns `false` if this node stops leading first.
+    /// Waits until all records now in the log are committed. Returns `false` if this node stops
+    /// leading first.
     ///
-    /// An earlier leader may have acknowledged records above this node's high watermark, so they must be loaded. Records that are not
-    /// committed must not become visible.
+    /// An earlier leader may have acknowledged records above this node's high watermark, so they
+    /// must be loaded. Records that are not committed must not become visible.
     pub async fn wait_until_committed(&self, clock: &SystemClock) -> bool {
         let Ok(offsets) = self.partition.marks(Some(self.leader_epoch)) else { return false };
         while self.partition.high_watermark() < offsets.log_end {
             let tick = clock.tick();
-            match self.partition.committed(offsets.log_end, self.leader_epoch, tick, tick.plus_ms(COMMIT_POLL_MS)).await {
+            match self
+                .partition
+                .committed(offsets.log_end, self.leader_epoch, tick, tick.plus_ms(COMMIT_POLL_MS))
+                .await
+            {
                 Outcome::Committed | Outcome::TimedOut => (),
-                Outcome::TooFewInSync => tokio::time::sleep(Duration::from_millis(COMMIT_POLL_MS)).await,
+                Outcome::TooFewInSync => {
+                    tokio::time::sleep(Duration::from_millis(COMMIT_POLL_MS)).await
+                }
                 Outcome::LeaderChanged => return false,
             }
             if !self.is_active() {
@@ -117,10 +131,12 @@ impl CoordinatorLog {
         true
     }
 
-    /// Passes the batch header, key and value of each record to `apply`, which returns `Ok(None)` for an unknown record type. Blocks.
+    /// Passes the batch header, key and value of each record to `apply`, which returns `Ok(None)`
+    /// for an unknown record type. Blocks.
     ///
-    /// Undecodable records are skipped and logged. A newer version of a known record fails the load instead: it holds valid state, which
-    /// this node would overwrite. Returns `None` if the load fails.
+    /// Undecodable records are skipped and logged. A newer version of a known record fails the load
+    /// instead: it holds valid state, which this node would overwrite. Returns `None` if the load
+    /// fails.
     pub fn replay(
         &self,
         runtime: &CoordinatorRuntime,
@@ -136,7 +152,11 @@ impl CoordinatorLog {
                 let record = record?;
                 let at = decompressed.offset_of(&record);
                 let key = Bytes::copy_from_slice(record.key.unwrap_or_default());
-                let why = match apply(batch.header(), &key, record.value.map(Bytes::copy_from_slice).as_ref()) {
+                let why = match apply(
+                    batch.header(),
+                    &key,
+                    record.value.map(Bytes::copy_from_slice).as_ref(),
+                ) {
                     Ok(Some(())) => continue,
                     Ok(None) => "unknown record type or invalid field".to_owned(),
                     Err(DecodeError::UnsupportedVersion { version, .. }) if version > 0 => {
@@ -163,10 +183,10 @@ impl CoordinatorLog {
         mut visit: impl FnMut(&BatchView<'_>) -> Result<Option<()>, RecordError>,
     ) -> Option<()> {
         let log_failure = |why: String| {
-            runtime
-                .partitions
-                .notices()
-                .log_once(&Notice::CoordinatorLoadFailed { folder: runtime.partitions.dir().partition(self.partition.tp()), why })
+            runtime.partitions.notices().log_once(&Notice::CoordinatorLoadFailed {
+                folder: runtime.partitions.dir().partition(self.partition.tp()),
+                why,
+            })
         };
         let mut at = self.partition.marks(None).ok()?.log_start;
         loop {
@@ -192,25 +212,47 @@ impl CoordinatorLog {
                     self.has_transient_error.store(true, Ordering::SeqCst);
                     return None;
                 };
-                visit(&batch).map_err(|error| log_failure(format!("cannot read the batch at offset {at}: {error}"))).ok()??;
+                visit(&batch)
+                    .map_err(|error| {
+                        log_failure(format!("cannot read the batch at offset {at}: {error}"))
+                    })
+                    .ok()??;
                 at = at.max(Offset::new(batch.header().last_offset())?.next());
             }
         }
     }
 
-    /// Appends a batch. Call it under the coordinator's lock, so that records are in the order of the state machine's steps.
-    pub fn append(&self, runtime: &CoordinatorRuntime, batch: &ValidBatch) -> Result<AppendStatus, WriteError> {
-        match self.partition.append_under(Some(self.leader_epoch), batch, Acks::All, runtime.clock.tick(), runtime.clock.wall())? {
+    /// Appends a batch. Call it under the coordinator's lock, so that records are in the order of
+    /// the state machine's steps.
+    pub fn append(
+        &self,
+        runtime: &CoordinatorRuntime,
+        batch: &ValidBatch,
+    ) -> Result<AppendStatus, WriteError> {
+        match self.partition.append_under(
+            Some(self.leader_epoch),
+            batch,
+            Acks::All,
+            runtime.clock.tick(),
+            runtime.clock.wall(),
+        )? {
             written if !written.must_wait(Acks::All) => Ok(AppendStatus::Committed),
             written => Ok(AppendStatus::Pending(written)),
         }
     }
 
     /// Waits for the flush and for replication, up to `offsets.commit.timeout.ms`.
-    pub async fn committed(&self, runtime: &CoordinatorRuntime, written: &Written) -> Result<(), CommitError> {
-        let deadline = runtime.clock.tick().plus_ms(runtime.metadata.config().offsets_commit_timeout_ms);
+    pub async fn committed(
+        &self,
+        runtime: &CoordinatorRuntime,
+        written: &Written,
+    ) -> Result<(), CommitError> {
+        let deadline =
+            runtime.clock.tick().plus_ms(runtime.metadata.config().offsets_commit_timeout_ms);
         let end = written.end();
-        if written.needs_flush && !runtime.flushes.begin(&self.partition, end, runtime.clock.wall()).succeeds().await {
+        if written.needs_flush
+            && !runtime.flushes.begin(&self.partition, end, runtime.clock.wall()).succeeds().await
+        {
             return Err(CommitError::Storage);
         }
         match self.partition.committed(end, written.epoch, runtime.clock.tick(), deadline).await {
@@ -220,16 +262,23 @@ impl CoordinatorLog {
         }
     }
 
-    /// Waits without a timeout until the records are committed or the leader epoch ends, and returns whether they are committed. The wait
-    /// continues during isolation.
+    /// Waits without a timeout until the records are committed or the leader epoch ends, and
+    /// returns whether they are committed. The wait continues during isolation.
     ///
-    /// If [`CoordinatorLog::committed`] fails first, `on_late` gets the reason, so that waiting clients get a response.
-    pub async fn wait_for_outcome(&self, runtime: &CoordinatorRuntime, written: Written, on_late: impl FnOnce(CommitError)) -> bool {
+    /// If [`CoordinatorLog::committed`] fails first, `on_late` gets the reason, so that waiting
+    /// clients get a response.
+    pub async fn wait_for_outcome(
+        &self,
+        runtime: &CoordinatorRuntime,
+        written: Written,
+        on_late: impl FnOnce(CommitError),
+    ) -> bool {
         let end = written.end();
         let Err(why) = self.committed(runtime, &written).await else { return true };
         on_late(why);
         if why == CommitError::Storage {
-            // The high watermark does not reflect a failed flush, and the log accepts no further records that could undo these.
+            // The high watermark does not reflect a failed flush, and the log accepts no further
+            // records that could undo these.
             return false;
         }
         while self.partition.high_watermark() < end && self.is_current() {
@@ -239,7 +288,8 @@ impl CoordinatorLog {
     }
 }
 
-/// Encodes records as one batch, which is transactional if `producer` is set. Returns `None` if they exceed the batch size limit.
+/// Encodes records as one batch, which is transactional if `producer` is set. Returns `None` if
+/// they exceed the batch size limit.
 pub fn encode_batch(
     records: impl Iterator<Item = (Bytes, Option<Bytes>)>,
     wall: WallMs,
@@ -251,7 +301,9 @@ pub fn encode_batch(
         builder.set_attributes(Attributes::default().transactional());
     }
     for (key, value) in records {
-        if builder.bytes_len() + key.len() + value.as_ref().map_or(0, Bytes::len) > limits::COORDINATOR_BATCH_BYTES_MAX {
+        if builder.bytes_len() + key.len() + value.as_ref().map_or(0, Bytes::len)
+            > limits::COORDINATOR_BATCH_BYTES_MAX
+        {
             return None;
         }
         builder.append(wall.0, Some(&key), value.as_deref(), &[]).ok()?;
@@ -285,6 +337,13 @@ mod tests {
     fn batch_size_is_limited_to_what_followers_accept() {
         let record = |bytes_len| (Bytes::from_static(b"g"), Some(Bytes::from(vec![0; bytes_len])));
         assert!(encode_batch([record(1 << 20)].into_iter(), WallMs(0), None).is_some());
-        assert!(encode_batch([record(1 << 20), record(limits::COORDINATOR_BATCH_BYTES_MAX - 1)].into_iter(), WallMs(0), None).is_none());
+        assert!(
+            encode_batch(
+                [record(1 << 20), record(limits::COORDINATOR_BATCH_BYTES_MAX - 1)].into_iter(),
+                WallMs(0),
+                None
+            )
+            .is_none()
+        );
     }
 }

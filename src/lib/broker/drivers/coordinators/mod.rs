@@ -1,9 +1,12 @@
-//! The runtime that group and transaction coordinators share: loading, retirement, pending requests and timers.
+//! The runtime that group and transaction coordinators share: loading, retirement, pending requests
+//! and timers.
 //!
-//! Each coordinator is a state machine backed by one partition of an internal topic, and exists while this node leads that partition.
+//! Each coordinator is a state machine backed by one partition of an internal topic, and exists
+//! while this node leads that partition.
 //!
-//! A coordinator's mutex is held for one step and the resulting appends, and is taken before the partition's. A reply that the step
-//! produces immediately stays on the requesting task. A later one arrives through a channel.
+//! A coordinator's mutex is held for one step and the resulting appends, and is taken before the
+//! partition's. A reply that the step produces immediately stays on the requesting task. A later
+//! one arrives through a channel.
 
 mod coordinator;
 mod coordinator_log;
@@ -44,10 +47,18 @@ pub struct CoordinatorRuntime {
 
 impl CoordinatorRuntime {
     /// Returns the partition that stores a group or transactional id, if this node leads it.
-    pub(crate) fn local_partition(&self, topic: &str, key: &str) -> Result<Arc<Partition>, Unavailable> {
-        let index = self.metadata.partition_of_key(topic, key).ok_or(Unavailable::NotCoordinator)?;
+    pub(crate) fn local_partition(
+        &self,
+        topic: &str,
+        key: &str,
+    ) -> Result<Arc<Partition>, Unavailable> {
+        let index =
+            self.metadata.partition_of_key(topic, key).ok_or(Unavailable::NotCoordinator)?;
         let table = self.partitions.table();
-        let partition = table.topic(topic).and_then(|topic| topic.partition(index)).ok_or(Unavailable::NotCoordinator)?;
+        let partition = table
+            .topic(topic)
+            .and_then(|topic| topic.partition(index))
+            .ok_or(Unavailable::NotCoordinator)?;
         partition.marks(None).map_err(|_| Unavailable::NotCoordinator)?;
         Ok(Arc::clone(partition))
     }
@@ -77,10 +88,12 @@ pub trait CoordinatorService: Sized + Send + Sync + 'static {
     fn next_deadline(core: &Self::Core) -> Option<Tick>;
 }
 
-/// One service's coordinators on this node: one for each partition of its topic that the node leads.
+/// One service's coordinators on this node: one for each partition of its topic that the node
+/// leads.
 pub struct Coordinators<S: CoordinatorService> {
     open: Mutex<BTreeMap<i32, Arc<Coordinator<S>>>>,
-    /// The tick until which [`Coordinators::wait_for_deadline`] sleeps. Setting an earlier deadline must wake it.
+    /// The tick until which [`Coordinators::wait_for_deadline`] sleeps. Setting an earlier deadline
+    /// must wake it.
     armed: AtomicU64,
     wake: Notify,
     /// The tick at which failed loads are retried, or `u64::MAX` if there are none.
@@ -108,8 +121,13 @@ impl<S: CoordinatorService> Coordinators<S> {
         self.open().values().cloned().collect()
     }
 
-    /// Returns the coordinator of a partition. Creates one and starts loading it if there is none for the current leader epoch.
-    pub fn for_partition(&self, service: &Arc<S>, partition: &Arc<Partition>) -> Result<Arc<Coordinator<S>>, Unavailable> {
+    /// Returns the coordinator of a partition. Creates one and starts loading it if there is none
+    /// for the current leader epoch.
+    pub fn for_partition(
+        &self,
+        service: &Arc<S>,
+        partition: &Arc<Partition>,
+    ) -> Result<Arc<Coordinator<S>>, Unavailable> {
         let index = partition.tp().partition.get();
         let offsets = partition.marks(None).map_err(|_| Unavailable::NotCoordinator)?;
         let mut open = self.open();
@@ -118,11 +136,17 @@ impl<S: CoordinatorService> Coordinators<S> {
         {
             return Ok(known.clone());
         }
-        if open.get(&index).is_some_and(|known| known.log.is_newer_than(partition, offsets.leader_epoch)) {
+        if open
+            .get(&index)
+            .is_some_and(|known| known.log.is_newer_than(partition, offsets.leader_epoch))
+        {
             // The leader epoch has advanced since it was read above. The client retries.
             return Err(Unavailable::NotCoordinator);
         }
-        let created = Coordinator::begin(service, CoordinatorLog::new(partition.clone(), offsets.leader_epoch));
+        let created = Coordinator::begin(
+            service,
+            CoordinatorLog::new(partition.clone(), offsets.leader_epoch),
+        );
         let before = open.insert(index, created.clone());
         drop(open);
         if let Some(before) = before {
@@ -136,53 +160,73 @@ impl<S: CoordinatorService> Coordinators<S> {
         self.for_partition(service, &service.runtime().local_partition(S::TOPIC, key)?)
     }
 
-    /// Returns the coordinators of all partitions that this node leads, and creates the missing ones.
+    /// Returns the coordinators of all partitions that this node leads, and creates the missing
+    /// ones.
     pub fn ensure_all(&self, service: &Arc<S>) -> Vec<Arc<Coordinator<S>>> {
         let table = service.runtime().partitions.table();
-        let partitions = table.topic(S::TOPIC).map(|topic| &topic.partitions[..]).unwrap_or_default();
-        partitions.iter().flatten().filter_map(|partition| self.for_partition(service, partition).ok()).collect()
+        let partitions =
+            table.topic(S::TOPIC).map(|topic| &topic.partitions[..]).unwrap_or_default();
+        partitions
+            .iter()
+            .flatten()
+            .filter_map(|partition| self.for_partition(service, partition).ok())
+            .collect()
     }
 
-    /// Retires the coordinators whose leader epoch has ended. If the node is isolated, its coordinators stay but fail their pending
-    /// requests, because other nodes may have taken over.
+    /// Retires the coordinators whose leader epoch has ended. If the node is isolated, its
+    /// coordinators stay but fail their pending requests, because other nodes may have taken over.
     fn retire_stale(&self) {
         // Query the partitions without holding `open`, which every request needs.
         for stale in self.all().iter().filter(|known| !known.log.is_current()) {
             self.forget(stale);
             stale.retire();
         }
-        self.all().iter().filter(|known| !known.log.is_active()).for_each(|known| known.fail_pending());
+        self.all()
+            .iter()
+            .filter(|known| !known.log.is_active())
+            .for_each(|known| known.fail_pending());
     }
 
-    /// Removes a failed or retired coordinator. The next request or [`Coordinators::wait_for_deadline`] creates a new one.
+    /// Removes a failed or retired coordinator. The next request or
+    /// [`Coordinators::wait_for_deadline`] creates a new one.
     fn forget(&self, failed: &Arc<Coordinator<S>>) {
         self.open().retain(|_, known| !Arc::ptr_eq(known, failed));
     }
 
-    /// Schedules the retry of a failed load. No request may ever trigger it, for example if the producer of an open transaction has exited.
+    /// Schedules the retry of a failed load. No request may ever trigger it, for example if the
+    /// producer of an open transaction has exited.
     fn load_later(&self, service: &S) {
         let at = service.runtime().clock.tick().plus_ms(LOAD_RETRY_MS);
         self.retry_load_at.fetch_min(at.as_ms(), Ordering::SeqCst);
         self.schedule(Some(at));
     }
 
-    /// Wakes [`Coordinators::wait_for_deadline`] if it would sleep past `deadline`. That method stores `u64::MAX` before it reads the
-    /// deadlines, so a deadline that is set between that read and its sleep always leaves a wakeup.
+    /// Wakes [`Coordinators::wait_for_deadline`] if it would sleep past `deadline`. That method
+    /// stores `u64::MAX` before it reads the deadlines, so a deadline that is set between that read
+    /// and its sleep always leaves a wakeup.
     pub fn schedule(&self, deadline: Option<Tick>) {
         if deadline.is_some_and(|at| at.as_ms() < self.armed.load(Ordering::SeqCst)) {
             self.wake.notify_one();
         }
     }
 
-    /// Waits for the earliest coordinator deadline, for `latest`, or for a leader change. After a leader change, it retires old
-    /// coordinators and starts new ones. May return early.
+    /// Waits for the earliest coordinator deadline, for `latest`, or for a leader change. After a
+    /// leader change, it retires old coordinators and starts new ones. May return early.
     pub async fn wait_for_deadline(&self, service: &Arc<S>, latest: Tick) {
         self.armed.store(u64::MAX, Ordering::SeqCst);
         let retry_load_at = Tick::from_ms(self.retry_load_at.load(Ordering::SeqCst));
-        let next = self.all().iter().filter_map(|coordinator| coordinator.next_deadline()).fold(latest.min(retry_load_at), Tick::min);
+        let next = self
+            .all()
+            .iter()
+            .filter_map(|coordinator| coordinator.next_deadline())
+            .fold(latest.min(retry_load_at), Tick::min);
         self.armed.store(next.as_ms(), Ordering::SeqCst);
         let sleep = Duration::from_millis(next.ms_since(service.runtime().clock.tick()));
-        let moved = service.runtime().partitions.moved(S::TOPIC).expect("it is a topic that has coordinators");
+        let moved = service
+            .runtime()
+            .partitions
+            .moved(S::TOPIC)
+            .expect("it is a topic that has coordinators");
         tokio::select! {
             _ = tokio::time::timeout(sleep, self.wake.notified()) => (),
             () = moved.notified() => {
@@ -199,7 +243,9 @@ impl<S: CoordinatorService> Coordinators<S> {
 
 /// Waits for at most [`limits::COORDINATOR_LOAD_WAIT`].
 async fn with_load_timeout(wait: impl Future<Output = ()>) -> Result<(), Unavailable> {
-    tokio::time::timeout(limits::COORDINATOR_LOAD_WAIT, wait).await.map_err(|_| Unavailable::Loading)
+    tokio::time::timeout(limits::COORDINATOR_LOAD_WAIT, wait)
+        .await
+        .map_err(|_| Unavailable::Loading)
 }
 
 #[cfg(test)]
@@ -220,7 +266,9 @@ mod tests {
         let node = server.node();
         let _ = node.create_on_demand(&[OFFSETS_TOPIC]).await;
         let coordinators = &node.groups.coordinators;
-        let [gone, stays, ..] = &coordinators.ensure_all(&node.group_service)[..] else { panic!("there are many") };
+        let [gone, stays, ..] = &coordinators.ensure_all(&node.group_service)[..] else {
+            panic!("there are many")
+        };
         let read = async |coordinator: &Coordinator<_>| loop {
             match coordinator.read(|_| ()).await {
                 Err(Unavailable::Loading) => (),
@@ -231,8 +279,16 @@ mod tests {
         let mut image = node.image().as_ref().clone();
         let topic = image.topic(OFFSETS_TOPIC).expect("the topic exists").clone();
         let led = topic.partitions.first().expect("it has some");
-        let partition = Partition { leader: None, leader_epoch: led.leader_epoch.next(), ..led.as_ref().clone() };
-        image.apply(&Record::Partition { topic: topic.id, index: PartitionIndex::new(0).expect("a number"), partition });
+        let partition = Partition {
+            leader: None,
+            leader_epoch: led.leader_epoch.next(),
+            ..led.as_ref().clone()
+        };
+        image.apply(&Record::Partition {
+            topic: topic.id,
+            index: PartitionIndex::new(0).expect("a number"),
+            partition,
+        });
         node.follow(&image).expect("follows");
         coordinators.retire_stale();
         assert_eq!((read(gone).await, read(stays).await), (Ok(None), Ok(Some(()))));

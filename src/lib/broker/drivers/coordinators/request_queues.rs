@@ -1,4 +1,5 @@
-//! Batches requests to other nodes. While one request to a node is in flight, new items queue up for the next.
+//! Batches requests to other nodes. While one request to a node is in flight, new items queue up
+//! for the next.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -25,8 +26,8 @@ impl<Q, A> RequestQueues<Q, A> {
         self.0.locked()
     }
 
-    /// Queues an item and returns the receiver of its result. The flag is `true` if no task is sending to that node; the caller must then
-    /// start one.
+    /// Queues an item and returns the receiver of its result. The flag is `true` if no task is
+    /// sending to that node; the caller must then start one.
     pub fn push(&self, to: BrokerId, item: Q) -> (oneshot::Receiver<A>, bool) {
         let (sender, receiver) = oneshot::channel();
         let mut queues = self.lock();
@@ -35,7 +36,8 @@ impl<Q, A> RequestQueues<Q, A> {
         (receiver, is_first)
     }
 
-    /// Takes all items for a node. Returns `None` if there are none, and the sending task must then end.
+    /// Takes all items for a node. Returns `None` if there are none, and the sending task must then
+    /// end.
     pub fn take(&self, to: BrokerId) -> Option<Vec<Queued<Q, A>>> {
         let mut queues = self.lock();
         let items = std::mem::take(queues.get_mut(&to)?);

@@ -1,4 +1,5 @@
-//! Runs a group coordinator's state machine: feeds it events, appends the records that it produces, and delivers its replies.
+//! Runs a group coordinator's state machine: feeds it events, appends the records that it produces,
+//! and delivers its replies.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -6,14 +7,17 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use crate::broker::drivers::coordinators::{
-    AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorRuntime, CoordinatorService, Coordinators, State, encode_batch,
+    AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorRuntime, CoordinatorService,
+    Coordinators, State, encode_batch,
 };
 use crate::broker::error::Unavailable;
 use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::storage::partition::{WriteError, Written};
 use crate::broker::telemetry::changes::log_rebalances;
 use crate::broker::telemetry::incidents::Incident;
-use crate::group::{AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket};
+use crate::group::{
+    AppendFailure, AppendId, ClusterView, Effect, Event, Groups, Now, Record, Reply, Ticket,
+};
 use crate::log::{AppendError, EndTxn, TxnProof, ValidBatch};
 use crate::share::ShareGroups;
 use crate::types::{Clock as _, Tick};
@@ -29,7 +33,8 @@ pub struct Core {
     pub(super) last_share_append: Option<Arc<Written>>,
     /// The cluster view that `groups` last received.
     cluster: Arc<ClusterView>,
-    /// When the log was loaded. No earlier coordinator can have known a topic that was created after this.
+    /// When the log was loaded. No earlier coordinator can have known a topic that was created
+    /// after this.
     loaded_at: Instant,
     /// Whether the offsets of deleted topics have been removed.
     is_swept: bool,
@@ -39,8 +44,9 @@ pub struct Core {
 /// A longer gap between two readings of a [`SessionClock`] means that the process was paused.
 const READ_GAP_MS_MAX: u64 = super::DISCONNECT_CHECK_MS + 2_000;
 
-/// The clock for member sessions. It stops while the node is isolated or paused, because no heartbeat can arrive then. Members keep their
-/// remaining session time, much as they get a full session after a restart.
+/// The clock for member sessions. It stops while the node is isolated or paused, because no
+/// heartbeat can arrive then. Members keep their remaining session time, much as they get a full
+/// session after a restart.
 #[derive(Default)]
 struct SessionClock {
     read_at: Tick,
@@ -50,8 +56,8 @@ struct SessionClock {
 }
 
 impl SessionClock {
-    /// Returns the clock's time. The interval since the last reading counts only if the clock was running at both ends and the process was
-    /// not paused.
+    /// Returns the clock's time. The interval since the last reading counts only if the clock was
+    /// running at both ends and the process was not paused.
     fn read(&mut self, now: Tick, is_running: bool) -> Tick {
         let passed_ms = now.ms_since(self.read_at);
         if self.is_stopped || !is_running || passed_ms > READ_GAP_MS_MAX {
@@ -61,7 +67,8 @@ impl SessionClock {
         Tick::from_ms(now.as_ms().saturating_sub(self.stopped_ms))
     }
 
-    /// Converts a time on this clock to the node's clock. Returns `None` while this clock is stopped.
+    /// Converts a time on this clock to the node's clock. Returns `None` while this clock is
+    /// stopped.
     fn to_node_time(&self, time: Tick) -> Option<Tick> {
         (!self.is_stopped).then(|| time.plus_ms(self.stopped_ms))
     }
@@ -72,7 +79,8 @@ impl SessionClock {
 pub(super) enum TxnContext {
     /// The request is not transactional.
     None,
-    /// A transactional offset commit, with its producer and the proof that the transaction includes this partition.
+    /// A transactional offset commit, with its producer and the proof that the transaction includes
+    /// this partition.
     Transaction(ProducerStamp, TxnProof),
     /// A transaction marker.
     End(EndTxn),
@@ -100,7 +108,11 @@ impl CoordinatorService for GroupService {
     }
 
     fn load(&self, log: &CoordinatorLog) -> Option<(Core, ())> {
-        let (mut groups, mut share) = replay::load_groups(log, self, Arc::new(group_config(&self.runtime.metadata.config())))?;
+        let (mut groups, mut share) = replay::load_groups(
+            log,
+            self,
+            Arc::new(group_config(&self.runtime.metadata.config())),
+        )?;
         let mut effects = Vec::new();
         let now = self.now();
         groups.replayed(now, self.groups.view.current(self), &mut effects);
@@ -108,7 +120,15 @@ impl CoordinatorService for GroupService {
         share.replayed(now.tick);
         let clock = SessionClock { read_at: now.tick, ..SessionClock::default() };
         Some((
-            Core { groups, share, last_share_append: None, cluster: Arc::default(), loaded_at: Instant::now(), is_swept: false, clock },
+            Core {
+                groups,
+                share,
+                last_share_append: None,
+                cluster: Arc::default(),
+                loaded_at: Instant::now(),
+                is_swept: false,
+                clock,
+            },
             (),
         ))
     }
@@ -116,7 +136,9 @@ impl CoordinatorService for GroupService {
     fn after_load(_: &Arc<Coordinator<GroupService>>, _: &Arc<GroupService>, (): ()) {}
 
     fn next_deadline(core: &Core) -> Option<Tick> {
-        core.clock.to_node_time(core.groups.next_deadline().into_iter().chain(core.share.next_deadline()).min()?)
+        core.clock.to_node_time(
+            core.groups.next_deadline().into_iter().chain(core.share.next_deadline()).min()?,
+        )
     }
 }
 
@@ -133,7 +155,9 @@ impl Coordinator<GroupService> {
             let mut state = self.lock()?;
             let ticket = state.next_ticket();
             let event = event(ticket);
-            match share::id_conflict(&state.core, &event).or_else(|| self.run_steps(service, &mut state, event, Some((ticket, txn)))) {
+            match share::id_conflict(&state.core, &event)
+                .or_else(|| self.run_steps(service, &mut state, event, Some((ticket, txn))))
+            {
                 Some(reply) => return Ok(reply),
                 None => state.wait(ticket),
             }
@@ -172,7 +196,8 @@ impl Coordinator<GroupService> {
         }
     }
 
-    /// Removes the offsets of topics that no longer exist. They were deleted while there was no coordinator, or the tombstones were lost.
+    /// Removes the offsets of topics that no longer exist. They were deleted while there was no
+    /// coordinator, or the tombstones were lost.
     pub(super) fn sweep(self: &Arc<Self>, service: &Arc<GroupService>, sweep: Sweep) {
         let Ok(mut state) = self.lock() else { return };
         // Until the metadata is at least as new as the load, an unknown topic may be a new one.
@@ -183,8 +208,15 @@ impl Coordinator<GroupService> {
             state.core.is_swept = true;
             // Use the partition table, as commits do, because it is ahead of the image.
             let table = service.runtime.partitions.table();
-            self.delete_share_topics(service, &mut state.core, &|id| table.topic_by_id(id).is_none());
-            let gone = state.core.groups.topics_committed().into_iter().filter(|(_, id)| table.topic_by_id(*id).is_none());
+            self.delete_share_topics(service, &mut state.core, &|id| {
+                table.topic_by_id(id).is_none()
+            });
+            let gone = state
+                .core
+                .groups
+                .topics_committed()
+                .into_iter()
+                .filter(|(_, id)| table.topic_by_id(*id).is_none());
             let gone: Vec<_> = gone.map(|(topic, id)| (topic.clone(), id)).collect();
             if !gone.is_empty() {
                 self.run_steps(service, &mut state, Event::TopicsGone(gone), None);
@@ -192,7 +224,8 @@ impl Coordinator<GroupService> {
         }
     }
 
-    /// Applies an event and all events that follow from it immediately. Returns the reply to `request`, if there is one already.
+    /// Applies an event and all events that follow from it immediately. Returns the reply to
+    /// `request`, if there is one already.
     fn run_steps(
         self: &Arc<Self>,
         service: &Arc<GroupService>,
@@ -217,17 +250,21 @@ impl Coordinator<GroupService> {
             state.core.groups.step(now, event, &mut effects);
             for effect in effects.drain(..) {
                 match effect {
-                    Effect::Append(id, records) => events.extend(self.append(service, id, &records, TxnContext::None)),
-                    Effect::AppendInTransaction(id, records) => events.extend(self.append(service, id, &records, txn)),
+                    Effect::Append(id, records) => {
+                        events.extend(self.append(service, id, &records, TxnContext::None))
+                    }
+                    Effect::AppendInTransaction(id, records) => {
+                        events.extend(self.append(service, id, &records, txn))
+                    }
                     Effect::AppendMarker(id) => events.extend(self.append_marker(service, id, txn)),
-                    Effect::Reply(ticket, reply) if Some(ticket) == request => own_reply = Some(reply),
+                    Effect::Reply(ticket, reply) if Some(ticket) == request => {
+                        own_reply = Some(reply)
+                    }
                     Effect::Reply(ticket, reply) => state.reply(ticket, reply),
                     Effect::Expelled(group, member, why) => {
-                        service.runtime.partitions.notices().log_incident(&Incident::MemberRemoved {
-                            group,
-                            member: member.to_string(),
-                            why,
-                        });
+                        service.runtime.partitions.notices().log_incident(
+                            &Incident::MemberRemoved { group, member: member.to_string(), why },
+                        );
                     }
                 }
             }
@@ -236,13 +273,24 @@ impl Coordinator<GroupService> {
         own_reply
     }
 
-    /// Appends records under the coordinator's lock, which keeps them in step order. Returns the outcome if it is known immediately.
-    fn append(self: &Arc<Self>, service: &Arc<GroupService>, id: AppendId, records: &[Record], txn: TxnContext) -> Option<Event> {
+    /// Appends records under the coordinator's lock, which keeps them in step order. Returns the
+    /// outcome if it is known immediately.
+    fn append(
+        self: &Arc<Self>,
+        service: &Arc<GroupService>,
+        id: AppendId,
+        records: &[Record],
+        txn: TxnContext,
+    ) -> Option<Event> {
         let (producer, proof) = match txn {
             TxnContext::Transaction(producer, proof) => (Some(producer), Some(proof)),
             TxnContext::None | TxnContext::End(_) => (None, None),
         };
-        let Some(mut batch) = encode_batch(records.iter().map(Record::encode), service.runtime.clock.wall(), producer) else {
+        let Some(mut batch) = encode_batch(
+            records.iter().map(Record::encode),
+            service.runtime.clock.wall(),
+            producer,
+        ) else {
             return Some(Event::Refused(id, AppendFailure::TooLarge));
         };
         log_rebalances(service.runtime.metadata.node_id(), records);
@@ -250,12 +298,24 @@ impl Coordinator<GroupService> {
         self.append_batch(service, id, &batch)
     }
 
-    fn append_marker(self: &Arc<Self>, service: &Arc<GroupService>, id: AppendId, txn: TxnContext) -> Option<Event> {
-        let TxnContext::End(end) = txn else { unreachable!("only the end of a transaction appends a marker") };
+    fn append_marker(
+        self: &Arc<Self>,
+        service: &Arc<GroupService>,
+        id: AppendId,
+        txn: TxnContext,
+    ) -> Option<Event> {
+        let TxnContext::End(end) = txn else {
+            unreachable!("only the end of a transaction appends a marker")
+        };
         self.append_batch(service, id, &ValidBatch::marker(&end, service.runtime.clock.wall()))
     }
 
-    fn append_batch(self: &Arc<Self>, service: &Arc<GroupService>, id: AppendId, batch: &ValidBatch) -> Option<Event> {
+    fn append_batch(
+        self: &Arc<Self>,
+        service: &Arc<GroupService>,
+        id: AppendId,
+        batch: &ValidBatch,
+    ) -> Option<Event> {
         match self.log.append(&service.runtime, batch) {
             Ok(AppendStatus::Committed) => Some(Event::Committed(id)),
             Ok(AppendStatus::Pending(written)) => {
@@ -267,16 +327,31 @@ impl Coordinator<GroupService> {
     }
 
     async fn finish(self: Arc<Self>, service: Arc<GroupService>, id: AppendId, written: Written) {
-        let is_committed =
-            self.log.wait_for_outcome(&service.runtime, written, |why| self.drive(&service, Event::Late(id, commit_failure(why)))).await;
-        self.drive(&service, if is_committed { Event::Committed(id) } else { Event::Refused(id, AppendFailure::NotLeader) });
+        let is_committed = self
+            .log
+            .wait_for_outcome(&service.runtime, written, |why| {
+                self.drive(&service, Event::Late(id, commit_failure(why)))
+            })
+            .await;
+        self.drive(
+            &service,
+            if is_committed {
+                Event::Committed(id)
+            } else {
+                Event::Refused(id, AppendFailure::NotLeader)
+            },
+        );
     }
 }
 
 fn failure(error: &WriteError) -> AppendFailure {
     match error {
-        WriteError::Append(AppendError::OldProducerEpoch { .. } | AppendError::MarkerTooLate { .. }) => AppendFailure::OldProducer,
-        WriteError::Append(AppendError::OldCoordinatorEpoch { .. }) => AppendFailure::OldCoordinator,
+        WriteError::Append(
+            AppendError::OldProducerEpoch { .. } | AppendError::MarkerTooLate { .. },
+        ) => AppendFailure::OldProducer,
+        WriteError::Append(AppendError::OldCoordinatorEpoch { .. }) => {
+            AppendFailure::OldCoordinator
+        }
         WriteError::Append(AppendError::NoTransaction { .. }) => AppendFailure::NoTransaction,
         other => commit_failure(other.into()),
     }
@@ -297,11 +372,28 @@ mod tests {
     #[test]
     fn sessions_do_not_expire_during_isolation_or_a_pause() {
         let mut clock = SessionClock::default();
-        let readings = [(1_000, true), (3_000, false), (60_000, false), (64_000, true), (65_000, true)];
+        let readings =
+            [(1_000, true), (3_000, false), (60_000, false), (64_000, true), (65_000, true)];
         let read = readings.map(|(ms, is_running)| {
-            (clock.read(Tick::from_ms(ms), is_running).as_ms(), clock.to_node_time(Tick::from_ms(10_000)).map(Tick::as_ms))
+            (
+                clock.read(Tick::from_ms(ms), is_running).as_ms(),
+                clock.to_node_time(Tick::from_ms(10_000)).map(Tick::as_ms),
+            )
         });
-        assert_eq!(read, [(1_000, Some(10_000)), (1_000, None), (1_000, None), (1_000, Some(73_000)), (2_000, Some(73_000))]);
-        assert_eq!(clock.read(Tick::from_ms(80_000), true).as_ms(), 2_000, "the process was paused");
+        assert_eq!(
+            read,
+            [
+                (1_000, Some(10_000)),
+                (1_000, None),
+                (1_000, None),
+                (1_000, Some(73_000)),
+                (2_000, Some(73_000))
+            ]
+        );
+        assert_eq!(
+            clock.read(Tick::from_ms(80_000), true).as_ms(),
+            2_000,
+            "the process was paused"
+        );
     }
 }

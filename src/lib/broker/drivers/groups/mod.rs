@@ -13,7 +13,10 @@ use crate::broker::error::Unavailable;
 use crate::broker::storage::OFFSETS_TOPIC;
 use crate::broker::storage::partition::Partition;
 use crate::config::BrokerConfig;
-use crate::group::{Assignor, EndTransaction, Event, GroupCoordinatorConfig, GroupError, Groups, MigrationPolicy, Now, Reply, Ticket};
+use crate::group::{
+    Assignor, EndTransaction, Event, GroupCoordinatorConfig, GroupError, Groups, MigrationPolicy,
+    Now, Reply, Ticket,
+};
 use crate::log::{EndTxn, TxnProof};
 use crate::types::{Clock as _, LeaderEpoch, TopicId, TopicName};
 use crate::wire::records::ProducerStamp;
@@ -22,7 +25,8 @@ use super::coordinators::{CoordinatorRuntime, Coordinators};
 use super::quorum::ControllerClient;
 use coordinator::{Sweep, TxnContext};
 
-/// How often the coordinators check for clients that disconnected while their requests were pending.
+/// How often the coordinators check for clients that disconnected while their requests were
+/// pending.
 const DISCONNECT_CHECK_MS: u64 = 5_000;
 
 /// The group coordinators of one node, and their shared view of the cluster.
@@ -43,12 +47,17 @@ pub struct GroupService {
 
 impl GroupService {
     /// Submits a request to a group's coordinator and waits for the reply.
-    pub async fn submit(self: &Arc<Self>, group: &str, event: impl FnOnce(Ticket) -> Event) -> Result<Reply, Unavailable> {
+    pub async fn submit(
+        self: &Arc<Self>,
+        group: &str,
+        event: impl FnOnce(Ticket) -> Event,
+    ) -> Result<Reply, Unavailable> {
         let coordinator = self.groups.coordinators.for_key(self, group)?;
         coordinator.submit(self, TxnContext::None, event).await
     }
 
-    /// Like [`GroupService::submit`], for offsets that take effect when a producer's transaction commits.
+    /// Like [`GroupService::submit`], for offsets that take effect when a producer's transaction
+    /// commits.
     pub async fn submit_in_transaction(
         self: &Arc<Self>,
         group: &str,
@@ -59,8 +68,9 @@ impl GroupService {
         coordinator.submit(self, TxnContext::Transaction(producer, proof), event).await
     }
 
-    /// Writes a transaction marker to a partition of `__consumer_offsets`, and waits until it is committed. The transaction's pending
-    /// offsets are then applied or discarded. Fails if `leader_epoch` is set and is not current.
+    /// Writes a transaction marker to a partition of `__consumer_offsets`, and waits until it is
+    /// committed. The transaction's pending offsets are then applied or discarded. Fails if
+    /// `leader_epoch` is set and is not current.
     pub async fn end_offsets_transaction(
         self: Arc<Self>,
         partition: Arc<Partition>,
@@ -72,21 +82,31 @@ impl GroupService {
             return Err(Unavailable::NotCoordinator);
         }
         let event = EndTransaction { producer_id: end.producer_id, commits: end.commits };
-        match coordinator.submit(&self, TxnContext::End(end), |ticket| Event::EndTransaction(ticket, event)).await? {
+        match coordinator
+            .submit(&self, TxnContext::End(end), |ticket| Event::EndTransaction(ticket, event))
+            .await?
+        {
             Reply::EndTransaction(ended) => Ok(ended),
             other => unreachable!("unexpected reply to EndTransaction: {other:?}"),
         }
     }
 
     /// Reads the state of the coordinator that owns `group`.
-    pub async fn read_group<R>(self: &Arc<Self>, group: &str, read: impl FnOnce(&Groups) -> R) -> Result<R, Unavailable> {
+    pub async fn read_group<R>(
+        self: &Arc<Self>,
+        group: &str,
+        read: impl FnOnce(&Groups) -> R,
+    ) -> Result<R, Unavailable> {
         let coordinator = self.groups.coordinators.for_key(self, group)?;
         coordinator.loaded().await?;
         Ok(read(&coordinator.lock()?.core.groups))
     }
 
     /// Reads the state of every group coordinator on this node.
-    pub async fn read_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Result<Vec<R>, Unavailable> {
+    pub async fn read_groups<R>(
+        self: &Arc<Self>,
+        mut read: impl FnMut(&Groups) -> R,
+    ) -> Result<Vec<R>, Unavailable> {
         let mut found = Vec::new();
         for coordinator in self.groups.coordinators.ensure_all(self) {
             found.extend(coordinator.read(|core| read(&core.groups)).await?);
@@ -94,10 +114,18 @@ impl GroupService {
         Ok(found)
     }
 
-    /// Like [`GroupService::read_groups`], but yields `None` for a coordinator that has not loaded. Loading can take indefinitely long
-    /// while a partition lacks replicas.
-    pub fn read_loaded_groups<R>(self: &Arc<Self>, mut read: impl FnMut(&Groups) -> R) -> Vec<Option<R>> {
-        self.groups.coordinators.ensure_all(self).iter().map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups))).collect()
+    /// Like [`GroupService::read_groups`], but yields `None` for a coordinator that has not loaded.
+    /// Loading can take indefinitely long while a partition lacks replicas.
+    pub fn read_loaded_groups<R>(
+        self: &Arc<Self>,
+        mut read: impl FnMut(&Groups) -> R,
+    ) -> Vec<Option<R>> {
+        self.groups
+            .coordinators
+            .ensure_all(self)
+            .iter()
+            .map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups)))
+            .collect()
     }
 
     /// Returns the partition of `__consumer_offsets` that stores `group`, if this node leads it.
@@ -109,16 +137,23 @@ impl GroupService {
         Now { tick: self.runtime.clock.tick(), wall: self.runtime.clock.wall() }
     }
 
-    /// Runs the timers of all coordinators until dropped. Loads the coordinators first, so that sessions and offsets expire even if no
-    /// request arrives.
+    /// Runs the timers of all coordinators until dropped. Loads the coordinators first, so that
+    /// sessions and offsets expire even if no request arrives.
     pub async fn run(self: Arc<Self>) {
         let coordinators = &self.groups.coordinators;
         coordinators.ensure_all(&self);
-        let later = || self.runtime.clock.tick().plus_ms(self.runtime.metadata.config().offsets_retention_check_ms.max(1));
+        let later = || {
+            self.runtime
+                .clock
+                .tick()
+                .plus_ms(self.runtime.metadata.config().offsets_retention_check_ms.max(1))
+        };
         let mut expire_offsets_at = later();
         let mut check_disconnects_at = self.runtime.clock.tick();
         loop {
-            coordinators.wait_for_deadline(&self, expire_offsets_at.min(check_disconnects_at)).await;
+            coordinators
+                .wait_for_deadline(&self, expire_offsets_at.min(check_disconnects_at))
+                .await;
             let deleted = self.runtime.partitions.take_gone();
             if !deleted.is_empty() {
                 self.runtime.tasks.spawn(self.clone().delete_offsets_of(deleted));
@@ -158,7 +193,8 @@ impl GroupService {
             if coordinator.loaded().await.is_ok() {
                 coordinator.drive(&self, Event::TopicsGone(topics.clone()));
                 if let Ok(mut state) = coordinator.lock() {
-                    coordinator.delete_share_topics(&self, &mut state.core, &|id| ids.contains(&id));
+                    coordinator
+                        .delete_share_topics(&self, &mut state.core, &|id| ids.contains(&id));
                 }
                 // Each coordinator may have written tens of thousands of tombstones.
                 tokio::task::yield_now().await;
@@ -177,10 +213,21 @@ fn group_config(config: &BrokerConfig) -> GroupCoordinatorConfig {
         members_max: config.group_members_max,
         new_member_join_timeout_ms: GroupCoordinatorConfig::default().new_member_join_timeout_ms,
         consumers_max: config.group_consumer.members_max,
-        assignors: config.group_consumer.assignors.iter().filter_map(|name| Assignor::of(name)).collect(),
+        assignors: config
+            .group_consumer
+            .assignors
+            .iter()
+            .filter_map(|name| Assignor::of(name))
+            .collect(),
         migration: MigrationPolicy {
-            upgrades: matches!(&*config.group_consumer.migration_policy, "bidirectional" | "upgrade"),
-            downgrades: matches!(&*config.group_consumer.migration_policy, "bidirectional" | "downgrade"),
+            upgrades: matches!(
+                &*config.group_consumer.migration_policy,
+                "bidirectional" | "upgrade"
+            ),
+            downgrades: matches!(
+                &*config.group_consumer.migration_policy,
+                "bidirectional" | "downgrade"
+            ),
         },
         offset_metadata_len_max: config.offset_metadata_max,
         offsets_retention_ms: u64::try_from(config.offsets_retention_ms).unwrap_or_default(),

@@ -14,7 +14,8 @@ use crate::wire::share_records::ShareRecord;
 
 use super::GroupService;
 
-/// Replays the log, including the pending offsets of open transactions. Returns `None` if it cannot be read to its end. Blocks.
+/// Replays the log, including the pending offsets of open transactions. Returns `None` if it cannot
+/// be read to its end. Blocks.
 pub(super) fn load_groups(
     log: &CoordinatorLog,
     service: &GroupService,
@@ -24,7 +25,8 @@ pub(super) fn load_groups(
     let mut share = ShareGroups::new(log.end()?.get());
     let restore_epoch = service.runtime.metadata.image().annotations().restore_epoch;
     log.replay(&service.runtime, |batch, key, value| {
-        // The members in a restored snapshot have mostly exited, and a new member would have to wait for their sessions to expire.
+        // The members in a restored snapshot have mostly exited, and a new member would have to
+        // wait for their sessions to expire.
         let is_restored = (0..restore_epoch.get()).contains(&batch.leader_epoch);
         if replay(&mut groups, batch, key, value, is_restored)?.is_some() {
             return Ok(Some(()));
@@ -46,11 +48,17 @@ fn replay(
 ) -> Result<Option<()>, DecodeError> {
     let producer_id = batch.producer_id;
     if batch.attributes.is_control() {
-        let marker = ControlType::from_key(key).filter(|control| !matches!(control, ControlType::Other(_)));
-        return Ok(marker.map(|marker| groups.replay_end(EndTransaction { producer_id, commits: marker == ControlType::Commit })));
+        let marker =
+            ControlType::from_key(key).filter(|control| !matches!(control, ControlType::Other(_)));
+        return Ok(marker.map(|marker| {
+            groups
+                .replay_end(EndTransaction { producer_id, commits: marker == ControlType::Commit })
+        }));
     }
     Ok(Record::decode(key, value)?.map(|record| match record {
-        record if batch.attributes.is_transactional() => groups.replay_in_transaction(producer_id, record),
+        record if batch.attributes.is_transactional() => {
+            groups.replay_in_transaction(producer_id, record)
+        }
         Record::Consumer(..) | Record::Target(..) | Record::Current(..) if is_restored => (),
         Record::Group(id, Some(group)) if is_restored => {
             let empty = GroupRecord { protocol: None, leader: None, members: Vec::new(), ..group };

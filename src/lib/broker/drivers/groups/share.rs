@@ -1,9 +1,12 @@
-//! Runs the share groups of a group coordinator: appends their records, and delays results until those are committed.
+//! Runs the share groups of a group coordinator: appends their records, and delays results until
+//! those are committed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::broker::drivers::coordinators::{AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorService as _, encode_batch};
+use crate::broker::drivers::coordinators::{
+    AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorService as _, encode_batch,
+};
 use crate::broker::error::Unavailable;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::partition::Written;
@@ -34,10 +37,13 @@ impl GroupService {
         if std::mem::replace(read_at, applied) != applied {
             configs.clear();
         }
-        configs.get(own).copied().unwrap_or_else(|| *configs.entry(own.clone()).or_insert(ShareConfig::read(&metadata.layers(&image), own)))
+        configs.get(own).copied().unwrap_or_else(|| {
+            *configs.entry(own.clone()).or_insert(ShareConfig::read(&metadata.layers(&image), own))
+        })
     }
 
-    /// Runs `step` at the coordinator of `group`, and waits until all state that it may have seen is committed.
+    /// Runs `step` at the coordinator of `group`, and waits until all state that it may have seen
+    /// is committed.
     pub async fn with_share_groups<R>(
         self: &Arc<Self>,
         group: &str,
@@ -68,7 +74,10 @@ impl GroupService {
     }
 
     /// Reads the consumer groups and share groups of every coordinator on this node.
-    pub async fn read_all_groups(self: &Arc<Self>, mut read: impl FnMut(&Groups, &ShareGroups)) -> Result<(), Unavailable> {
+    pub async fn read_all_groups(
+        self: &Arc<Self>,
+        mut read: impl FnMut(&Groups, &ShareGroups),
+    ) -> Result<(), Unavailable> {
         for coordinator in self.groups.coordinators.ensure_all(self) {
             coordinator.read(|core| read(&core.groups, &core.share)).await?;
         }
@@ -79,37 +88,64 @@ impl GroupService {
 impl Coordinator<GroupService> {
     pub(super) fn expire_share_members(&self, service: &GroupService) {
         let Ok(mut state) = self.lock() else { return };
-        for key in self.share_step(service, &mut state.core, |groups, env| groups.expire_members(env)) {
-            let incident = Incident::MemberRemoved { group: key.group_id.into(), member: key.member_id, why: Expulsion::Silent };
+        for key in
+            self.share_step(service, &mut state.core, |groups, env| groups.expire_members(env))
+        {
+            let incident = Incident::MemberRemoved {
+                group: key.group_id.into(),
+                member: key.member_id,
+                why: Expulsion::Silent,
+            };
             service.runtime.partitions.notices().log_incident(&incident);
         }
     }
 
-    pub(super) fn delete_share_topics(&self, service: &GroupService, core: &mut Core, is_deleted: &dyn Fn(TopicId) -> bool) {
+    pub(super) fn delete_share_topics(
+        &self,
+        service: &GroupService,
+        core: &mut Core,
+        is_deleted: &dyn Fn(TopicId) -> bool,
+    ) {
         // After a failure, the next periodic sweep tries again.
         let _ = self.share_step(service, core, |groups, env| groups.delete_topics(env, is_deleted));
     }
 
-    fn share_step<R>(&self, service: &GroupService, core: &mut Core, step: impl FnOnce(&mut ShareGroups, &mut dyn Environment) -> R) -> R {
+    fn share_step<R>(
+        &self,
+        service: &GroupService,
+        core: &mut Core,
+        step: impl FnOnce(&mut ShareGroups, &mut dyn Environment) -> R,
+    ) -> R {
         let now = self.now(service, core).tick;
-        let mut env =
-            StepEnvironment { service, log: &self.log, now, consumer_groups: &core.groups, last_append: &mut core.last_share_append };
+        let mut env = StepEnvironment {
+            service,
+            log: &self.log,
+            now,
+            consumer_groups: &core.groups,
+            last_append: &mut core.last_share_append,
+        };
         let result = step(&mut core.share, &mut env);
         service.coordinators().schedule(GroupService::next_deadline(core));
         result
     }
 }
 
-/// Returns the error reply for an event that would create a consumer group with the id of a share group.
+/// Returns the error reply for an event that would create a consumer group with the id of a share
+/// group.
 pub(super) fn id_conflict(core: &Core, event: &Event) -> Option<Reply> {
     // Both kinds can exist if a broker without share groups was the coordinator in between.
     let is_taken = |id: &str| core.share.get(id).is_some() && !core.groups.contains(id);
     match event {
-        Event::Join(_, join) if is_taken(&join.group) => {
-            Some(Reply::Join(Err(JoinRejection { member: join.member.clone(), error: GroupError::InconsistentProtocol })))
+        Event::Join(_, join) if is_taken(&join.group) => Some(Reply::Join(Err(JoinRejection {
+            member: join.member.clone(),
+            error: GroupError::InconsistentProtocol,
+        }))),
+        Event::Beat(_, beat) if is_taken(&beat.group) => {
+            Some(Reply::Beat(Err(GroupError::GroupNotFound)))
         }
-        Event::Beat(_, beat) if is_taken(&beat.group) => Some(Reply::Beat(Err(GroupError::GroupNotFound))),
-        Event::Commit(_, commit) if is_taken(&commit.whom.group) => Some(Reply::Commit(Err(GroupError::GroupNotFound))),
+        Event::Commit(_, commit) if is_taken(&commit.whom.group) => {
+            Some(Reply::Commit(Err(GroupError::GroupNotFound)))
+        }
         _ => None,
     }
 }
@@ -132,7 +168,12 @@ impl Environment for StepEnvironment<'_> {
     }
 
     fn topic(&self, name: &str) -> Option<(TopicId, usize)> {
-        self.service.runtime.partitions.table().topic(name).map(|topic| (topic.id, topic.partitions.len()))
+        self.service
+            .runtime
+            .partitions
+            .table()
+            .topic(name)
+            .map(|topic| (topic.id, topic.partitions.len()))
     }
 
     fn is_consumer_group(&self, group: &str) -> bool {
@@ -141,9 +182,14 @@ impl Environment for StepEnvironment<'_> {
 
     fn append(&mut self, records: &[ShareRecord]) -> Result<(), ShareError> {
         let runtime = &self.service.runtime;
-        let batch = encode_batch(records.iter().map(ShareRecord::encode), runtime.clock.wall(), None);
-        let batch = batch.ok_or(ShareError::Invalid("the change is too large: split it into several requests"))?;
-        if let AppendStatus::Pending(written) = self.log.append(runtime, &batch).map_err(|error| CommitError::from(&error))? {
+        let batch =
+            encode_batch(records.iter().map(ShareRecord::encode), runtime.clock.wall(), None);
+        let batch = batch.ok_or(ShareError::Invalid(
+            "the change is too large: split it into several requests",
+        ))?;
+        if let AppendStatus::Pending(written) =
+            self.log.append(runtime, &batch).map_err(|error| CommitError::from(&error))?
+        {
             *self.last_append = Some(Arc::new(written));
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The thread that applies committed metadata log entries.
 //!
-//! It applies records to the image in order, reconciles this node's partitions, and only then publishes the image. Entries that are queued
-//! together are published together.
+//! It applies records to the image in order, reconciles this node's partitions, and only then
+//! publishes the image. Entries that are queued together are published together.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -23,7 +23,8 @@ use crate::types::{SystemClock, Uuid, limits};
 use super::roles::SequencedRole;
 use super::{QuorumHandle, applied_index, driver, entry};
 
-/// The backoff before retrying partitions that could not be opened or removed, for example on a full disk.
+/// The backoff before retrying partitions that could not be opened or removed, for example on a
+/// full disk.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A command for the applier thread. Commands run in order.
@@ -41,7 +42,8 @@ pub enum ApplierCommand {
     Role(SequencedRole),
     /// Encode the image as a snapshot and send it to the Raft driver.
     Snapshot,
-    /// Open the partitions. Until then, only the image is updated. The reply lists the logs that have or may have lost records.
+    /// Open the partitions. Until then, only the image is updated. The reply lists the logs that
+    /// have or may have lost records.
     Open(oneshot::Sender<Result<IncompleteLogs, PartitionsError>>),
     /// End the thread.
     Stop,
@@ -58,8 +60,9 @@ pub enum ApplyError {
     Record(#[from] RecordError),
     /// An entry contradicts earlier entries.
     #[error(
-        "metadata log entry {0} is inconsistent with earlier entries: if the other voters are running, move klog-quorum out of the \
-         data directory and start this node again; otherwise restore all files in klog-quorum from the same backup of this node"
+        "metadata log entry {0} is inconsistent with earlier entries: if the other voters are \
+         running, move klog-quorum out of the data directory and start this node again; otherwise \
+         restore all files in klog-quorum from the same backup of this node"
     )]
     Inconsistent(u64),
     /// The data directory belongs to another cluster, or cannot be used.
@@ -79,10 +82,16 @@ pub struct Publisher {
 }
 
 impl Publisher {
-    /// Opens the partitions that `image` assigns to this node. Blocks. Called once, before [`Publisher::follow`].
-    fn open_partitions(&self, image: &ClusterImage, removed: &Deletions) -> Result<IncompleteLogs, PartitionsError> {
+    /// Opens the partitions that `image` assigns to this node. Blocks. Called once, before
+    /// [`Publisher::follow`].
+    fn open_partitions(
+        &self,
+        image: &ClusterImage,
+        removed: &Deletions,
+    ) -> Result<IncompleteLogs, PartitionsError> {
         self.quotas.follow(image.access());
-        let incomplete = self.partitions.open(&self.metadata.reconcile_target(image, &self.clock), removed)?;
+        let incomplete =
+            self.partitions.open(&self.metadata.reconcile_target(image, &self.clock), removed)?;
         self.producer_ids.skip_used_ids(&self.partitions.table(), image.producer_id_next());
         for partition in self.partitions.table().partitions() {
             partition.forget_producers_before(image.annotations().restore_epoch);
@@ -109,8 +118,8 @@ pub struct Applier {
     opened: bool,
     /// The topics that were deleted before the partitions were opened.
     removed: Deletions,
-    /// The end of this node's metadata log at startup. 0 if it was empty, in which case nothing is known about what the previous run had
-    /// seen.
+    /// The end of this node's metadata log at startup. 0 if it was empty, in which case nothing is
+    /// known about what the previous run had seen.
     startup_index: u64,
     /// Whether the last reconciliation failed and must be retried.
     needs_retry: bool,
@@ -143,7 +152,8 @@ impl Applier {
                 }
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
             };
-            let more = std::iter::from_fn(|| queue.try_recv().ok()).take(limits::QUORUM_REQUESTS_MAX);
+            let more =
+                std::iter::from_fn(|| queue.try_recv().ok()).take(limits::QUORUM_REQUESTS_MAX);
             for command in std::iter::once(first).chain(more) {
                 if matches!(command, ApplierCommand::Stop) {
                     return Ok(());
@@ -160,7 +170,8 @@ impl Applier {
         if self.needs_retry { queue.recv_timeout(RETRY_BACKOFF) } else { Ok(queue.recv()?) }
     }
 
-    /// A committed change cannot be rejected. A partition that fails to open stays offline and is retried.
+    /// A committed change cannot be rejected. A partition that fails to open stays offline and is
+    /// retried.
     fn reconcile(&mut self) {
         self.needs_retry = self.publisher.follow(&self.image).is_err();
     }
@@ -171,13 +182,17 @@ impl Applier {
                 self.image = ClusterImage::default();
                 self.apply(index, state, None)?;
                 if self.opened {
-                    self.publisher.partitions.quarantine_unknown_topics(&self.image, &self.publisher.clock);
+                    self.publisher
+                        .partitions
+                        .quarantine_unknown_topics(&self.image, &self.publisher.clock);
                 }
             }
             // Entries that are replayed at startup are not logged again.
-            ApplierCommand::Commit { index, entry } => {
-                self.apply(index, entry, self.opened.then(|| MetadataChanges::new(self.publisher.metadata.node_id())))?
-            }
+            ApplierCommand::Commit { index, entry } => self.apply(
+                index,
+                entry,
+                self.opened.then(|| MetadataChanges::new(self.publisher.metadata.node_id())),
+            )?,
             ApplierCommand::Role(role) => {
                 self.publish();
                 self.publisher.quorum.roles.publish(role);
@@ -188,7 +203,8 @@ impl Applier {
                 for (id, name) in self.image.annotations().deleted_topics.iter() {
                     self.removed.note(name, *id, false);
                 }
-                let opened = self.publisher.open_partitions(&self.image, &std::mem::take(&mut self.removed));
+                let opened =
+                    self.publisher.open_partitions(&self.image, &std::mem::take(&mut self.removed));
                 self.opened = opened.is_ok();
                 if self.opened {
                     self.write_applied_index();
@@ -200,7 +216,12 @@ impl Applier {
         Ok(())
     }
 
-    fn apply(&mut self, index: u64, entry: Bytes, mut changes: Option<MetadataChanges>) -> Result<(), ApplyError> {
+    fn apply(
+        &mut self,
+        index: u64,
+        entry: Bytes,
+        mut changes: Option<MetadataChanges>,
+    ) -> Result<(), ApplyError> {
         let decoded = entry::decode(entry)?;
         let resolved = stale_entry::resolve(&self.image, &decoded);
         let is_stale = resolved.is_some();
@@ -211,7 +232,10 @@ impl Applier {
                 Record::Cluster { id } => self.join(*id)?,
                 Record::RemoveTopic { id } if !self.opened => {
                     let is_missed = (1..index).contains(&self.startup_index);
-                    self.image.topic_by_id(*id).into_iter().for_each(|topic| self.removed.note(&topic.name, *id, is_missed));
+                    self.image
+                        .topic_by_id(*id)
+                        .into_iter()
+                        .for_each(|topic| self.removed.note(&topic.name, *id, is_missed));
                 }
                 _ => (),
             }
@@ -230,7 +254,8 @@ impl Applier {
             let event = "metadata_repaired";
             tracing::warn!(
                 target: "klog::broker", node, %event,
-                "metadata log entry {index} contradicts an earlier one, which wins; upgrade every node that has stopped at this entry"
+                "metadata log entry {index} contradicts an earlier one, which wins; upgrade every \
+                 node that has stopped at this entry"
             );
             // The next start need not replay the entry.
             self.send_snapshot();
@@ -241,7 +266,11 @@ impl Applier {
     fn send_snapshot(&self) {
         let state = Bytes::from(entry::encode(&self.image.to_records()));
         // The driver may have stopped.
-        let _ = self.publisher.quorum.driver.send_blocking(driver::DriverCommand::Compact { index: self.index, state });
+        let _ = self
+            .publisher
+            .quorum
+            .driver
+            .send_blocking(driver::DriverCommand::Compact { index: self.index, state });
     }
 
     /// Binds the data directory to the cluster id, or checks that it matches.
@@ -252,7 +281,14 @@ impl Applier {
     }
 
     fn write_applied_index(&self) {
-        let is_only_voter = self.publisher.quorum.roles.members().voters.iter().eq([&self.publisher.metadata.node_id()]);
+        let is_only_voter = self
+            .publisher
+            .quorum
+            .roles
+            .members()
+            .voters
+            .iter()
+            .eq([&self.publisher.metadata.node_id()]);
         applied_index::write(self.publisher.partitions.dir().path(), self.index, is_only_voter);
     }
 

@@ -1,4 +1,5 @@
-//! The controller client, and the conversion between controller commands and their inter-broker messages.
+//! The controller client, and the conversion between controller commands and their inter-broker
+//! messages.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -15,22 +16,29 @@ use crate::broker::state::producer_ids::ProducerIds;
 use crate::broker::to_wire;
 use crate::client::peer::PeerConnectionClass;
 use crate::controller::{
-    BrokerRef, Command, ControllerError, CredentialChange, Ineligibility, InternalCommand, IsrChange, IsrChangeResult, LogCondition,
-    NewTopic, Registration, Reply, SaltedPassword, check_size,
+    BrokerRef, Command, ControllerError, CredentialChange, Ineligibility, InternalCommand,
+    IsrChange, IsrChangeResult, LogCondition, NewTopic, Registration, Reply, SaltedPassword,
+    check_size,
 };
-use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId};
+use crate::types::{
+    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId,
+};
 use crate::wire::api::k30001_control::{
-    Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE, FirstCredential, Heartbeat, IsrMember, LATER,
-    Listener, NOT_CONTROLLER, PartitionAnswer, PartitionChange, Register, STALE, ShortLog,
+    Address, AlterPartitions, ControlRequest, ControlResponse, CreateOnDemand, DONE,
+    FirstCredential, Heartbeat, IsrMember, LATER, Listener, NOT_CONTROLLER, PartitionAnswer,
+    PartitionChange, Register, STALE, ShortLog,
 };
 use crate::wire::error::ErrorCode;
 
 use super::QuorumHandle;
-use super::controller::{AnyCommand, BrokerHeartbeat, CommandResult, ControllerRequest, HeartbeatReply, Intent};
+use super::controller::{
+    AnyCommand, BrokerHeartbeat, CommandResult, ControllerRequest, HeartbeatReply, Intent,
+};
 
 /// How long a broker's own command is retried, across controller changes.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long automatic topic creation looks for a controller. The client retries, and its later requests wait behind this one.
+/// How long automatic topic creation looks for a controller. The client retries, and its later
+/// requests wait behind this one.
 const AUTO_CREATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of one request. The controller may be paused, and replaced during the wait.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,10 +54,11 @@ pub struct ControllerClient {
 }
 
 impl ControllerClient {
-    /// Runs a command, and returns once its result is committed and visible on this node. A broker's own commands (registration,
-    /// producer ids, the first user) are idempotent: they go to the controller wherever it is, and are retried for 30 seconds. ISR
-    /// changes are sent at most once. Commands for clients fail unless this node is the controller, because their requests are forwarded
-    /// whole.
+    /// Runs a command, and returns once its result is committed and visible on this node. A
+    /// broker's own commands (registration, producer ids, the first user) are idempotent: they go
+    /// to the controller wherever it is, and are retried for 30 seconds. ISR changes are sent at
+    /// most once. Commands for clients fail unless this node is the controller, because their
+    /// requests are forwarded whole.
     pub async fn control(&self, command: Command) -> Result<Reply, ControlError> {
         let deadline = Instant::now() + COMMAND_TIMEOUT;
         match to_request(&command) {
@@ -62,15 +71,27 @@ impl ControllerClient {
         }
     }
 
-    /// Creates the topics that do not exist yet, with default configs. Fails if there is no controller within a second.
+    /// Creates the topics that do not exist yet, with default configs. Fails if there is no
+    /// controller within a second.
     pub async fn create_on_demand(&self, names: &[&str]) -> Result<Reply, ControlError> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let request = ControlRequest { create: Some(CreateOnDemand { names: names.clone() }), ..ControlRequest::default() };
-        self.send_with_retries(&on_demand(self, &names), &request, Instant::now() + AUTO_CREATE_TIMEOUT).await
+        let request = ControlRequest {
+            create: Some(CreateOnDemand { names: names.clone() }),
+            ..ControlRequest::default()
+        };
+        self.send_with_retries(
+            &on_demand(self, &names),
+            &request,
+            Instant::now() + AUTO_CREATE_TIMEOUT,
+        )
+        .await
     }
 
     /// Sends one heartbeat, without retrying.
-    pub async fn send_heartbeat(&self, heartbeat: BrokerHeartbeat) -> Result<HeartbeatReply, ControlError> {
+    pub async fn send_heartbeat(
+        &self,
+        heartbeat: BrokerHeartbeat,
+    ) -> Result<HeartbeatReply, ControlError> {
         let role = self.quorum.roles.role();
         match role.leader {
             _ if role.i_lead => {
@@ -78,12 +99,22 @@ impl ControllerClient {
                 self.heartbeat_locally(heartbeat).await
             }
             Some(leader) if leader != self.metadata.node_id() => {
-                let request = ControlRequest { heartbeat: Some(heartbeat_to_wire(&heartbeat)), ..ControlRequest::default() };
-                let response = self.call_controller(leader, PeerConnectionClass::Beat, &request).await?;
+                let request = ControlRequest {
+                    heartbeat: Some(heartbeat_to_wire(&heartbeat)),
+                    ..ControlRequest::default()
+                };
+                let response =
+                    self.call_controller(leader, PeerConnectionClass::Beat, &request).await?;
                 match response.outcome {
                     DONE => {
-                        self.quorum.controller_session_ms.store(u64::try_from(response.session_ms).unwrap_or(0), Ordering::Relaxed);
-                        Ok(HeartbeatReply::Known { fenced: response.fenced, index: index_of(&response) })
+                        self.quorum.controller_session_ms.store(
+                            u64::try_from(response.session_ms).unwrap_or(0),
+                            Ordering::Relaxed,
+                        );
+                        Ok(HeartbeatReply::Known {
+                            fenced: response.fenced,
+                            index: index_of(&response),
+                        })
                     }
                     STALE => Ok(HeartbeatReply::Stale),
                     _ => Err(ControlError::NotController),
@@ -94,10 +125,19 @@ impl ControllerClient {
     }
 
     /// Sends ISR changes to the controller.
-    pub async fn alter_partitions(&self, changes: Vec<IsrChange>) -> Result<Vec<IsrChangeResult>, ControlError> {
+    pub async fn alter_partitions(
+        &self,
+        changes: Vec<IsrChange>,
+    ) -> Result<Vec<IsrChangeResult>, ControlError> {
         let Some(epoch) = self.broker_epoch() else { return Ok(Vec::new()) };
-        let reply = self.control(Command::AlterPartitions { from: BrokerRef { broker: self.metadata.node_id(), epoch }, changes }).await?;
-        // The only other reply rejects the whole request because this broker's registration has ended.
+        let reply = self
+            .control(Command::AlterPartitions {
+                from: BrokerRef { broker: self.metadata.node_id(), epoch },
+                changes,
+            })
+            .await?;
+        // The only other reply rejects the whole request because this broker's registration has
+        // ended.
         if let Reply::IsrAnswered(Ok(results)) = reply { Ok(results) } else { Ok(Vec::new()) }
     }
 
@@ -125,24 +165,31 @@ impl ControllerClient {
         self.quorum.roles.role().leader
     }
 
-    /// Whether the metadata is no older than the broker session timeout plus one heartbeat interval. Retention and compaction must not run
-    /// on a stale config, because followers adopt the leader's log start offset. Voters that appear dead may have restarted, so they count
-    /// as alive.
+    /// Whether the metadata is no older than the broker session timeout plus one heartbeat
+    /// interval. Retention and compaction must not run on a stale config, because followers adopt
+    /// the leader's log start offset. Voters that appear dead may have restarted, so they count as
+    /// alive.
     pub fn is_up_to_date(&self) -> bool {
         let ack = self.quorum.last_ack();
-        let is_recent = ack.is_some_and(|(recent, index)| Instant::now() <= recent.end && self.metadata.applied() >= index);
+        let is_recent = ack.is_some_and(|(recent, index)| {
+            Instant::now() <= recent.end && self.metadata.applied() >= index
+        });
         is_recent || !self.may_be_outvoted(|_| true)
     }
 
-    /// Whether this node has applied all metadata committed before `moment`. This normally holds one heartbeat later.
+    /// Whether this node has applied all metadata committed before `moment`. This normally holds
+    /// one heartbeat later.
     pub fn knows_all_before(&self, moment: Instant) -> bool {
-        self.quorum.last_ack().is_some_and(|(recent, index)| recent.start >= moment && self.metadata.applied() >= index)
+        self.quorum.last_ack().is_some_and(|(recent, index)| {
+            recent.start >= moment && self.metadata.applied() >= index
+        })
     }
 
     /// Whether the voters that may be alive form a majority without this node.
     pub(super) fn may_be_outvoted(&self, may_live: impl Fn(BrokerId) -> bool) -> bool {
         let voters = self.quorum.roles.members().voters;
-        let others = voters.iter().filter(|id| **id != self.metadata.node_id() && may_live(**id)).count();
+        let others =
+            voters.iter().filter(|id| **id != self.metadata.node_id() && may_live(**id)).count();
         others > voters.len() / 2
     }
 
@@ -150,13 +197,22 @@ impl ControllerClient {
     pub(super) async fn has_other_controller(&self, peer: BrokerId) -> bool {
         let request = ControlRequest { who_leads: true, ..ControlRequest::default() };
         let response = self.call_controller(peer, PeerConnectionClass::Beat, &request).await;
-        response.is_ok_and(|response| BrokerId::new(response.leader).is_some_and(|leader| leader != self.metadata.node_id()))
+        response.is_ok_and(|response| {
+            BrokerId::new(response.leader).is_some_and(|leader| leader != self.metadata.node_id())
+        })
     }
 
-    /// Sends a broker's own command to the controller, and retries until it has a result or `deadline` passes.
-    async fn send_with_retries(&self, command: &Command, request: &ControlRequest, deadline: Instant) -> Result<Reply, ControlError> {
+    /// Sends a broker's own command to the controller, and retries until it has a result or
+    /// `deadline` passes.
+    async fn send_with_retries(
+        &self,
+        command: &Command,
+        request: &ControlRequest,
+        deadline: Instant,
+    ) -> Result<Reply, ControlError> {
         // An election takes at most twice the election timeout, unless it has to be repeated.
-        let election = Duration::from_millis(self.metadata.config().quorum_election_ms.saturating_mul(2));
+        let election =
+            Duration::from_millis(self.metadata.config().quorum_election_ms.saturating_mul(2));
         let mut leader_seen_at = Instant::now();
         loop {
             let role = self.quorum.roles.role();
@@ -167,9 +223,13 @@ impl ControllerClient {
             let attempt = async {
                 match role.leader {
                     _ if role.i_lead => self.decide_locally(command.clone()).await,
-                    Some(leader) if leader != self.metadata.node_id() => self.send_to(leader, command, request).await,
+                    Some(leader) if leader != self.metadata.node_id() => {
+                        self.send_to(leader, command, request).await
+                    }
                     Some(_) => Err(ControlError::NotController),
-                    None if may_be_removed || !self.is_member() => self.send_to_any_peer(command, request).await,
+                    None if may_be_removed || !self.is_member() => {
+                        self.send_to_any_peer(command, request).await
+                    }
                     None => Err(ControlError::NotController),
                 }
             };
@@ -182,9 +242,10 @@ impl ControllerClient {
                 Ok(done) => return self.wait_until_applied(done, deadline).await,
                 Err(error) => error,
             };
-            // Do not retry an ISR change that may have been delivered. The replica retries by itself, and must know that the first attempt
-            // may still be applied.
-            let is_in_doubt = matches!(command, Command::AlterPartitions { .. }) && role.leader.is_some();
+            // Do not retry an ISR change that may have been delivered. The replica retries by
+            // itself, and must know that the first attempt may still be applied.
+            let is_in_doubt =
+                matches!(command, Command::AlterPartitions { .. }) && role.leader.is_some();
             if is_in_doubt || Instant::now() >= deadline {
                 return Err(error);
             }
@@ -198,14 +259,20 @@ impl ControllerClient {
     /// Returns whether this node is a voter or an observer, according to its own log.
     fn is_member(&self) -> bool {
         let members = self.quorum.roles.members();
-        members.voters.contains(&self.metadata.node_id()) || members.learners.contains(&self.metadata.node_id())
+        members.voters.contains(&self.metadata.node_id())
+            || members.learners.contains(&self.metadata.node_id())
     }
 
     /// Tries each known peer, which is either the controller or redirects to it.
     ///
-    /// Raft does not announce the leader to a node that is not a member yet. The same holds, whatever its own log says, for a node that was
-    /// removed while it was down and for an observer whose address has changed.
-    async fn send_to_any_peer(&self, command: &Command, request: &ControlRequest) -> Result<CommandResult, ControlError> {
+    /// Raft does not announce the leader to a node that is not a member yet. The same holds,
+    /// whatever its own log says, for a node that was removed while it was down and for an observer
+    /// whose address has changed.
+    async fn send_to_any_peer(
+        &self,
+        command: &Command,
+        request: &ControlRequest,
+    ) -> Result<CommandResult, ControlError> {
         for peer in self.peers.ids() {
             if let Ok(done) = self.send_to(peer, command, request).await {
                 return Ok(done);
@@ -214,25 +281,40 @@ impl ControllerClient {
         Err(ControlError::NotController)
     }
 
-    async fn send_to(&self, leader: BrokerId, command: &Command, request: &ControlRequest) -> Result<CommandResult, ControlError> {
-        let class = if request.register.is_some() { PeerConnectionClass::Beat } else { PeerConnectionClass::Control };
+    async fn send_to(
+        &self,
+        leader: BrokerId,
+        command: &Command,
+        request: &ControlRequest,
+    ) -> Result<CommandResult, ControlError> {
+        let class = if request.register.is_some() {
+            PeerConnectionClass::Beat
+        } else {
+            PeerConnectionClass::Control
+        };
         let response = self.call_controller(leader, class, request).await?;
         match response.outcome {
             DONE => {
                 let index = index_of(&response);
-                // `reply_of` reads the partition states from the image, so the image must be current.
+                // `reply_of` reads the partition states from the image, so the image must be
+                // current.
                 self.metadata.wait_for(index, Instant::now() + REQUEST_TIMEOUT).await;
                 let reply = self.reply_of(command, &response).ok_or(ControlError::NotController)?;
                 Ok(CommandResult { reply, index })
             }
             LATER if request.register.is_some() => {
-                let reply = Reply::Registered(Err(ControllerError::DuplicateRegistration { id: self.metadata.node_id() }));
-                // Nothing was committed, so there is no index to wait for. An unregistered node might never reach one.
+                let reply = Reply::Registered(Err(ControllerError::DuplicateRegistration {
+                    id: self.metadata.node_id(),
+                }));
+                // Nothing was committed, so there is no index to wait for. An unregistered node
+                // might never reach one.
                 Ok(CommandResult { reply, index: 0 })
             }
             LATER => Err(ControlError::Busy),
             _ => {
-                if let Some((leader, address)) = BrokerId::new(response.leader).zip(response.leader_address) {
+                if let Some((leader, address)) =
+                    BrokerId::new(response.leader).zip(response.leader_address)
+                {
                     self.peers.refer(leader, &address);
                 }
                 Err(ControlError::NotController)
@@ -246,17 +328,25 @@ impl ControllerClient {
         class: PeerConnectionClass,
         request: &ControlRequest,
     ) -> Result<ControlResponse, ControlError> {
-        let result = tokio::time::timeout(REQUEST_TIMEOUT, self.peers.call(leader, class, 0, request)).await;
+        let result =
+            tokio::time::timeout(REQUEST_TIMEOUT, self.peers.call(leader, class, 0, request)).await;
         result.map_err(|_| ControlError::TimedOut)?.map_err(|_| ControlError::NotController)
     }
 
     /// Runs a command on this node, if it is the controller.
-    pub(crate) async fn decide_locally(&self, command: Command) -> Result<CommandResult, ControlError> {
+    pub(crate) async fn decide_locally(
+        &self,
+        command: Command,
+    ) -> Result<CommandResult, ControlError> {
         self.submit(AnyCommand::Command(command)).await
     }
 
-    /// Commits an internal command if this node is the controller, and returns the index of its entry.
-    pub(super) async fn commit_locally(&self, command: InternalCommand) -> Result<u64, ControlError> {
+    /// Commits an internal command if this node is the controller, and returns the index of its
+    /// entry.
+    pub(super) async fn commit_locally(
+        &self,
+        command: InternalCommand,
+    ) -> Result<u64, ControlError> {
         self.submit(AnyCommand::Internal(command)).await.map(|done| done.index)
     }
 
@@ -266,7 +356,10 @@ impl ControllerClient {
         result.await.map_err(|_| ControlError::Stopping)?
     }
 
-    async fn heartbeat_locally(&self, heartbeat: BrokerHeartbeat) -> Result<HeartbeatReply, ControlError> {
+    async fn heartbeat_locally(
+        &self,
+        heartbeat: BrokerHeartbeat,
+    ) -> Result<HeartbeatReply, ControlError> {
         let (reply, result) = oneshot::channel();
         self.enqueue(ControllerRequest::Heartbeat { heartbeat, reply })?;
         result.await.map_err(|_| ControlError::Stopping)?
@@ -280,7 +373,11 @@ impl ControllerClient {
     }
 
     /// Waits until this node has applied the command's result.
-    async fn wait_until_applied(&self, done: CommandResult, deadline: Instant) -> Result<Reply, ControlError> {
+    async fn wait_until_applied(
+        &self,
+        done: CommandResult,
+        deadline: Instant,
+    ) -> Result<Reply, ControlError> {
         match self.metadata.wait_for(done.index, deadline).await {
             true => Ok(done.reply),
             false => Err(ControlError::TimedOut),
@@ -304,34 +401,49 @@ impl ControllerClient {
             return Some(Reply::CredentialsAltered(Vec::new()));
         }
         let Command::AlterPartitions { from, changes } = command else { return None };
-        let changes = changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect_map();
-        let results = response
-            .altered
-            .iter()
-            .filter_map(|result| Some(self.isr_result(from.broker, changes.get(&(result.topic, result.index))?, result)));
+        let changes =
+            changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect_map();
+        let results = response.altered.iter().filter_map(|result| {
+            Some(self.isr_result(from.broker, changes.get(&(result.topic, result.index))?, result))
+        });
         Some(Reply::IsrAnswered(match ErrorCode::from(response.error_code) {
             ErrorCode::None => Ok(results.collect()),
             _ => Err(ControllerError::NotRegistered { id: from.broker }),
         }))
     }
 
-    /// Converts a remote controller's result for one partition. The details of an error are filled in from this node's image.
-    fn isr_result(&self, from: BrokerId, change: &IsrChange, result: &PartitionAnswer) -> IsrChangeResult {
+    /// Converts a remote controller's result for one partition. The details of an error are filled
+    /// in from this node's image.
+    fn isr_result(
+        &self,
+        from: BrokerId,
+        change: &IsrChange,
+        result: &PartitionAnswer,
+    ) -> IsrChangeResult {
         let index = change.index;
         let image = self.metadata.image();
         let now = image.topic_by_id(result.topic).and_then(|topic| topic.partition(index));
         let unknown = ControllerError::UnknownTopicId { id: result.topic };
         let outcome = match (ErrorCode::from(result.error_code), now) {
             (ErrorCode::None, Some(now)) => Ok(now.clone()),
-            (ErrorCode::None | ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId, _) => Err(unknown),
-            (ErrorCode::FencedLeaderEpoch, Some(now)) => {
-                Err(ControllerError::FencedLeaderEpoch { given: change.leader_epoch, now: now.leader_epoch })
-            }
+            (
+                ErrorCode::None | ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId,
+                _,
+            ) => Err(unknown),
+            (ErrorCode::FencedLeaderEpoch, Some(now)) => Err(ControllerError::FencedLeaderEpoch {
+                given: change.leader_epoch,
+                now: now.leader_epoch,
+            }),
             (ErrorCode::InvalidUpdateVersion, Some(now)) => {
-                Err(ControllerError::OldPartitionEpoch { given: change.partition_epoch, now: now.partition_epoch })
+                Err(ControllerError::OldPartitionEpoch {
+                    given: change.partition_epoch,
+                    now: now.partition_epoch,
+                })
             }
             (ErrorCode::InvalidRequest, _) => Err(ControllerError::NotTheLeader { from }),
-            (ErrorCode::IneligibleReplica, _) => Err(ControllerError::Ineligible { id: from, why: Ineligibility::OldEpoch }),
+            (ErrorCode::IneligibleReplica, _) => {
+                Err(ControllerError::Ineligible { id: from, why: Ineligibility::OldEpoch })
+            }
             // Any other error is retriable.
             (_, _) => Err(ControllerError::NewerThanController),
         };
@@ -353,16 +465,20 @@ fn on_demand(client: &ControllerClient, names: &[String]) -> Command {
 fn to_request(command: &Command) -> Option<ControlRequest> {
     let empty = ControlRequest::default();
     match command {
-        Command::RegisterBroker(registration) => Some(ControlRequest { register: Some(register_to_wire(registration)), ..empty }),
+        Command::RegisterBroker(registration) => {
+            Some(ControlRequest { register: Some(register_to_wire(registration)), ..empty })
+        }
         Command::AllocateProducerIds => Some(ControlRequest { producer_ids: true, ..empty }),
         Command::AlterPartitions { from, changes } => {
             let changes = changes.iter().map(change_to_wire).collect();
-            let alter = AlterPartitions { from: from.broker.get(), epoch: from.epoch.get(), changes };
+            let alter =
+                AlterPartitions { from: from.broker.get(), epoch: from.epoch.get(), changes };
             Some(ControlRequest { alter: Some(alter), ..empty })
         }
-        Command::MakeFirstUser(changes) => {
-            Some(ControlRequest { first_user: changes.iter().filter_map(credential_to_wire).collect(), ..empty })
-        }
+        Command::MakeFirstUser(changes) => Some(ControlRequest {
+            first_user: changes.iter().filter_map(credential_to_wire).collect(),
+            ..empty
+        }),
         Command::UnfenceBroker(_)
         | Command::FenceBroker(_)
         | Command::BeginShutdown(_)
@@ -389,7 +505,8 @@ fn address_to_wire(address: &(String, u16)) -> Address {
 
 /// The value of `clean_epoch` for [`LogCondition::Gone`].
 const LOGS_GONE: i64 = -2;
-/// The value of `clean_epoch` for [`LogCondition::Bare`]. The `short` field then lists the empty logs.
+/// The value of `clean_epoch` for [`LogCondition::Bare`]. The `short` field then lists the empty
+/// logs.
 const LOGS_BARE: i64 = -3;
 
 fn register_to_wire(registration: &Registration) -> Register {
@@ -403,14 +520,19 @@ fn register_to_wire(registration: &Registration) -> Register {
             LogCondition::Bare(_) => LOGS_BARE,
         },
         advertised: registration.advertised.as_ref().map(address_to_wire),
-        listeners: registration.listeners.iter().map(|(name, at)| Listener { name: name.clone(), address: address_to_wire(at) }).collect(),
+        listeners: registration
+            .listeners
+            .iter()
+            .map(|(name, at)| Listener { name: name.clone(), address: address_to_wire(at) })
+            .collect(),
         internal: registration.internal.as_ref().map(address_to_wire),
         rack: registration.rack.clone(),
         min_in_sync: registration.min_in_sync.unwrap_or(0).cast_signed(),
         short: match &registration.logs {
-            LogCondition::Short(logs) | LogCondition::Bare(logs) => {
-                logs.iter().map(|(topic, index)| ShortLog { topic: *topic, index: index.get() }).collect()
-            }
+            LogCondition::Short(logs) | LogCondition::Bare(logs) => logs
+                .iter()
+                .map(|(topic, index)| ShortLog { topic: *topic, index: index.get() })
+                .collect(),
             LogCondition::Whole(_) | LogCondition::Unsure | LogCondition::Gone => Vec::new(),
         },
     }
@@ -422,7 +544,11 @@ fn change_to_wire(change: &IsrChange) -> PartitionChange {
         index: change.index.get(),
         leader_epoch: change.leader_epoch.get(),
         partition_epoch: change.partition_epoch,
-        isr: change.isr.iter().map(|member| IsrMember { broker: member.broker.get(), epoch: member.epoch.get() }).collect(),
+        isr: change
+            .isr
+            .iter()
+            .map(|member| IsrMember { broker: member.broker.get(), epoch: member.epoch.get() })
+            .collect(),
     }
 }
 
@@ -433,7 +559,9 @@ fn credential_to_wire(change: &CredentialChange) -> Option<FirstCredential> {
     Some(FirstCredential { user, mechanism, iterations, salt: salt.into(), salted: salted.into() })
 }
 
-fn credential_of(FirstCredential { user, mechanism, iterations, salt, salted }: FirstCredential) -> CredentialChange {
+fn credential_of(
+    FirstCredential { user, mechanism, iterations, salt, salted }: FirstCredential,
+) -> CredentialChange {
     let password = SaltedPassword { salt: salt.into(), salted: salted.into(), iterations };
     CredentialChange { user, mechanism: Mechanism::of_number(mechanism), password: Some(password) }
 }
@@ -455,7 +583,11 @@ fn incarnation_of(broker: i32, epoch: i64) -> Option<BrokerRef> {
 
 fn registration_of(register: Register) -> Option<Registration> {
     let address = |address: Option<Address>| address.map(|address| (address.host, address.port));
-    let named: Vec<_> = register.short.iter().map(|log| Some((log.topic, PartitionIndex::new(log.index)?))).collect::<Option<_>>()?;
+    let named: Vec<_> = register
+        .short
+        .iter()
+        .map(|log| Some((log.topic, PartitionIndex::new(log.index)?)))
+        .collect::<Option<_>>()?;
     Some(Registration {
         broker: BrokerId::new(register.broker)?,
         incarnation: register.incarnation,
@@ -466,7 +598,11 @@ fn registration_of(register: Register) -> Option<Registration> {
             epoch => BrokerEpoch::new(epoch).map_or(LogCondition::Unsure, LogCondition::Whole),
         },
         advertised: address(register.advertised),
-        listeners: register.listeners.into_iter().map(|Listener { name, address }| (name, (address.host, address.port))).collect_map(),
+        listeners: register
+            .listeners
+            .into_iter()
+            .map(|Listener { name, address }| (name, (address.host, address.port)))
+            .collect_map(),
         internal: address(register.internal),
         rack: register.rack,
         min_in_sync: u32::try_from(register.min_in_sync).ok().filter(|min| *min > 0),
@@ -479,7 +615,11 @@ fn change_of(change: &PartitionChange) -> Option<IsrChange> {
         index: PartitionIndex::new(change.index)?,
         leader_epoch: LeaderEpoch::new(change.leader_epoch)?,
         partition_epoch: change.partition_epoch,
-        isr: change.isr.iter().map(|member| incarnation_of(member.broker, member.epoch)).collect::<Option<_>>()?,
+        isr: change
+            .isr
+            .iter()
+            .map(|member| incarnation_of(member.broker, member.epoch))
+            .collect::<Option<_>>()?,
     })
 }
 
@@ -490,7 +630,11 @@ enum PeerRequest {
 }
 
 /// Returns `None` if the request is invalid or names a broker other than `peer`.
-fn parse_request(client: &ControllerClient, peer: BrokerId, request: ControlRequest) -> Option<PeerRequest> {
+fn parse_request(
+    client: &ControllerClient,
+    peer: BrokerId,
+    request: ControlRequest,
+) -> Option<PeerRequest> {
     let own = |id: i32| (id == peer.get()).then_some(());
     if let Some(register) = request.register {
         own(register.broker)?;
@@ -505,49 +649,83 @@ fn parse_request(client: &ControllerClient, peer: BrokerId, request: ControlRequ
             (false, true) => Intent::Return,
             (false, false) => Intent::Serve,
         };
-        return Some(PeerRequest::Beat(BrokerHeartbeat { life: incarnation, applied, ready: heartbeat.ready, intent }));
+        return Some(PeerRequest::Beat(BrokerHeartbeat {
+            life: incarnation,
+            applied,
+            ready: heartbeat.ready,
+            intent,
+        }));
     }
     if let Some(alter) = request.alter {
         own(alter.from)?;
         let changes = alter.changes.iter().map(change_of).collect::<Option<_>>()?;
-        return Some(PeerRequest::Command(Command::AlterPartitions { from: incarnation_of(alter.from, alter.epoch)?, changes }));
+        return Some(PeerRequest::Command(Command::AlterPartitions {
+            from: incarnation_of(alter.from, alter.epoch)?,
+            changes,
+        }));
     }
     if let Some(create) = request.create {
         return Some(PeerRequest::Command(on_demand(client, &create.names)));
     }
     if !request.first_user.is_empty() {
-        return Some(PeerRequest::Command(Command::MakeFirstUser(request.first_user.into_iter().map(credential_of).collect())));
+        return Some(PeerRequest::Command(Command::MakeFirstUser(
+            request.first_user.into_iter().map(credential_of).collect(),
+        )));
     }
     request.producer_ids.then_some(PeerRequest::Command(Command::AllocateProducerIds))
 }
 
 /// Handles a peer's Control request. Returns `None` if the request is invalid.
-pub async fn handle_control(client: &ControllerClient, peer: BrokerId, request: ControlRequest) -> Option<ControlResponse> {
+pub async fn handle_control(
+    client: &ControllerClient,
+    peer: BrokerId,
+    request: ControlRequest,
+) -> Option<ControlResponse> {
     if request.who_leads {
-        return Some(ControlResponse { leader: client.controller_id().map_or(-1, BrokerId::get), ..done(0) });
+        return Some(ControlResponse {
+            leader: client.controller_id().map_or(-1, BrokerId::get),
+            ..done(0)
+        });
     }
     let handled = match parse_request(client, peer, request)? {
-        PeerRequest::Beat(heartbeat) => client.heartbeat_locally(heartbeat).await.map(|result| match result {
-            HeartbeatReply::Known { fenced, index } => {
-                ControlResponse { fenced, session_ms: client.metadata.config().broker_session_ms.cast_signed(), ..done(index) }
-            }
-            HeartbeatReply::Stale => ControlResponse { outcome: STALE, ..ControlResponse::default() },
-        }),
+        PeerRequest::Beat(heartbeat) => {
+            client.heartbeat_locally(heartbeat).await.map(|result| match result {
+                HeartbeatReply::Known { fenced, index } => ControlResponse {
+                    fenced,
+                    session_ms: client.metadata.config().broker_session_ms.cast_signed(),
+                    ..done(index)
+                },
+                HeartbeatReply::Stale => {
+                    ControlResponse { outcome: STALE, ..ControlResponse::default() }
+                }
+            })
+        }
         PeerRequest::Command(command) => client.decide_locally(command).await.map(control_reply),
     };
     Some(handled.unwrap_or_else(|error| {
         let outcome = match error {
-            ControlError::NotController | ControlError::Lost | ControlError::Stopping => NOT_CONTROLLER,
+            ControlError::NotController | ControlError::Lost | ControlError::Stopping => {
+                NOT_CONTROLLER
+            }
             ControlError::Busy | ControlError::TimedOut | ControlError::TooLarge(_) => LATER,
         };
         let leader = client.controller_id();
         let leader_address = leader.and_then(|leader| client.peers.called_at(leader));
-        ControlResponse { outcome, leader: leader.map_or(-1, BrokerId::get), leader_address, ..ControlResponse::default() }
+        ControlResponse {
+            outcome,
+            leader: leader.map_or(-1, BrokerId::get),
+            leader_address,
+            ..ControlResponse::default()
+        }
     }))
 }
 
 fn done(index: u64) -> ControlResponse {
-    ControlResponse { outcome: DONE, index: i64::try_from(index).unwrap_or(i64::MAX), ..ControlResponse::default() }
+    ControlResponse {
+        outcome: DONE,
+        index: i64::try_from(index).unwrap_or(i64::MAX),
+        ..ControlResponse::default()
+    }
 }
 
 fn control_reply(CommandResult { reply, index }: CommandResult) -> ControlResponse {
@@ -556,8 +734,12 @@ fn control_reply(CommandResult { reply, index }: CommandResult) -> ControlRespon
         Reply::Registered(Ok(epoch)) => ControlResponse { epoch: epoch.get(), ..done },
         Reply::Registered(Err(_)) => ControlResponse { outcome: LATER, ..done },
         Reply::ProducerIds { first } => ControlResponse { producer_id: first.get(), ..done },
-        Reply::IsrAnswered(Err(rejection)) => ControlResponse { error_code: to_wire::refusal(&rejection).code(), ..done },
-        Reply::IsrAnswered(Ok(results)) => ControlResponse { altered: results.iter().map(isr_result_to_wire).collect(), ..done },
+        Reply::IsrAnswered(Err(rejection)) => {
+            ControlResponse { error_code: to_wire::refusal(&rejection).code(), ..done }
+        }
+        Reply::IsrAnswered(Ok(results)) => {
+            ControlResponse { altered: results.iter().map(isr_result_to_wire).collect(), ..done }
+        }
         Reply::Broker(_)
         | Reply::Reassigned(_)
         | Reply::Balanced { .. }
@@ -574,6 +756,7 @@ fn control_reply(CommandResult { reply, index }: CommandResult) -> ControlRespon
 }
 
 fn isr_result_to_wire(result: &IsrChangeResult) -> PartitionAnswer {
-    let error_code = result.outcome.as_ref().err().map_or(0, |rejection| to_wire::refusal(rejection).code());
+    let error_code =
+        result.outcome.as_ref().err().map_or(0, |rejection| to_wire::refusal(rejection).code());
     PartitionAnswer { topic: result.topic, index: result.index.get(), error_code }
 }

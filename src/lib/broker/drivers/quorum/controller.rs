@@ -1,8 +1,8 @@
 //! The task that acts as the controller while this node leads the metadata quorum.
 //!
-//! It decides queued commands against the image, proposes all their records as one Raft entry, and replies once that entry is applied on
-//! this node. It also fences brokers that have crashed or stopped sending heartbeats. The decisions themselves are in
-//! [`crate::controller`].
+//! It decides queued commands against the image, proposes all their records as one Raft entry, and
+//! replies once that entry is applied on this node. It also fences brokers that have crashed or
+//! stopped sending heartbeats. The decisions themselves are in [`crate::controller`].
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -18,8 +18,8 @@ use crate::broker::telemetry::incidents::{self, Incident};
 use crate::broker::telemetry::notices::Notices;
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::{
-    Annotation, BrokerRef, ClusterImage, Command, ControllerError, Decision, DecisionContext, InternalCommand, Leases, Record, Reply,
-    decide, decide_with_contacts, first_records,
+    Annotation, BrokerRef, ClusterImage, Command, ControllerError, Decision, DecisionContext,
+    InternalCommand, Leases, Record, Reply, decide, decide_with_contacts, first_records,
 };
 use crate::log::DataFolder;
 use crate::raft::{ChangeBasis, EntryBasis, MembershipChange, ProposeError};
@@ -34,12 +34,13 @@ use super::{QuorumHandle, entry};
 
 /// How often the quorum's members are compared with the registered brokers.
 const MEMBERS_CHECK_MS: u64 = 500;
-/// How long configured voters that have never registered count as expected brokers. A new cluster starts node by node, but a node may never
-/// start.
+/// How long configured voters that have never registered count as expected brokers. A new cluster
+/// starts node by node, but a node may never start.
 const NEW_VOTERS_AWAITED_MS: u64 = 300_000;
 /// The backoff after Raft rejects a proposal.
 const PROPOSE_BACKOFF_MS: u64 = 25;
-/// Limits how often a failed automatic topic creation is logged, because clients retry it several times a second.
+/// Limits how often a failed automatic topic creation is logged, because clients retry it several
+/// times a second.
 const AUTO_CREATION_LOG_INTERVAL_MS: u64 = 60_000;
 /// How often heartbeats are served while an entry is being applied.
 const HEARTBEAT_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -49,7 +50,10 @@ pub enum ControllerRequest {
     /// Run a command.
     Command { command: AnyCommand, reply: oneshot::Sender<Result<CommandResult, ControlError>> },
     /// A broker's heartbeat.
-    Heartbeat { heartbeat: BrokerHeartbeat, reply: oneshot::Sender<Result<HeartbeatReply, ControlError>> },
+    Heartbeat {
+        heartbeat: BrokerHeartbeat,
+        reply: oneshot::Sender<Result<HeartbeatReply, ControlError>>,
+    },
 }
 
 /// A public or an internal controller command.
@@ -82,9 +86,11 @@ pub struct BrokerHeartbeat {
 /// The state that a broker requests in a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
-    /// Keep serving. This never cancels a controlled shutdown, because it may be a delayed heartbeat from before the shutdown.
+    /// Keep serving. This never cancels a controlled shutdown, because it may be a delayed
+    /// heartbeat from before the shutdown.
     Serve,
-    /// Begin a controlled shutdown, because the broker is stopping or cannot write. Other replicas take over as leaders.
+    /// Begin a controlled shutdown, because the broker is stopping or cannot write. Other replicas
+    /// take over as leaders.
     Leave,
     /// Cancel a controlled shutdown.
     Return,
@@ -128,7 +134,8 @@ impl Recipient {
 
 /// The controller's queue of requests.
 struct RequestQueue {
-    /// Requests that were received while looking for heartbeats or checking the role. They run first.
+    /// Requests that were received while looking for heartbeats or checking the role. They run
+    /// first.
     early: VecDeque<ControllerRequest>,
     queue: mpsc::Receiver<ControllerRequest>,
 }
@@ -166,7 +173,10 @@ impl Controller {
             let role = self.quorum.roles.role();
             if role.i_lead {
                 if let Some(before) = role.before {
-                    self.notices.log_incident(&Incident::ControllerFailover { before: before.broker, term: role.term });
+                    self.notices.log_incident(&Incident::ControllerFailover {
+                        before: before.broker,
+                        term: role.term,
+                    });
                 }
                 let leases = Leases::new(self.metadata.config().broker_session_ms);
                 let awaits_until = self.clock.tick().plus_ms(NEW_VOTERS_AWAITED_MS);
@@ -188,8 +198,8 @@ impl Controller {
             requests.early.drain(..).for_each(reject);
             tokio::select! {
                 _ = self.quorum.roles.changed_from(role) => (),
-                // This node may have become the leader since `role` was read, and the sender may have seen that. Check the role again
-                // before rejecting the request.
+                // This node may have become the leader since `role` was read, and the sender may
+                // have seen that. Check the role again before rejecting the request.
                 ask = requests.queue.recv() => match ask {
                     Some(ask) => requests.early.push_back(ask),
                     None => return,
@@ -201,8 +211,12 @@ impl Controller {
 
 fn reject(request: ControllerRequest) {
     match request {
-        ControllerRequest::Command { reply, .. } => drop(reply.send(Err(ControlError::NotController))),
-        ControllerRequest::Heartbeat { reply, .. } => drop(reply.send(Err(ControlError::NotController))),
+        ControllerRequest::Command { reply, .. } => {
+            drop(reply.send(Err(ControlError::NotController)))
+        }
+        ControllerRequest::Heartbeat { reply, .. } => {
+            drop(reply.send(Err(ControlError::NotController)))
+        }
     }
 }
 
@@ -211,11 +225,13 @@ struct Term<'a> {
     controller: &'a Controller,
     role: Role,
     leases: Leases,
-    /// Nodes that were asked to be unregistered in this term. The image has no record of one that never registered.
+    /// Nodes that were asked to be unregistered in this term. The image has no record of one that
+    /// never registered.
     leaving: BTreeSet<BrokerId>,
     /// Until when voters that have never registered count as expected brokers.
     awaits_until: Tick,
-    /// Whether the last preferred leader election reached its limit. If so, the next one runs immediately.
+    /// Whether the last preferred leader election reached its limit. If so, the next one runs
+    /// immediately.
     has_more_to_balance: bool,
     /// The commit index at the time when an observer was first found to be needed as a voter.
     lacks_voter_since: Option<u64>,
@@ -236,12 +252,19 @@ impl Term<'_> {
         let mut members = self.controller.quorum.roles.members();
         self.leases.begin(now, &self.controller.metadata.image(), self.role.before);
         loop {
-            let wake = self.leases.next_deadline().unwrap_or(members_at).min(members_at).min(balance_at).max(now);
+            let wake = self
+                .leases
+                .next_deadline()
+                .unwrap_or(members_at)
+                .min(members_at)
+                .min(balance_at)
+                .max(now);
             let mut batch = Vec::new();
             tokio::select! {
                 _ = self.controller.quorum.roles.changed_from(self.role) => return Some(()),
                 changed = reachability.changed() => changed.ok()?,
-                // React at once: growing from one voter to three passes through two, when any failure loses the majority.
+                // React at once: growing from one voter to three passes through two, when any
+                // failure loses the majority.
                 () = self.controller.quorum.roles.members_changed_from(&members) => members_at = now,
                 () = tokio::time::sleep(Duration::from_millis(wake.ms_since(now))) => (),
                 request = requests.next() => self.handle_request(request?, &mut batch),
@@ -252,13 +275,17 @@ impl Term<'_> {
                 self.handle_request(request, &mut batch);
             }
             now = self.now();
-            // If the task woke late, the process was paused. That time must not count against the brokers' leases.
+            // If the task woke late, the process was paused. That time must not count against the
+            // brokers' leases.
             self.leases.prolong(now.ms_since(wake));
             let expired = self.fence(now, &mut batch);
             if now >= balance_at {
                 balance_at = now.plus_ms(balance_every_ms);
                 if settings.auto_leader_rebalance {
-                    batch.push(PendingCommand { command: AnyCommand::Command(Command::BalanceLeaders), recipient: Recipient::None });
+                    batch.push(PendingCommand {
+                        command: AnyCommand::Command(Command::BalanceLeaders),
+                        recipient: Recipient::None,
+                    });
                 }
             }
             if !batch.is_empty() || self.controller.metadata.image().cluster_id() == Uuid::ZERO {
@@ -278,7 +305,8 @@ impl Term<'_> {
         }
     }
 
-    /// Returns the nodes that were unregistered. They are not expected to start, and they lose their vote unless they register again.
+    /// Returns the nodes that were unregistered. They are not expected to start, and they lose
+    /// their vote unless they register again.
     fn unregistered(&self) -> BTreeSet<BrokerId> {
         self.controller.metadata.image().departed() | &self.leaving
     }
@@ -291,28 +319,51 @@ impl Term<'_> {
         match request {
             ControllerRequest::Command { command, reply } => {
                 if let AnyCommand::Command(Command::RegisterBroker(registration)) = &command {
-                    self.fence_previous_incarnation(registration.broker, registration.incarnation, batch);
+                    self.fence_previous_incarnation(
+                        registration.broker,
+                        registration.incarnation,
+                        batch,
+                    );
                 }
                 if let AnyCommand::Command(Command::UnregisterBroker { broker }) = &command {
                     self.leaving.insert(*broker);
                 }
                 batch.push(PendingCommand { command, recipient: Recipient::Command(reply) });
             }
-            ControllerRequest::Heartbeat { heartbeat, reply } => self.handle_heartbeat(heartbeat, reply, batch),
+            ControllerRequest::Heartbeat { heartbeat, reply } => {
+                self.handle_heartbeat(heartbeat, reply, batch)
+            }
         }
     }
 
-    /// Fences a broker's previous incarnation before a new one registers, if the old process is known to be gone.
+    /// Fences a broker's previous incarnation before a new one registers, if the old process is
+    /// known to be gone.
     ///
-    /// The registration alone does not prove that. It is proven if the broker is this node, if the peer was found dead, or if the broker's
-    /// listener responds with the new incarnation id.
-    fn fence_previous_incarnation(&mut self, broker: BrokerId, incarnation: Uuid, batch: &mut Vec<PendingCommand>) {
+    /// The registration alone does not prove that. It is proven if the broker is this node, if the
+    /// peer was found dead, or if the broker's listener responds with the new incarnation id.
+    fn fence_previous_incarnation(
+        &mut self,
+        broker: BrokerId,
+        incarnation: Uuid,
+        batch: &mut Vec<PendingCommand>,
+    ) {
         let image = self.controller.metadata.image();
-        let Some(before) = image.broker(broker).filter(|before| !before.fenced && before.incarnation != incarnation) else { return };
+        let Some(before) = image
+            .broker(broker)
+            .filter(|before| !before.fenced && before.incarnation != incarnation)
+        else {
+            return;
+        };
         let peers = &self.controller.peers;
-        if broker == self.controller.metadata.node_id() || peers.is_dead(broker) || peers.incarnation(broker) == Some(incarnation) {
+        if broker == self.controller.metadata.node_id()
+            || peers.is_dead(broker)
+            || peers.incarnation(broker) == Some(incarnation)
+        {
             let life = BrokerRef { broker, epoch: before.epoch };
-            batch.push(PendingCommand { command: AnyCommand::Command(Command::FenceBroker(life)), recipient: Recipient::None });
+            batch.push(PendingCommand {
+                command: AnyCommand::Command(Command::FenceBroker(life)),
+                recipient: Recipient::None,
+            });
         }
     }
 
@@ -324,40 +375,56 @@ impl Term<'_> {
     ) {
         let id = heartbeat.life.broker;
         let image = self.controller.metadata.image();
-        let Some(broker) = image.broker(id).filter(|broker| broker.epoch == heartbeat.life.epoch) else {
+        let Some(broker) = image.broker(id).filter(|broker| broker.epoch == heartbeat.life.epoch)
+        else {
             let _ = reply.send(Ok(HeartbeatReply::Stale));
             return;
         };
         self.leases.renew(self.now(), heartbeat.life);
-        let caught_up = u64::try_from(broker.epoch.get()).is_ok_and(|registered| heartbeat.applied >= registered);
+        let caught_up = u64::try_from(broker.epoch.get())
+            .is_ok_and(|registered| heartbeat.applied >= registered);
         let recipient = Recipient::Heartbeat(id, reply);
         if heartbeat.intent == Intent::Leave {
-            batch.push(PendingCommand { command: AnyCommand::Command(Command::BeginShutdown(heartbeat.life)), recipient });
+            batch.push(PendingCommand {
+                command: AnyCommand::Command(Command::BeginShutdown(heartbeat.life)),
+                recipient,
+            });
         } else if heartbeat.intent == Intent::Return {
-            batch.push(PendingCommand { command: AnyCommand::Command(Command::EndShutdown(heartbeat.life)), recipient });
+            batch.push(PendingCommand {
+                command: AnyCommand::Command(Command::EndShutdown(heartbeat.life)),
+                recipient,
+            });
         } else if broker.fenced && heartbeat.ready && caught_up {
-            batch.push(PendingCommand { command: AnyCommand::Command(Command::UnfenceBroker(heartbeat.life)), recipient });
+            batch.push(PendingCommand {
+                command: AnyCommand::Command(Command::UnfenceBroker(heartbeat.life)),
+                recipient,
+            });
         } else {
             self.send_reply(recipient, None);
         }
     }
 
-    /// Renews the leases of brokers that should have been fenced but were not, for example because a leadership transfer began and then
-    /// failed. An expired lease is reported only once.
+    /// Renews the leases of brokers that should have been fenced but were not, for example because
+    /// a leadership transfer began and then failed. An expired lease is reported only once.
     fn renew_unfenced_leases(&mut self, expired: Vec<BrokerRef>) {
         let image = self.controller.metadata.image();
-        let is_still_there =
-            |life: &BrokerRef| image.broker(life.broker).is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch);
+        let is_still_there = |life: &BrokerRef| {
+            image
+                .broker(life.broker)
+                .is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch)
+        };
         for life in expired.into_iter().filter(is_still_there) {
             self.leases.renew(self.now(), life);
         }
     }
 
-    /// Queues the fencing of brokers that are dead or whose lease has expired, and returns them. This node is never fenced, because its own
-    /// heartbeats are only late if this task is.
+    /// Queues the fencing of brokers that are dead or whose lease has expired, and returns them.
+    /// This node is never fenced, because its own heartbeats are only late if this task is.
     fn fence(&mut self, now: Tick, batch: &mut Vec<PendingCommand>) -> Vec<BrokerRef> {
         let image = self.controller.metadata.image();
-        let dead = image.brokers().filter(|broker| !broker.fenced && self.controller.peers.is_dead(broker.id));
+        let dead = image
+            .brokers()
+            .filter(|broker| !broker.fenced && self.controller.peers.is_dead(broker.id));
         let dead = dead.map(|broker| BrokerRef { broker: broker.id, epoch: broker.epoch });
         let mut gone: Vec<BrokerRef> = dead.collect();
         gone.extend(self.leases.expired(now));
@@ -366,14 +433,22 @@ impl Term<'_> {
             if life.broker == self.controller.metadata.node_id() {
                 self.leases.renew(now, *life);
             } else {
-                batch.push(PendingCommand { command: AnyCommand::Command(Command::FenceBroker(*life)), recipient: Recipient::None });
+                batch.push(PendingCommand {
+                    command: AnyCommand::Command(Command::FenceBroker(*life)),
+                    recipient: Recipient::None,
+                });
             }
         }
         gone
     }
 
-    /// Decides the commands of a batch in order, each against the image that the previous ones produce.
-    fn decide(&self, batch: &[PendingCommand], snapshot: &MetadataSnapshot) -> (Vec<Record>, Vec<Reply>) {
+    /// Decides the commands of a batch in order, each against the image that the previous ones
+    /// produce.
+    fn decide(
+        &self,
+        batch: &[PendingCommand],
+        snapshot: &MetadataSnapshot,
+    ) -> (Vec<Record>, Vec<Reply>) {
         let index = snapshot.index + 1;
         let settings = self.controller.metadata.config();
         let awaited = if self.now() < self.awaits_until {
@@ -385,10 +460,14 @@ impl Term<'_> {
         let mut records = Vec::new();
         let mut replies = Vec::new();
         if image.cluster_id() == Uuid::ZERO {
-            // If all nodes have lost their metadata but this one has partitions, use a new cluster id. Under the old id, the partitions
-            // would be treated as deleted.
-            let is_new = |_: &Uuid| self.controller.dir.partitions().is_ok_and(|found| found.is_empty());
-            records.extend(first_records(self.controller.metadata.noted_cluster().filter(is_new).unwrap_or_else(random_id), random_id()));
+            // If all nodes have lost their metadata but this one has partitions, use a new cluster
+            // id. Under the old id, the partitions would be treated as deleted.
+            let is_new =
+                |_: &Uuid| self.controller.dir.partitions().is_ok_and(|found| found.is_empty());
+            records.extend(first_records(
+                self.controller.metadata.noted_cluster().filter(is_new).unwrap_or_else(random_id),
+                random_id(),
+            ));
             records.iter().for_each(|record| image.apply(record));
         }
         let me = self.controller.metadata.node_id();
@@ -397,15 +476,25 @@ impl Term<'_> {
             image.apply(&record);
             records.push(record);
         }
-        let contacts = contacts_of(me, self.controller.quorum.incarnation(), &self.controller.peers);
+        let contacts =
+            contacts_of(me, self.controller.quorum.incarnation(), &self.controller.peers);
         for pending in batch {
             let mut new_id = random_id;
             let coming_count = awaited.iter().filter(|id| image.broker(**id).is_none()).count();
             let fixed = &self.controller.metadata.fixed;
             let folds_case = self.controller.dir.folds_case();
-            let mut rules = DecisionContext { config: &settings, fixed, next_index: index, new_id: &mut new_id, coming_count, folds_case };
+            let mut rules = DecisionContext {
+                config: &settings,
+                fixed,
+                next_index: index,
+                new_id: &mut new_id,
+                coming_count,
+                folds_case,
+            };
             let Decision { records: more, reply } = match &pending.command {
-                AnyCommand::Command(command) => decide_with_contacts(&image, command, &mut rules, &contacts),
+                AnyCommand::Command(command) => {
+                    decide_with_contacts(&image, command, &mut rules, &contacts)
+                }
                 AnyCommand::Internal(command) => command.decide(&image, &rules),
             };
             more.iter().for_each(|record| image.apply(record));
@@ -424,13 +513,18 @@ impl Term<'_> {
         (records, replies)
     }
 
-    /// A Metadata response has no message, so only the log can say that a topic does not fit in memory.
+    /// A Metadata response has no message, so only the log can say that a topic does not fit in
+    /// memory.
     fn log_rejected_auto_creation(&mut self, command: &AnyCommand, reply: &Reply) {
-        if let (AnyCommand::Command(Command::CreateTopics { topics, .. }), Reply::Created(results)) = (command, reply)
+        if let (AnyCommand::Command(Command::CreateTopics { topics, .. }), Reply::Created(results)) =
+            (command, reply)
             && topics.iter().all(|topic| topic.sending.is_none())
-            && let Some((topic, Err(error))) =
-                results.iter().find(|(_, result)| matches!(result, Err(ControllerError::BadAssignment { .. })))
-            && self.auto_creation_logged_at.is_none_or(|at| self.now().ms_since(at) >= AUTO_CREATION_LOG_INTERVAL_MS)
+            && let Some((topic, Err(error))) = results
+                .iter()
+                .find(|(_, result)| matches!(result, Err(ControllerError::BadAssignment { .. })))
+            && self
+                .auto_creation_logged_at
+                .is_none_or(|at| self.now().ms_since(at) >= AUTO_CREATION_LOG_INTERVAL_MS)
         {
             self.auto_creation_logged_at = Some(self.now());
             let node = self.controller.metadata.node_id().get();
@@ -448,8 +542,9 @@ impl Term<'_> {
 
     /// Decides a batch, commits its records as one entry, and sends the replies.
     ///
-    /// Deciding can take long enough for this node to lose the leadership and regain it. The Raft driver therefore accepts the entry only in
-    /// this term, and only directly after the entries that the decision has seen.
+    /// Deciding can take long enough for this node to lose the leadership and regain it. The Raft
+    /// driver therefore accepts the entry only in this term, and only directly after the entries
+    /// that the decision has seen.
     async fn commit(&mut self, batch: Vec<PendingCommand>, requests: &mut RequestQueue) {
         let reject = |batch: Vec<PendingCommand>, error: &dyn Fn() -> ControlError| {
             batch.into_iter().for_each(|pending| pending.recipient.reject(error()));
@@ -457,14 +552,17 @@ impl Term<'_> {
         let driver = &self.controller.quorum.driver;
         loop {
             let before = self.controller.metadata.snapshot();
-            // A later term's controller may have changed this image, and only a proposal would be fenced, not a reply without an entry.
+            // A later term's controller may have changed this image, and only a proposal would be
+            // fenced, not a reply without an entry.
             if self.controller.quorum.roles.role() != self.role {
                 return reject(batch, &|| ControlError::NotController);
             }
             let (records, replies) = self.decide(&batch, &before);
-            batch.iter().zip(&replies).for_each(|(pending, reply)| self.log_rejected_auto_creation(&pending.command, reply));
-            // Another node may have become the controller and changed the state that a reply reports. Committing an empty entry proves that
-            // this node still leads.
+            batch.iter().zip(&replies).for_each(|(pending, reply)| {
+                self.log_rejected_auto_creation(&pending.command, reply)
+            });
+            // Another node may have become the controller and changed the state that a reply
+            // reports. Committing an empty entry proves that this node still leads.
             let has_other_voters = self.controller.quorum.roles.members().voters.len() > 1;
             let needs_entry = |pending: &PendingCommand| match &pending.command {
                 AnyCommand::Command(command) => has_other_voters && command.vouches_for_state(),
@@ -473,35 +571,50 @@ impl Term<'_> {
             if records.is_empty() && !batch.iter().any(needs_entry) {
                 return self.send_replies(batch, replies, before.index);
             }
-            let hit_limit = |reply: &Reply| matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX });
+            let hit_limit = |reply: &Reply| {
+                matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX })
+            };
             self.has_more_to_balance = replies.iter().any(hit_limit);
             let entry = entry::encode(&records);
             let basis = EntryBasis { term: self.role.term, applied: before.index };
-            let index = match driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await {
-                Ok(Ok(proposed)) => proposed.index,
-                // Raft appended an entry of its own. Decide again after it, because a broker epoch is the index of its registration.
-                Ok(Err(ProposeError::Behind { last_index })) => {
-                    self.await_applied(last_index, requests).await;
-                    continue;
-                }
-                // The role is about to change, or a leadership transfer is in progress. If the transfer fails, this node continues.
-                Ok(Err(ProposeError::NotLeader)) => {
-                    let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
-                    match tokio::time::timeout(backoff, self.controller.quorum.roles.changed_from(self.role)).await {
-                        Ok(_) => return reject(batch, &|| ControlError::NotController),
-                        Err(_) => continue,
+            let index =
+                match driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await {
+                    Ok(Ok(proposed)) => proposed.index,
+                    // Raft appended an entry of its own. Decide again after it, because a broker
+                    // epoch is the index of its registration.
+                    Ok(Err(ProposeError::Behind { last_index })) => {
+                        self.await_applied(last_index, requests).await;
+                        continue;
                     }
-                }
-                Err(_) => return reject(batch, &|| ControlError::Stopping),
-            };
+                    // The role is about to change, or a leadership transfer is in progress. If the
+                    // transfer fails, this node continues.
+                    Ok(Err(ProposeError::NotLeader)) => {
+                        let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
+                        match tokio::time::timeout(
+                            backoff,
+                            self.controller.quorum.roles.changed_from(self.role),
+                        )
+                        .await
+                        {
+                            Ok(_) => return reject(batch, &|| ControlError::NotController),
+                            Err(_) => continue,
+                        }
+                    }
+                    Err(_) => return reject(batch, &|| ControlError::Stopping),
+                };
             self.await_applied(index, requests).await;
             let controller = self.controller;
-            // The entry at `index` is this proposal only if the role has not changed. Both events may have happened before this task woke.
+            // The entry at `index` is this proposal only if the role has not changed. Both events
+            // may have happened before this task woke.
             if controller.quorum.roles.role() != self.role {
                 return reject(batch, &|| ControlError::Lost);
             }
-            let incidents =
-                incidents::find_in_records(&before.image, &controller.metadata.image(), &records, |id| controller.peers.is_dead(id));
+            let incidents = incidents::find_in_records(
+                &before.image,
+                &controller.metadata.image(),
+                &records,
+                |id| controller.peers.is_dead(id),
+            );
             incidents.iter().for_each(|incident| controller.notices.log_incident(incident));
             return self.send_replies(batch, replies, index);
         }
@@ -518,24 +631,36 @@ impl Term<'_> {
         }
     }
 
-    /// Responds to routine heartbeats while the entry at `index` is being applied. Creating thousands of directories can take longer than
-    /// the broker session timeout, and all brokers would then consider themselves isolated.
+    /// Responds to routine heartbeats while the entry at `index` is being applied. Creating
+    /// thousands of directories can take longer than the broker session timeout, and all brokers
+    /// would then consider themselves isolated.
     ///
-    /// Heartbeats are served only while the applier makes progress. A node whose disk hangs may no longer be the controller.
-    async fn serve_heartbeats_while_applying(&mut self, requests: &mut RequestQueue, index: u64) -> Infallible {
+    /// Heartbeats are served only while the applier makes progress. A node whose disk hangs may no
+    /// longer be the controller.
+    async fn serve_heartbeats_while_applying(
+        &mut self,
+        requests: &mut RequestQueue,
+        index: u64,
+    ) -> Infallible {
         let mut before = None;
         loop {
             tokio::time::sleep(HEARTBEAT_POLL_INTERVAL).await;
             let step = self.controller.watchdog.current();
             let is_progressing = std::mem::replace(&mut before, step) != step && step.is_some();
             let image = self.controller.metadata.image();
-            let serves = |life: BrokerRef| image.broker(life.broker).is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch);
+            let serves = |life: BrokerRef| {
+                image
+                    .broker(life.broker)
+                    .is_some_and(|broker| !broker.fenced && broker.epoch == life.epoch)
+            };
             while is_progressing
                 && requests.early.len() < limits::CONTROLLER_REQUESTS_MAX
                 && let Ok(request) = requests.queue.try_recv()
             {
                 match request {
-                    ControllerRequest::Heartbeat { heartbeat, reply } if heartbeat.intent == Intent::Serve && serves(heartbeat.life) => {
+                    ControllerRequest::Heartbeat { heartbeat, reply }
+                        if heartbeat.intent == Intent::Serve && serves(heartbeat.life) =>
+                    {
                         self.leases.renew(self.now(), heartbeat.life);
                         let _ = reply.send(Ok(HeartbeatReply::Known { fenced: false, index }));
                     }
@@ -556,17 +681,23 @@ impl Term<'_> {
         match (recipient, done) {
             (Recipient::Command(reply), Some(done)) => drop(reply.send(Ok(done))),
             (Recipient::Heartbeat(id, reply), _) => {
-                let fenced = self.controller.metadata.image().broker(id).is_none_or(|broker| broker.fenced);
-                let _ = reply.send(Ok(HeartbeatReply::Known { fenced, index: self.controller.metadata.applied() }));
+                let fenced =
+                    self.controller.metadata.image().broker(id).is_none_or(|broker| broker.fenced);
+                let _ = reply.send(Ok(HeartbeatReply::Known {
+                    fenced,
+                    index: self.controller.metadata.applied(),
+                }));
             }
             (Recipient::Command(_) | Recipient::None, _) => (),
         }
     }
 
-    /// Starts the next change of the quorum's members, if one is needed. Returns the members before the change.
+    /// Starts the next change of the quorum's members, if one is needed. Returns the members before
+    /// the change.
     async fn adjust_members(&mut self) -> Members {
         let members = self.controller.quorum.roles.members();
-        // An operator's change is in progress. Waiting here would deadlock, because it needs this task to commit.
+        // An operator's change is in progress. Waiting here would deadlock, because it needs this
+        // task to commit.
         let Ok(_guard) = self.controller.quorum.changing_members.try_lock() else { return members };
         let driver = &self.controller.quorum.driver;
         let me = self.controller.metadata.node_id();
@@ -574,22 +705,35 @@ impl Term<'_> {
         let unregistered = self.unregistered();
         let mut active = BTreeSet::from([me]);
         let mut behind = BTreeSet::new();
-        let lacks_voter =
-            matches!(next_member_change(&members, &image, &unregistered, &active, &behind), Some(MembershipChange::AddVoter(_)));
+        let lacks_voter = matches!(
+            next_member_change(&members, &image, &unregistered, &active, &behind),
+            Some(MembershipChange::AddVoter(_))
+        );
         self.lacks_voter_since = self.lacks_voter_since.filter(|_| lacks_voter);
         if (lacks_voter || !members.voters.is_disjoint(&unregistered))
             && let Ok(status) = self.controller.quorum.status().await
         {
-            active.extend(status.progress.iter().filter(|(_, progress)| progress.active).map(|(id, _)| *id));
+            active.extend(
+                status.progress.iter().filter(|(_, progress)| progress.active).map(|(id, _)| *id),
+            );
             if lacks_voter {
                 let since = *self.lacks_voter_since.get_or_insert(status.commit_index);
-                behind.extend(status.progress.iter().filter(|(_, progress)| progress.matched < since).map(|(id, _)| *id));
+                behind.extend(
+                    status
+                        .progress
+                        .iter()
+                        .filter(|(_, progress)| progress.matched < since)
+                        .map(|(id, _)| *id),
+                );
             }
         }
         match next_member_change(&members, &image, &unregistered, &active, &behind) {
             None => (),
-            // A leader does not remove itself. It transfers leadership, and its successor removes it.
-            Some(MembershipChange::Remove(id)) if id == me => drop(driver.try_send(DriverCommand::TransferLeadership)),
+            // A leader does not remove itself. It transfers leadership, and its successor removes
+            // it.
+            Some(MembershipChange::Remove(id)) if id == me => {
+                drop(driver.try_send(DriverCommand::TransferLeadership))
+            }
             // One change at a time. A rejected one is retried at the next check.
             Some(change) => {
                 let basis = ChangeBasis { term: self.role.term, voters: members.voters.clone() };

@@ -1,13 +1,16 @@
 //! The thread that runs Raft for the metadata quorum.
 //!
-//! It feeds ticks, messages and proposals to [`Quorum`] and dispatches its outputs. Messages go to the peers. Committed entries go to the
-//! applier, the thread that turns them into the metadata image and opens partitions. This thread blocks on the disk, but never on the
-//! applier or the network.
+//! It feeds ticks, messages and proposals to [`Quorum`] and dispatches its outputs. Messages go to
+//! the peers. Committed entries go to the applier, the thread that turns them into the metadata
+//! image and opens partitions. This thread blocks on the disk, but never on the applier or the
+//! network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SendError, Sender, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{
+    Receiver, RecvTimeoutError, SendError, Sender, SyncSender, TrySendError, sync_channel,
+};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -18,8 +21,8 @@ use crate::broker::telemetry::watchdog::Watchdog;
 use crate::controller::SilentBroker;
 use crate::os::FolderDisk;
 use crate::raft::{
-    ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message, Output, ProposeError, Proposed, Quorum,
-    QuorumReport, RaftError, ReportOrigin, Status,
+    ChangeBasis, DivergenceCause, EntryBasis, MembershipChange, MembershipChangeError, Message,
+    Output, ProposeError, Proposed, Quorum, QuorumReport, RaftError, ReportOrigin, Status,
 };
 use crate::types::{BrokerId, limits};
 use crate::wire::api::k30000_raft::RaftRequest;
@@ -36,7 +39,11 @@ pub enum DriverCommand {
     /// Process another node's message.
     Receive(Message),
     /// Propose an entry, unless the state on which it was decided is out of date.
-    Propose { entry: Vec<u8>, basis: EntryBasis, reply: oneshot::Sender<Result<Proposed, ProposeError>> },
+    Propose {
+        entry: Vec<u8>,
+        basis: EntryBasis,
+        reply: oneshot::Sender<Result<Proposed, ProposeError>>,
+    },
     /// The set of connected or dead peers has changed.
     Reachability(Reachability),
     /// Replace the log up to an index with a snapshot.
@@ -57,7 +64,12 @@ pub enum DriverCommand {
     /// Return this node's report for another node.
     Report(oneshot::Sender<QuorumReport>),
     /// Take another node's report. The reply says whether the report must be renewed.
-    ReceiveReport { peer: BrokerId, origin: ReportOrigin, report: QuorumReport, reply: oneshot::Sender<bool> },
+    ReceiveReport {
+        peer: BrokerId,
+        origin: ReportOrigin,
+        report: QuorumReport,
+        reply: oneshot::Sender<bool>,
+    },
     /// Withdraw a node's report, or stop waiting for one.
     ForgetReport(BrokerId),
     /// End the thread.
@@ -103,7 +115,10 @@ impl DriverInbox {
     }
 
     /// Queues a command and waits for its reply.
-    pub async fn call<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> DriverCommand) -> Result<T, Unavailable> {
+    pub async fn call<T>(
+        &self,
+        command: impl FnOnce(oneshot::Sender<T>) -> DriverCommand,
+    ) -> Result<T, Unavailable> {
         let (reply, receiver) = oneshot::channel();
         self.try_send(command(reply))?;
         receiver.await.map_err(|_| Unavailable)
@@ -114,8 +129,9 @@ impl DriverInbox {
 pub struct Driver {
     pub quorum: Quorum<FolderDisk>,
     pub queue: DriverQueue,
-    /// The queue to the applier. It needs no bound: the controller proposes one entry at a time, so the queue holds only the committed
-    /// entries that this node has not applied yet, which Raft keeps in memory anyway.
+    /// The queue to the applier. It needs no bound: the controller proposes one entry at a time, so
+    /// the queue holds only the committed entries that this node has not applied yet, which Raft
+    /// keeps in memory anyway.
     pub applier: Sender<applier::ApplierCommand>,
     pub peers: Arc<Peers>,
     /// Publishes the leader and the members.
@@ -127,8 +143,8 @@ pub struct Driver {
     pub snapshot_bytes: u64,
     /// The applier's progress counter.
     pub watchdog: Arc<Watchdog>,
-    /// How long the applier may stall before this node gives up leadership. It should be less than `broker.session.timeout.ms`, after which
-    /// the other brokers consider themselves isolated.
+    /// How long the applier may stall before this node gives up leadership. It should be less than
+    /// `broker.session.timeout.ms`, after which the other brokers consider themselves isolated.
     pub stall_timeout: Duration,
 }
 
@@ -138,21 +154,30 @@ struct LoopState {
     /// Whether the applier has been asked for a snapshot and has not delivered it yet.
     snapshot_requested: bool,
     next_tick: Instant,
-    /// The last leader other than this node. If this node wins an election, it passes that leader and its time of silence to the
-    /// controller, whose lease for that broker counts from when it fell silent.
+    /// The last leader other than this node. If this node wins an election, it passes that leader
+    /// and its time of silence to the controller, whose lease for that broker counts from when it
+    /// fell silent.
     last_other_leader: Option<BrokerId>,
     /// Ticks since the last message from that leader. A pause of this process adds only one tick.
     silent_ticks: u32,
-    /// The last value of the applier's progress counter, and for how many ticks it has been unchanged. `None` while the applier is idle.
+    /// The last value of the applier's progress counter, and for how many ticks it has been
+    /// unchanged. `None` while the applier is idle.
     step: Option<(u64, u32)>,
 }
 
 impl Driver {
-    /// Runs until it is stopped, the disk fails, or the cluster turns out to lack metadata that this node has.
+    /// Runs until it is stopped, the disk fails, or the cluster turns out to lack metadata that
+    /// this node has.
     pub fn run(mut self) -> Result<(), DriverError> {
         let next_tick = Instant::now() + TICK;
-        let mut state =
-            LoopState { dead: BTreeSet::new(), snapshot_requested: false, next_tick, last_other_leader: None, silent_ticks: 0, step: None };
+        let mut state = LoopState {
+            dead: BTreeSet::new(),
+            snapshot_requested: false,
+            next_tick,
+            last_other_leader: None,
+            silent_ticks: 0,
+            step: None,
+        };
         let mut out = Vec::new();
         loop {
             self.quorum.drain(&mut out)?;
@@ -178,13 +203,15 @@ impl Driver {
                 self.quorum.tick();
                 state.silent_ticks = state.silent_ticks.saturating_add(1);
                 self.watch_applier(&mut state);
-                // Do not catch up on ticks after a pause. Messages from the other nodes should arrive before any timeout fires.
+                // Do not catch up on ticks after a pause. Messages from the other nodes should
+                // arrive before any timeout fires.
                 state.next_tick = Instant::now() + TICK;
             }
         }
     }
 
-    /// Fails if this node's history must not go on. If it can rejoin the cluster by itself, prepares that for the next start.
+    /// Fails if this node's history must not go on. If it can rejoin the cluster by itself,
+    /// prepares that for the next start.
     fn check_divergence(&self) -> Result<(), DriverError> {
         let Some(divergence) = self.quorum.divergence() else { return Ok(()) };
         if let DivergenceCause::CommittedAlone { .. } = divergence.cause {
@@ -193,17 +220,27 @@ impl Driver {
         Err(Diverged { divergence, data: self.data.clone() }.into())
     }
 
-    /// Transfers leadership if the applier has stalled. The controller cannot respond then, but Raft heartbeats would prevent an election.
+    /// Transfers leadership if the applier has stalled. The controller cannot respond then, but
+    /// Raft heartbeats would prevent an election.
     fn watch_applier(&mut self, state: &mut LoopState) {
-        let ticks_at = |step| state.step.filter(|(before, _)| *before == step).map_or(0, |(_, ticks)| ticks.saturating_add(1));
+        let ticks_at = |step| {
+            state
+                .step
+                .filter(|(before, _)| *before == step)
+                .map_or(0, |(_, ticks)| ticks.saturating_add(1))
+        };
         state.step = self.watchdog.current().map(|step| (step, ticks_at(step)));
-        // Until a transfer starts, try at every tick. Then count again, so that stalled nodes do not pass leadership around at once.
-        if state.step.is_some_and(|(_, ticks)| TICK * ticks >= self.stall_timeout) && self.transfer_leadership() {
+        // Until a transfer starts, try at every tick. Then count again, so that stalled nodes do
+        // not pass leadership around at once.
+        if state.step.is_some_and(|(_, ticks)| TICK * ticks >= self.stall_timeout)
+            && self.transfer_leadership()
+        {
             state.step = None;
         }
     }
 
-    /// Starts a leadership transfer. Returns `false` if this node is not the leader or has no successor.
+    /// Starts a leadership transfer. Returns `false` if this node is not the leader or has no
+    /// successor.
     fn transfer_leadership(&mut self) -> bool {
         self.quorum.best_heir().is_some_and(|successor| self.quorum.transfer_to(successor).is_ok())
     }
@@ -232,7 +269,9 @@ impl Driver {
                 let proposed = self.quorum.propose_on(basis, entry);
                 let _ = reply.send(proposed);
             }
-            DriverCommand::Reachability(reachability) => self.update_reachability(reachability, memory),
+            DriverCommand::Reachability(reachability) => {
+                self.update_reachability(reachability, memory)
+            }
             DriverCommand::Compact { index, state } => {
                 memory.snapshot_requested = false;
                 self.quorum.compact(index, state)?;
@@ -278,14 +317,19 @@ impl Driver {
     fn dispatch_outputs(&mut self, out: &mut Vec<Output>, memory: &mut LoopState) {
         let mut messages: BTreeMap<BrokerId, Vec<Bytes>> = BTreeMap::new();
         for output in out.drain(..) {
-            // Sending to the applier fails only if it has stopped, and then nothing needs to be applied.
+            // Sending to the applier fails only if it has stopped, and then nothing needs to be
+            // applied.
             let _ = match output {
                 Output::Send { to, message } => {
                     messages.entry(to).or_default().push(message.encode());
                     Ok(())
                 }
-                Output::Restore { index, state } => self.applier.send(applier::ApplierCommand::Restore { index, state }),
-                Output::Commit { index, term: _, entry } => self.applier.send(applier::ApplierCommand::Commit { index, entry }),
+                Output::Restore { index, state } => {
+                    self.applier.send(applier::ApplierCommand::Restore { index, state })
+                }
+                Output::Commit { index, term: _, entry } => {
+                    self.applier.send(applier::ApplierCommand::Commit { index, entry })
+                }
                 Output::Role { leader, term, i_lead } => {
                     if let Some(leader) = leader.filter(|leader| i_lead || *leader != self.me) {
                         tracing::info!(target: "klog::raft", node = self.me.get(), controller = leader.get(), term, "controller elected");
@@ -294,10 +338,19 @@ impl Driver {
                         memory.last_other_leader = Some(other);
                         memory.silent_ticks = 0;
                     }
-                    let for_ms = u64::try_from((TICK * memory.silent_ticks).as_millis()).unwrap_or(u64::MAX);
-                    let before = if i_lead { memory.last_other_leader.take().map(|broker| SilentBroker { broker, for_ms }) } else { None };
+                    let for_ms =
+                        u64::try_from((TICK * memory.silent_ticks).as_millis()).unwrap_or(u64::MAX);
+                    let before = if i_lead {
+                        memory
+                            .last_other_leader
+                            .take()
+                            .map(|broker| SilentBroker { broker, for_ms })
+                    } else {
+                        None
+                    };
                     let role = self.roles.next(Role { leader, term, i_lead, before });
-                    // A loss of leadership is published at once. A win is published by the applier, after all earlier entries.
+                    // A loss of leadership is published at once. A win is published by the applier,
+                    // after all earlier entries.
                     if !i_lead {
                         self.roles.publish(role);
                     }
@@ -319,7 +372,10 @@ impl Driver {
         }
     }
 
-    fn request_snapshot(&self, state: &mut LoopState) -> Result<(), SendError<applier::ApplierCommand>> {
+    fn request_snapshot(
+        &self,
+        state: &mut LoopState,
+    ) -> Result<(), SendError<applier::ApplierCommand>> {
         state.snapshot_requested = true;
         self.applier.send(applier::ApplierCommand::Snapshot)
     }

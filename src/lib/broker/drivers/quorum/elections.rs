@@ -1,5 +1,5 @@
-//! Looks after the partitions that have live replicas but no leader: surveys their logs for unclean elections, and logs why the others stay
-//! offline. `controller/unclean.rs` chooses the leaders.
+//! Looks after the partitions that have live replicas but no leader: surveys their logs for unclean
+//! elections, and logs why the others stay offline. `controller/unclean.rs` chooses the leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,12 +14,17 @@ use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::incidents::Incident;
 use crate::config::TopicConfig;
 use crate::controller::{
-    BrokerRef, ClusterImage, Contact, Contacts, InternalCommand, Liveness, LogReport, LogReports, OfflinePartition, Reply, Survey, Trigger,
-    UncleanElection,
+    BrokerRef, ClusterImage, Contact, Contacts, InternalCommand, Liveness, LogReport, LogReports,
+    OfflinePartition, Reply, Survey, Trigger, UncleanElection,
 };
 use crate::log::Log;
-use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition, Uuid};
-use crate::wire::api::k30012_describe_logs::{DescribeLogsRequest, DescribeLogsResponse, RequestPartition, ResponseLog};
+use crate::types::{
+    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicId,
+    TopicPartition, Uuid,
+};
+use crate::wire::api::k30012_describe_logs::{
+    DescribeLogsRequest, DescribeLogsResponse, RequestPartition, ResponseLog,
+};
 
 use super::ControllerClient;
 use super::controller::AnyCommand;
@@ -35,7 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 type PartitionKey = (TopicId, PartitionIndex);
 
-/// Runs unclean elections while this node is the controller, and describes this node's logs for those of other controllers.
+/// Runs unclean elections while this node is the controller, and describes this node's logs for
+/// those of other controllers.
 pub struct Elections {
     pub controller: ControllerClient,
     pub partitions: Partitions,
@@ -75,11 +81,18 @@ impl Elections {
             let snapshot = updates.borrow_and_update().clone();
             let offline = Trigger::Config.select(&snapshot.image);
             let begun = Outage { since: Instant::now(), is_logged: false };
-            outages = offline.iter().map(|partition| (partition.key(), *outages.get(&partition.key()).unwrap_or(&begun))).collect_map();
+            outages = offline
+                .iter()
+                .map(|partition| {
+                    (partition.key(), *outages.get(&partition.key()).unwrap_or(&begun))
+                })
+                .collect_map();
             let enabled = self.topics_with_unclean_elections(&snapshot.image, &offline);
-            let (electable, stuck): (Vec<_>, Vec<_>) = offline.into_iter().partition(|partition| enabled.contains(&partition.topic));
+            let (electable, stuck): (Vec<_>, Vec<_>) =
+                offline.into_iter().partition(|partition| enabled.contains(&partition.topic));
             self.log_outages(&snapshot.image, &stuck, &mut outages);
-            let is_settled = electable.is_empty() && outages.values().all(|outage| outage.is_logged);
+            let is_settled =
+                electable.is_empty() && outages.values().all(|outage| outage.is_logged);
             self.elect_when_ready(snapshot, electable, &outages).await;
             tokio::time::sleep(POLL_INTERVAL).await;
             if is_settled && updates.changed().await.is_err() {
@@ -88,18 +101,36 @@ impl Elections {
         }
     }
 
-    fn topics_with_unclean_elections(&self, image: &ClusterImage, offline: &[OfflinePartition]) -> BTreeSet<TopicId> {
+    fn topics_with_unclean_elections(
+        &self,
+        image: &ClusterImage,
+        offline: &[OfflinePartition],
+    ) -> BTreeSet<TopicId> {
         let layers = self.controller.metadata.layers(image);
-        let mut topics: BTreeSet<TopicId> = offline.iter().map(|partition| partition.topic).collect();
-        topics.retain(|id| image.topic_by_id(*id).is_some_and(|topic| TopicConfig::read(&layers, &topic.settings).elects_uncleanly));
+        let mut topics: BTreeSet<TopicId> =
+            offline.iter().map(|partition| partition.topic).collect();
+        topics.retain(|id| {
+            image
+                .topic_by_id(*id)
+                .is_some_and(|topic| TopicConfig::read(&layers, &topic.settings).elects_uncleanly)
+        });
         topics
     }
 
-    /// Logs each overdue outage once, with one line for all partitions that wait for the same brokers.
-    fn log_outages(&self, image: &ClusterImage, stuck: &[OfflinePartition], outages: &mut BTreeMap<PartitionKey, Outage>) {
+    /// Logs each overdue outage once, with one line for all partitions that wait for the same
+    /// brokers.
+    fn log_outages(
+        &self,
+        image: &ClusterImage,
+        stuck: &[OfflinePartition],
+        outages: &mut BTreeMap<PartitionKey, Outage>,
+    ) {
         let mut by_awaited: BTreeMap<Vec<BrokerId>, Vec<TopicPartition>> = BTreeMap::new();
         for partition in stuck {
-            let Some(outage) = outages.get_mut(&partition.key()).filter(|outage| outage.is_overdue() && !outage.is_logged) else {
+            let Some(outage) = outages
+                .get_mut(&partition.key())
+                .filter(|outage| outage.is_overdue() && !outage.is_logged)
+            else {
                 continue;
             };
             let Some(topic) = image.topic_by_id(partition.topic) else { continue };
@@ -109,7 +140,11 @@ impl Elections {
         }
         for (awaited, tps) in by_awaited {
             let Some((first, others)) = tps.split_first() else { continue };
-            self.partitions.notices().log_incident(&Incident::NoLeader { first: first.clone(), others_count: others.len(), awaited });
+            self.partitions.notices().log_incident(&Incident::NoLeader {
+                first: first.clone(),
+                others_count: others.len(),
+                awaited,
+            });
         }
     }
 
@@ -124,23 +159,28 @@ impl Elections {
         }
         let contacts = self.contacts();
         let mut surveys = self.survey(&snapshot, &contacts, electable).await;
-        let is_overdue = |survey: &Survey| outages.get(&survey.partition.key()).is_some_and(|outage| outage.is_overdue());
-        surveys.retain(|survey| survey.is_complete(&snapshot.image, &contacts) || is_overdue(survey));
+        let is_overdue = |survey: &Survey| {
+            outages.get(&survey.partition.key()).is_some_and(|outage| outage.is_overdue())
+        };
+        surveys
+            .retain(|survey| survey.is_complete(&snapshot.image, &contacts) || is_overdue(survey));
         if !surveys.is_empty() {
             // If this fails, the next scan finds the partitions again.
             let _ = self.submit(UncleanElection { trigger: Trigger::Config, surveys }).await;
         }
     }
 
-    /// Runs the unclean election of an ElectLeaders request, and returns [`Reply::Elected`]. Waits for replicas for at most half of the
-    /// client's `timeout`. Fails unless this node is the controller.
+    /// Runs the unclean election of an ElectLeaders request, and returns [`Reply::Elected`]. Waits
+    /// for replicas for at most half of the client's `timeout`. Fails unless this node is the
+    /// controller.
     pub(crate) async fn elect_uncleanly(
         &self,
         named: Option<Vec<(String, i32)>>,
         timeout: Option<Duration>,
     ) -> Result<Reply, ControlError> {
         let trigger = Trigger::Request(named);
-        let waits_until = Instant::now() + timeout.map_or(REPLICAS_WAIT_MAX, |timeout| REPLICAS_WAIT_MAX.min(timeout / 2));
+        let waits_until = Instant::now()
+            + timeout.map_or(REPLICAS_WAIT_MAX, |timeout| REPLICAS_WAIT_MAX.min(timeout / 2));
         while Instant::now() < waits_until + RETRY_TIMEOUT {
             if !self.controller.quorum.roles.role().i_lead {
                 return Err(ControlError::NotController);
@@ -148,8 +188,11 @@ impl Elections {
             let snapshot = self.controller.metadata.watch().borrow().clone();
             let contacts = self.contacts();
             let surveys = self.survey(&snapshot, &contacts, trigger.select(&snapshot.image)).await;
-            if Instant::now() >= waits_until || surveys.iter().all(|survey| survey.is_complete(&snapshot.image, &contacts)) {
-                let reply = self.submit(UncleanElection { trigger: trigger.clone(), surveys }).await?;
+            if Instant::now() >= waits_until
+                || surveys.iter().all(|survey| survey.is_complete(&snapshot.image, &contacts))
+            {
+                let reply =
+                    self.submit(UncleanElection { trigger: trigger.clone(), surveys }).await?;
                 if matches!(reply, Reply::Elected(_)) {
                     return Ok(reply);
                 }
@@ -160,24 +203,40 @@ impl Elections {
     }
 
     async fn submit(&self, election: UncleanElection) -> Result<Reply, ControlError> {
-        let done = self.controller.submit(AnyCommand::Internal(InternalCommand::ElectUncleanly(election))).await?;
+        let done = self
+            .controller
+            .submit(AnyCommand::Internal(InternalCommand::ElectUncleanly(election)))
+            .await?;
         Ok(done.reply)
     }
 
     fn contacts(&self) -> Contacts {
-        contacts_of(self.controller.metadata.node_id(), self.controller.quorum.incarnation(), &self.controller.peers)
+        contacts_of(
+            self.controller.metadata.node_id(),
+            self.controller.quorum.incarnation(),
+            &self.controller.peers,
+        )
     }
 
     /// Collects the candidates' reports, with one request to each broker.
-    async fn survey(&self, snapshot: &MetadataSnapshot, contacts: &Contacts, offline: Vec<OfflinePartition>) -> Vec<Survey> {
+    async fn survey(
+        &self,
+        snapshot: &MetadataSnapshot,
+        contacts: &Contacts,
+        offline: Vec<OfflinePartition>,
+    ) -> Vec<Survey> {
         let mut by_broker: BTreeMap<(BrokerId, BrokerEpoch), Vec<PartitionKey>> = BTreeMap::new();
         for partition in offline.iter().filter(|partition| partition.candidates.len() > 1) {
             for candidate in &partition.candidates {
-                by_broker.entry((candidate.broker, candidate.epoch)).or_default().push(partition.key());
+                by_broker
+                    .entry((candidate.broker, candidate.epoch))
+                    .or_default()
+                    .push(partition.key());
             }
         }
-        let requests =
-            by_broker.iter().map(|(&(broker, epoch), keys)| self.reports_of(BrokerRef { broker, epoch }, keys, snapshot, contacts));
+        let requests = by_broker.iter().map(|(&(broker, epoch), keys)| {
+            self.reports_of(BrokerRef { broker, epoch }, keys, snapshot, contacts)
+        });
         let responses = join_all(requests).await;
         let mut reports: BTreeMap<PartitionKey, LogReports> = BTreeMap::new();
         for (((broker, _), keys), response) in by_broker.iter().zip(responses) {
@@ -204,12 +263,25 @@ impl Elections {
         if contacts.liveness(snapshot.image.broker(candidate.broker)?) != Liveness::Serving {
             return Some(vec![LogReport::Unavailable; keys.len()]);
         }
-        let partitions = keys.iter().map(|(topic_id, index)| RequestPartition { topic_id: *topic_id, partition: index.get() }).collect();
-        let request = DescribeLogsRequest { metadata_index: snapshot.index.cast_signed(), partitions };
+        let partitions = keys
+            .iter()
+            .map(|(topic_id, index)| RequestPartition {
+                topic_id: *topic_id,
+                partition: index.get(),
+            })
+            .collect();
+        let request =
+            DescribeLogsRequest { metadata_index: snapshot.index.cast_signed(), partitions };
         let response = if candidate.broker == self.controller.metadata.node_id() {
             self.describe_logs(&request).await
         } else {
-            tokio::time::timeout(REQUEST_TIMEOUT, self.controller.peers.call_dedicated(candidate.broker, 0, &request)).await.ok()?.ok()?
+            tokio::time::timeout(
+                REQUEST_TIMEOUT,
+                self.controller.peers.call_dedicated(candidate.broker, 0, &request),
+            )
+            .await
+            .ok()?
+            .ok()?
         };
         if response.broker_epoch != candidate.epoch.get() {
             return None;
@@ -218,14 +290,25 @@ impl Elections {
     }
 
     /// Handles DescribeLogs.
-    pub(crate) async fn describe_logs(&self, request: &DescribeLogsRequest) -> DescribeLogsResponse {
+    pub(crate) async fn describe_logs(
+        &self,
+        request: &DescribeLogsRequest,
+    ) -> DescribeLogsResponse {
         let index = u64::try_from(request.metadata_index).unwrap_or(0);
-        let is_current = self.controller.metadata.wait_for(index, Instant::now() + REQUEST_TIMEOUT).await;
-        let Some(epoch) = self.controller.broker_epoch().filter(|_| is_current) else { return DescribeLogsResponse::default() };
+        let is_current =
+            self.controller.metadata.wait_for(index, Instant::now() + REQUEST_TIMEOUT).await;
+        let Some(epoch) = self.controller.broker_epoch().filter(|_| is_current) else {
+            return DescribeLogsResponse::default();
+        };
         let table = self.partitions.table();
-        let describe =
-            |requested: &RequestPartition| table.topic_by_id(requested.topic_id)?.partition(requested.partition)?.with_log(end_of);
-        let logs = request.partitions.iter().map(|requested| describe(requested).unwrap_or_default()).collect();
+        let describe = |requested: &RequestPartition| {
+            table.topic_by_id(requested.topic_id)?.partition(requested.partition)?.with_log(end_of)
+        };
+        let logs = request
+            .partitions
+            .iter()
+            .map(|requested| describe(requested).unwrap_or_default())
+            .collect();
         DescribeLogsResponse { broker_epoch: epoch.get(), logs }
     }
 }
@@ -252,7 +335,11 @@ fn end_of(log: &Log) -> ResponseLog {
 
 fn report_of(log: &ResponseLog) -> LogReport {
     match Offset::new(log.end_offset) {
-        Some(end) => LogReport::Open { last_epoch: LeaderEpoch::new(log.last_epoch), end, is_damaged: log.is_damaged },
+        Some(end) => LogReport::Open {
+            last_epoch: LeaderEpoch::new(log.last_epoch),
+            end,
+            is_damaged: log.is_damaged,
+        },
         None => LogReport::Unavailable,
     }
 }

@@ -33,8 +33,14 @@ pub fn decode(mut entry: Bytes) -> Result<Vec<Record>, RecordError> {
     }
     let mut records = Vec::new();
     while entry.has_remaining() {
-        let len = entry.try_get_u32().ok().and_then(|len| usize::try_from(len).ok()).filter(|len| *len <= entry.len());
-        records.push(Record::decode(entry.split_to(len.ok_or_else(|| out_of_range("record length"))?))?);
+        let len = entry
+            .try_get_u32()
+            .ok()
+            .and_then(|len| usize::try_from(len).ok())
+            .filter(|len| *len <= entry.len());
+        records.push(Record::decode(
+            entry.split_to(len.ok_or_else(|| out_of_range("record length"))?),
+        )?);
     }
     Ok(records)
 }
@@ -46,16 +52,22 @@ mod tests {
 
     #[test]
     fn records_round_trip_and_corruption_is_an_error() {
-        let records =
-            [Record::Cluster { id: Uuid::from_random([3; 16]) }, Record::ProducerIds { next: ProducerId::new(7).expect("positive") }];
+        let records = [
+            Record::Cluster { id: Uuid::from_random([3; 16]) },
+            Record::ProducerIds { next: ProducerId::new(7).expect("positive") },
+        ];
         let entry = Bytes::from(encode(&records));
         assert_eq!(decode(entry.clone()).expect("reads"), records);
         assert!(decode(Bytes::new()).expect("the quorum's own").is_empty());
         assert!(decode(Bytes::from_static(&[9])).is_err());
         for len in 2..entry.len() {
             let truncated = decode(entry.slice(..len));
-            // A truncation at a record boundary is not detected here. The quorum's storage guarantees that entries are complete.
-            assert!(truncated.is_err() || truncated.is_ok_and(|truncated| truncated.len() == 1), "cut at {len}");
+            // A truncation at a record boundary is not detected here. The quorum's storage
+            // guarantees that entries are complete.
+            assert!(
+                truncated.is_err() || truncated.is_ok_and(|truncated| truncated.len() == 1),
+                "cut at {len}"
+            );
         }
     }
 }

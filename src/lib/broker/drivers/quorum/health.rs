@@ -1,4 +1,5 @@
-//! Health checks that decide what a heartbeat asks for: is the disk working, and is metadata being applied?
+//! Health checks that decide what a heartbeat asks for: is the disk working, and is metadata being
+//! applied?
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -33,7 +34,13 @@ pub struct HealthCheck {
 }
 
 impl HealthCheck {
-    pub fn new(metadata: Metadata, quorum: QuorumHandle, partitions: Partitions, flushes: Flushes, disk: Disk) -> HealthCheck {
+    pub fn new(
+        metadata: Metadata,
+        quorum: QuorumHandle,
+        partitions: Partitions,
+        flushes: Flushes,
+        disk: Disk,
+    ) -> HealthCheck {
         // The check runs with every heartbeat, so a longer gap means that the process was paused.
         let gap_max = 2 * Duration::from_millis(metadata.config().broker_session_ms);
         HealthCheck {
@@ -50,19 +57,30 @@ impl HealthCheck {
 
     /// Checks the disk, and returns what the next heartbeat should request.
     ///
-    /// A node with a full or failed disk can neither lead nor follow, and would block `acks=all` writes while it is in an ISR. If other
-    /// brokers are active, it requests a controlled shutdown, and stays in it until the disk recovers or the node restarts.
+    /// A node with a full or failed disk can neither lead nor follow, and would block `acks=all`
+    /// writes while it is in an ISR. If other brokers are active, it requests a controlled
+    /// shutdown, and stays in it until the disk recovers or the node restarts.
     pub fn intent(&mut self) -> Intent {
         let image = self.metadata.image();
-        let is_shutting_down = image.broker(self.metadata.node_id()).is_some_and(|broker| broker.in_controlled_shutdown);
-        let hangs = self.sync.observe(self.flushes.oldest(), Instant::now()) >= self.stall_timeout();
-        let is_unhealthy = match self.disk.check(self.partitions.dir(), hangs || self.has_io_errors(&image)) {
-            DiskState::Good => false,
-            // Heartbeats are synchronized after a controller change. Without randomness, two nodes could leave and return together forever.
-            DiskState::Faltering => may_step_aside(&image, self.metadata.node_id()) && (is_shutting_down || fastrand::bool()),
-            DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
+        let is_shutting_down = image
+            .broker(self.metadata.node_id())
+            .is_some_and(|broker| broker.in_controlled_shutdown);
+        let hangs =
+            self.sync.observe(self.flushes.oldest(), Instant::now()) >= self.stall_timeout();
+        let is_unhealthy =
+            match self.disk.check(self.partitions.dir(), hangs || self.has_io_errors(&image)) {
+                DiskState::Good => false,
+                // Heartbeats are synchronized after a controller change. Without randomness, two
+                // nodes could leave and return together forever.
+                DiskState::Faltering => {
+                    may_step_aside(&image, self.metadata.node_id())
+                        && (is_shutting_down || fastrand::bool())
+                }
+                DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
+            };
+        let others = || {
+            image.brokers().any(|broker| broker.id != self.metadata.node_id() && broker.is_active())
         };
-        let others = || image.brokers().any(|broker| broker.id != self.metadata.node_id() && broker.is_active());
         match (is_unhealthy, is_shutting_down) {
             // A real shutdown is never cancelled.
             (_, true) if self.quorum.is_stopping.load(Ordering::Relaxed) => Intent::Leave,
@@ -73,14 +91,19 @@ impl HealthCheck {
         }
     }
 
-    /// Returns whether this node has been behind the controller without progress for too long. Logs when that starts and ends.
+    /// Returns whether this node has been behind the controller without progress for too long. Logs
+    /// when that starts and ends.
     pub fn is_stalled(&mut self) -> bool {
         let applied = self.metadata.applied();
         let is_behind = self.quorum.last_ack().is_some_and(|(_, index)| applied < index);
         let position = is_behind.then(|| (applied, self.partitions.watchdog().current()));
         let is_stalled = self.applier.observe(position, Instant::now()) >= self.stall_timeout();
         if std::mem::replace(&mut self.was_stalled, is_stalled) != is_stalled {
-            self.partitions.notices().log(if is_stalled { &Notice::MetadataStalled } else { &Notice::MetadataResumed });
+            self.partitions.notices().log(if is_stalled {
+                &Notice::MetadataStalled
+            } else {
+                &Notice::MetadataResumed
+            });
         }
         is_stalled
     }
@@ -88,12 +111,16 @@ impl HealthCheck {
     /// Returns whether the disk has persistent errors on a partition that has other replicas.
     fn has_io_errors(&self, image: &ClusterImage) -> bool {
         let has_others = |tp: &TopicPartition| {
-            image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition)).is_some_and(|now| now.replicas.len() > 1)
+            image
+                .topic(tp.topic.as_str())
+                .and_then(|topic| topic.partition(tp.partition))
+                .is_some_and(|now| now.replicas.len() > 1)
         };
         self.partitions.faults().failing_partitions().iter().any(has_others)
     }
 
-    /// Returns how long the disk may hang before other nodes take over: as long as a leader waits for a follower.
+    /// Returns how long the disk may hang before other nodes take over: as long as a leader waits
+    /// for a follower.
     fn stall_timeout(&self) -> Duration {
         Duration::from_millis(self.metadata.config().replica_lag_ms_max).max(DISK_STALL_MIN)
     }
@@ -101,12 +128,14 @@ impl HealthCheck {
 
 /// Returns whether all brokers that share a partition with this one are active.
 ///
-/// A faltering disk still serves most partitions, and those would have too few in-sync replicas with two brokers out. If two brokers have
-/// stepped aside at the same time, both return.
+/// A faltering disk still serves most partitions, and those would have too few in-sync replicas
+/// with two brokers out. If two brokers have stepped aside at the same time, both return.
 fn may_step_aside(image: &ClusterImage, me: BrokerId) -> bool {
-    let is_out = |id: &BrokerId| *id != me && image.broker(*id).is_none_or(|other| !other.is_active());
+    let is_out =
+        |id: &BrokerId| *id != me && image.broker(*id).is_none_or(|other| !other.is_active());
     let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
-    !partitions.any(|partition| partition.replicas.contains(&me) && partition.replicas.iter().any(is_out))
+    !partitions
+        .any(|partition| partition.replicas.contains(&me) && partition.replicas.iter().any(is_out))
 }
 
 /// Measures how long some work has been at the same position, not counting process pauses.
@@ -122,10 +151,13 @@ impl<P: PartialEq> StallTimer<P> {
         StallTimer { gap_max, last: None }
     }
 
-    /// Records the current position, which is `None` if there is no work, and returns how long it has been unchanged.
+    /// Records the current position, which is `None` if there is no work, and returns how long it
+    /// has been unchanged.
     fn observe(&mut self, position: Option<P>, now: Instant) -> Duration {
         let before = self.last.take().filter(|(before, ..)| Some(before) == position.as_ref());
-        let awake = |at: Instant| Some(now - at).filter(|passed| *passed <= self.gap_max).unwrap_or_default();
+        let awake = |at: Instant| {
+            Some(now - at).filter(|passed| *passed <= self.gap_max).unwrap_or_default()
+        };
         let lasted = before.map_or(Duration::ZERO, |(_, at, lasted)| lasted + awake(at));
         self.last = position.map(|position| (position, now, lasted));
         lasted
@@ -149,7 +181,11 @@ mod tests {
             (76, None, 0),
             (78, Some('b'), 0),
         ] {
-            assert_eq!(stall.observe(position, began + Duration::from_secs(second)).as_secs(), lasted, "at {second}");
+            assert_eq!(
+                stall.observe(position, began + Duration::from_secs(second)).as_secs(),
+                lasted,
+                "at {second}"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The broker lifecycle: register, catch up with the metadata log, open the partitions, send heartbeats, and shut down.
+//! The broker lifecycle: register, catch up with the metadata log, open the partitions, send
+//! heartbeats, and shut down.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -19,12 +20,16 @@ use crate::broker::storage::partitions::{IncompleteLogs, Partitions};
 use crate::broker::telemetry::incidents::Incident;
 use crate::broker::telemetry::notices::Notice;
 use crate::config::{Layers, Settings, TopicConfig};
-use crate::controller::{BrokerRef, Command, ControllerError, LogCondition, Partition, Registration, Reply};
+use crate::controller::{
+    BrokerRef, Command, ControllerError, LogCondition, Partition, Registration, Reply,
+};
 use crate::log::{Log, Shutdown};
 use crate::os::{even_if_full, write_file};
 use crate::types::files::BROKER_EPOCH;
 use crate::types::limits::HEARTBEATS_PER_SESSION_MIN;
-use crate::types::{BrokerEpoch, BrokerId, Clock as _, CollectMap as _, PartitionIndex, SystemClock, TopicId};
+use crate::types::{
+    BrokerEpoch, BrokerId, Clock as _, CollectMap as _, PartitionIndex, SystemClock, TopicId,
+};
 use crate::wire::api::k30006_broker_report::LogEpoch;
 
 use super::controller::{BrokerHeartbeat, HeartbeatReply, Intent};
@@ -40,12 +45,13 @@ const WAITING_WARN_AFTER: Duration = Duration::from_secs(5);
 const SESSION_STEPS: u32 = 10;
 /// The shortest gap that counts as a process pause, however short the broker session timeout is.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
-/// A refused connection proves a peer dead for one broker session timeout, and for at least this long. Reconnects happen four times a
-/// second.
+/// A refused connection proves a peer dead for one broker session timeout, and for at least this
+/// long. Reconnects happen four times a second.
 const DEATH_PROOF_TTL_MIN: Duration = Duration::from_millis(1_500);
 /// How long client requests wait for fresh metadata after a process pause.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// For how many session timeouts a partition whose replica here is empty waits for an offline replica that may have its records.
+/// For how many session timeouts a partition whose replica here is empty waits for an offline
+/// replica that may have its records.
 const RECOVERY_SESSIONS_MAX: u32 = 5;
 /// How long a start waits for the controller to record this node's replica limit.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -57,7 +63,8 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The addresses that a broker registers with the controller, as host and port.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerEndpoints {
-    /// The advertised address of the first client listener. If it is `None`, each client is given the address that it connected to.
+    /// The advertised address of the first client listener. If it is `None`, each client is given
+    /// the address that it connected to.
     pub advertised: Option<(String, u16)>,
     /// The advertised address of each client listener, by name.
     pub listeners: BTreeMap<String, (String, u16)>,
@@ -65,7 +72,8 @@ pub struct BrokerEndpoints {
     pub internal: Option<(String, u16)>,
 }
 
-/// Registers this broker with the controller, sends its heartbeats and hands over leadership at shutdown.
+/// Registers this broker with the controller, sends its heartbeats and hands over leadership at
+/// shutdown.
 pub struct Lifecycle {
     pub clock: SystemClock,
     pub metadata: Metadata,
@@ -78,8 +86,13 @@ pub struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Registers the broker, opens its partitions, and waits until it is unfenced. Waits indefinitely for a controller.
-    pub async fn join(self: &Arc<Self>, endpoints: BrokerEndpoints, settings: &Settings) -> Result<(), StartError> {
+    /// Registers the broker, opens its partitions, and waits until it is unfenced. Waits
+    /// indefinitely for a controller.
+    pub async fn join(
+        self: &Arc<Self>,
+        endpoints: BrokerEndpoints,
+        settings: &Settings,
+    ) -> Result<(), StartError> {
         let none = Settings::new();
         let registration = Registration {
             broker: self.metadata.node_id(),
@@ -89,7 +102,10 @@ impl Lifecycle {
             listeners: endpoints.listeners,
             internal: endpoints.internal,
             rack: self.metadata.config().rack.clone(),
-            min_in_sync: Some(TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: settings }, &none).min_insync_replicas),
+            min_in_sync: Some(
+                TopicConfig::read(&Layers { node: &none, cluster: &none, fixed: settings }, &none)
+                    .min_insync_replicas,
+            ),
         };
         let mut incarnation = tokio::select! {
             incarnation = self.register(&registration) => incarnation,
@@ -98,10 +114,14 @@ impl Lifecycle {
         self.warn_about_peers();
         let data = self.partitions.dir().path();
         let is_recovering = recovery::is_pending(data);
-        // Broker epochs only increase. A new epoch that is not above the stored one means that the metadata is older than the data
-        // directory, whose newer topics would be treated as deleted.
+        // Broker epochs only increase. A new epoch that is not above the stored one means that the
+        // metadata is older than the data directory, whose newer topics would be treated as
+        // deleted.
         if !is_recovering && self.read_epoch().is_some_and(|stored| incarnation.epoch <= stored) {
-            return Err(MetadataError::OldMetadata { path: self.partitions.dir().path().to_owned() }.into());
+            return Err(MetadataError::OldMetadata {
+                path: self.partitions.dir().path().to_owned(),
+            }
+            .into());
         }
         self.adopt(incarnation)?;
         self.wait_for_clocks().await;
@@ -115,9 +135,11 @@ impl Lifecycle {
         let empty_logs_report = self.report_incomplete_logs(&registration, &incomplete).await;
         if is_recovering {
             self.controller.report(self.log_epochs()).await;
-            recovery::finish(data).map_err(|error| StartError::Note { path: data.to_owned(), error })?;
+            recovery::finish(data)
+                .map_err(|error| StartError::Note { path: data.to_owned(), error })?;
         } else {
-            // The heartbeat task tries again, and a downgraded controller must not delay the start forever.
+            // The heartbeat task tries again, and a downgraded controller must not delay the start
+            // forever.
             let _ = tokio::time::timeout(REPORT_TIMEOUT, self.controller.report(Vec::new())).await;
         }
         loop {
@@ -125,32 +147,43 @@ impl Lifecycle {
                 Ok(HeartbeatReply::Known { fenced: false, index }) => {
                     self.metadata.wait_for(index, Instant::now() + Duration::from_secs(60)).await;
                     if let Some(registration) = empty_logs_report {
-                        self.tasks.spawn(Arc::clone(self).expire_recovery_waits(incarnation, registration));
+                        self.tasks.spawn(
+                            Arc::clone(self).expire_recovery_waits(incarnation, registration),
+                        );
                     }
                     return Ok(());
                 }
-                // The controller lets any process replace a fenced registration, so a delayed request of this node's previous process
-                // can replace this one. Nobody would ever send heartbeats for it.
+                // The controller lets any process replace a fenced registration, so a delayed
+                // request of this node's previous process can replace this one. Nobody would ever
+                // send heartbeats for it.
                 Ok(HeartbeatReply::Stale) if self.is_replaced(incarnation) => {
-                    incarnation = self.register(&Registration { logs: self.log_state(), ..registration.clone() }).await;
+                    incarnation = self
+                        .register(&Registration { logs: self.log_state(), ..registration.clone() })
+                        .await;
                     self.adopt(incarnation)?;
                     self.report_incomplete_logs(&registration, &incomplete).await;
                 }
-                Ok(HeartbeatReply::Stale) => self.partitions.notices().log_once(&Notice::Unregistered),
+                Ok(HeartbeatReply::Stale) => {
+                    self.partitions.notices().log_once(&Notice::Unregistered)
+                }
                 Ok(HeartbeatReply::Known { .. }) | Err(_) => {}
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
-    /// Waits until each other broker has sent its time in a handshake or is known to have exited, so that the logs open with the cluster
-    /// time.
+    /// Waits until each other broker has sent its time in a handshake or is known to have exited,
+    /// so that the logs open with the cluster time.
     async fn wait_for_clocks(&self) {
         let image = self.metadata.image();
-        let others = image.brokers().filter(|broker| broker.id != self.metadata.node_id() && broker.internal.is_some());
+        let others = image
+            .brokers()
+            .filter(|broker| broker.id != self.metadata.node_id() && broker.internal.is_some());
         let others: Vec<BrokerId> = others.map(|broker| broker.id).collect();
         let mut reach = self.peers.reach();
-        let all_known = reach.wait_for(|reach| others.iter().all(|id| reach.connected.contains(id) || reach.dead.contains(id)));
+        let all_known = reach.wait_for(|reach| {
+            others.iter().all(|id| reach.connected.contains(id) || reach.dead.contains(id))
+        });
         // A broker that responds later votes then.
         let _ = tokio::time::timeout(CLOCKS_TIMEOUT, all_known).await;
         self.peers.clocks.retain(&[others, self.peers.ids()].concat());
@@ -159,7 +192,10 @@ impl Lifecycle {
 
     /// Returns whether the metadata has a later registration of this broker.
     fn is_replaced(&self, incarnation: BrokerRef) -> bool {
-        self.metadata.image().broker(incarnation.broker).is_some_and(|broker| broker.epoch > incarnation.epoch)
+        self.metadata
+            .image()
+            .broker(incarnation.broker)
+            .is_some_and(|broker| broker.epoch > incarnation.epoch)
     }
 
     /// Stores the broker epoch of a new registration, and uses it for all further requests.
@@ -167,29 +203,41 @@ impl Lifecycle {
         let path = self.partitions.dir().path().join(BROKER_EPOCH);
         // No sync is needed, because the epoch is not trusted after a power failure anyway.
         let epoch = incarnation.epoch.get().to_string().into_bytes();
-        even_if_full(write_file, &path, &epoch).map_err(|error| StartError::Note { path, error })?;
+        even_if_full(write_file, &path, &epoch)
+            .map_err(|error| StartError::Note { path, error })?;
         self.quorum.set_registration(incarnation);
         Ok(())
     }
 
-    /// Tells the controller which logs have lost records, and which are empty. Returns the report of the empty ones.
-    async fn report_incomplete_logs(&self, registration: &Registration, logs: &IncompleteLogs) -> Option<Registration> {
+    /// Tells the controller which logs have lost records, and which are empty. Returns the report
+    /// of the empty ones.
+    async fn report_incomplete_logs(
+        &self,
+        registration: &Registration,
+        logs: &IncompleteLogs,
+    ) -> Option<Registration> {
         if !logs.short.is_empty() {
-            self.register(&Registration { logs: LogCondition::Short(logs.short.clone()), ..registration.clone() }).await;
+            self.register(&Registration {
+                logs: LogCondition::Short(logs.short.clone()),
+                ..registration.clone()
+            })
+            .await;
             // If this fails, the next start reports the same logs again.
             self.partitions.checkpoint_offsets().await;
         }
         if logs.bare.is_empty() {
             return None;
         }
-        let report = Registration { logs: LogCondition::Bare(logs.bare.clone()), ..registration.clone() };
+        let report =
+            Registration { logs: LogCondition::Bare(logs.bare.clone()), ..registration.clone() };
         self.register(&report).await;
         Some(report)
     }
 
     /// Runs before this node is unfenced, so its own automatic promotion causes no warning.
     fn warn_about_peers(&self) {
-        let warning = voters::peers_mismatch(&self.initial_voters, &self.quorum.roles.members().voters);
+        let warning =
+            voters::peers_mismatch(&self.initial_voters, &self.quorum.roles.members().voters);
         if let Some(warning) = warning.filter(|_| !self.initial_voters.is_empty()) {
             let node = self.metadata.node_id().get();
             let event = "peers_mismatch";
@@ -197,44 +245,77 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the latest leader epoch of each log. After a recovery, it can be above the partition's epoch in the metadata.
+    /// Returns the latest leader epoch of each log. After a recovery, it can be above the
+    /// partition's epoch in the metadata.
     fn log_epochs(&self) -> Vec<LogEpoch> {
         let table = self.partitions.table();
         let logs = table.partitions().filter_map(|partition| {
             let tp = partition.tp();
             let epoch = partition.with_log(Log::latest_epoch)??;
-            Some(LogEpoch { topic_id: table.topic(tp.topic.as_str())?.id, partition: tp.partition.get(), leader_epoch: epoch.get() })
+            Some(LogEpoch {
+                topic_id: table.topic(tp.topic.as_str())?.id,
+                partition: tp.partition.get(),
+                leader_epoch: epoch.get(),
+            })
         });
         logs.collect()
     }
 
-    /// Reports empty logs again after a timeout, so that a node that stays offline does not leave their partitions leaderless. Most of them
-    /// never had a record.
-    async fn expire_recovery_waits(self: Arc<Self>, incarnation: BrokerRef, registration: Registration) {
+    /// Reports empty logs again after a timeout, so that a node that stays offline does not leave
+    /// their partitions leaderless. Most of them never had a record.
+    async fn expire_recovery_waits(
+        self: Arc<Self>,
+        incarnation: BrokerRef,
+        registration: Registration,
+    ) {
         let LogCondition::Bare(bare) = &registration.logs else { return };
-        // For each log, the offline replica that it waits for, and for how many consecutive checks it has done so.
-        let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> = bare.iter().map(|log| (*log, None)).collect_map();
+        // For each log, the offline replica that it waits for, and for how many consecutive checks
+        // it has done so.
+        let mut waits: BTreeMap<(TopicId, PartitionIndex), Option<(BrokerId, u32)>> =
+            bare.iter().map(|log| (*log, None)).collect_map();
         while !waits.is_empty() {
             let image = self.metadata.image();
-            let Some(broker) = image.broker(incarnation.broker).filter(|broker| broker.epoch == incarnation.epoch) else { return };
+            let Some(broker) =
+                image.broker(incarnation.broker).filter(|broker| broker.epoch == incarnation.epoch)
+            else {
+                return;
+            };
             waits.retain(|(topic, index), wait| {
                 let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index));
-                // Keep watching while this replica is out of sync, because the listed leader may have died in the same power failure.
-                let now = now.filter(|now| now.leader.is_none() || now.emptied.contains(&incarnation.broker));
-                let checks = |awaited| wait.filter(|(before, _)| *before == awaited).map_or(0, |(_, checks)| checks + 1);
-                *wait = now.filter(|now| now.elr.is_empty()).and_then(Partition::heir).map(|awaited| (awaited, checks(awaited)));
+                // Keep watching while this replica is out of sync, because the listed leader may
+                // have died in the same power failure.
+                let now = now.filter(|now| {
+                    now.leader.is_none() || now.emptied.contains(&incarnation.broker)
+                });
+                let checks = |awaited| {
+                    wait.filter(|(before, _)| *before == awaited)
+                        .map_or(0, |(_, checks)| checks + 1)
+                };
+                *wait = now
+                    .filter(|now| now.elr.is_empty())
+                    .and_then(Partition::heir)
+                    .map(|awaited| (awaited, checks(awaited)));
                 now.is_some()
             });
-            let timed_out =
-                || waits.iter().filter_map(|(log, wait)| Some((*log, wait.filter(|(_, checks)| *checks >= RECOVERY_SESSIONS_MAX)?.0)));
+            let timed_out = || {
+                waits.iter().filter_map(|(log, wait)| {
+                    Some((*log, wait.filter(|(_, checks)| *checks >= RECOVERY_SESSIONS_MAX)?.0))
+                })
+            };
             if let Some((_, awaited)) = timed_out().next().filter(|_| broker.is_active()) {
                 let logs = LogCondition::Bare(timed_out().map(|(log, _)| log).collect());
                 // If this fails, the next check retries.
-                if self.controller.control(Command::RegisterBroker(Registration { logs, ..registration.clone() })).await.is_ok() {
+                if self
+                    .controller
+                    .control(Command::RegisterBroker(Registration { logs, ..registration.clone() }))
+                    .await
+                    .is_ok()
+                {
                     self.partitions.notices().log_once(&Notice::RecoveryTimeout { heir: awaited });
                 }
             }
-            tokio::time::sleep(Duration::from_millis(self.metadata.config().broker_session_ms)).await;
+            tokio::time::sleep(Duration::from_millis(self.metadata.config().broker_session_ms))
+                .await;
         }
     }
 
@@ -246,10 +327,13 @@ impl Lifecycle {
         others.extend(&self.initial_voters);
         others.remove(&self.metadata.node_id());
         if !others.is_empty() {
-            let reasons = others.into_iter().filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)));
+            let reasons = others
+                .into_iter()
+                .filter_map(|id| Some(format!("; node {id}: {}", self.peers.trouble(id)?)));
             self.partitions.notices().log_once(&Notice::WaitingForQuorum(reasons.collect()));
         } else if recovery::is_pending(self.partitions.dir().path()) {
-            let reason = "; this node has discarded its metadata, and knows no other voter: start them, and list them in --peers";
+            let reason = "; this node has discarded its metadata, and knows no other voter: start \
+                 them, and list them in --peers";
             self.partitions.notices().log_once(&Notice::WaitingForQuorum(reason.to_owned()));
         }
         std::future::pending().await
@@ -258,22 +342,26 @@ impl Lifecycle {
     /// Returns the state of this node's logs for its registration.
     fn log_state(&self) -> LogCondition {
         match self.intact_epoch() {
-            // Broker epoch 0 precedes every registration, so the controller treats these logs as an old copy. Such a replica leads only
-            // after an unclean election.
-            _ if recovery::is_pending(self.partitions.dir().path()) => LogCondition::Whole(BrokerEpoch::new(0).expect("not negative")),
+            // Broker epoch 0 precedes every registration, so the controller treats these logs as an
+            // old copy. Such a replica leads only after an unclean election.
+            _ if recovery::is_pending(self.partitions.dir().path()) => {
+                LogCondition::Whole(BrokerEpoch::new(0).expect("not negative"))
+            }
             Some(epoch) => LogCondition::Whole(epoch),
             None if self.is_new_disk() => LogCondition::Gone,
             None => LogCondition::Unsure,
         }
     }
 
-    /// Returns whether the data directory has never been used. Having no partitions is not enough: a power failure can lose new ones, and
-    /// may leave the epoch file empty.
+    /// Returns whether the data directory has never been used. Having no partitions is not enough:
+    /// a power failure can lose new ones, and may leave the epoch file empty.
     fn is_new_disk(&self) -> bool {
-        !self.partitions.dir().path().join(BROKER_EPOCH).exists() && self.partitions.dir().partitions().is_ok_and(|found| found.is_empty())
+        !self.partitions.dir().path().join(BROKER_EPOCH).exists()
+            && self.partitions.dir().partitions().is_ok_and(|found| found.is_empty())
     }
 
-    /// Returns the broker epoch under which the logs were written, unless they may have lost records since.
+    /// Returns the broker epoch under which the logs were written, unless they may have lost
+    /// records since.
     fn intact_epoch(&self) -> Option<BrokerEpoch> {
         match self.partitions.dir().shutdown() {
             // A process crash loses no written data, because the page cache survives it.
@@ -289,16 +377,35 @@ impl Lifecycle {
 
     async fn register(&self, registration: &Registration) -> BrokerRef {
         // A diverged log can reach the index of the registration without containing it.
-        let is_applied = || self.metadata.image().broker(registration.broker).is_some_and(|me| me.incarnation == registration.incarnation);
+        let is_applied = || {
+            self.metadata
+                .image()
+                .broker(registration.broker)
+                .is_some_and(|me| me.incarnation == registration.incarnation)
+        };
         // By then, the session of a process that has exited has expired.
-        let mut warn_at = Some(Instant::now() + Duration::from_millis(self.metadata.config().broker_session_ms.saturating_mul(2)));
+        let mut warn_at = Some(
+            Instant::now()
+                + Duration::from_millis(self.metadata.config().broker_session_ms.saturating_mul(2)),
+        );
         loop {
-            let is_duplicate = match self.controller.control(Command::RegisterBroker(registration.clone())).await {
-                Ok(Reply::Registered(Ok(epoch))) if is_applied() => return BrokerRef { broker: registration.broker, epoch },
+            let is_duplicate = match self
+                .controller
+                .control(Command::RegisterBroker(registration.clone()))
+                .await
+            {
+                Ok(Reply::Registered(Ok(epoch))) if is_applied() => {
+                    return BrokerRef { broker: registration.broker, epoch };
+                }
                 Ok(Reply::Registered(Err(ControllerError::DuplicateRegistration { .. }))) => true,
                 // There is no controller, or the peers name one that has this node's id.
                 Ok(_) | Err(_) => {
-                    let is_referred_to_itself = self.peers.referred().borrow().as_ref().is_some_and(|(id, _)| *id == registration.broker);
+                    let is_referred_to_itself = self
+                        .peers
+                        .referred()
+                        .borrow()
+                        .as_ref()
+                        .is_some_and(|(id, _)| *id == registration.broker);
                     is_referred_to_itself && self.quorum.roles.role().leader.is_none()
                 }
             };
@@ -308,18 +415,31 @@ impl Lifecycle {
                 let event = "duplicate_node_id";
                 tracing::warn!(
                     target: "klog::broker", node, %event,
-                    "the node is not ready: another process is registered as node {node}; stop one of them, or use another --node-id"
+                    "the node is not ready: another process is registered as node {node}; stop \
+                     one of them, or use another --node-id"
                 );
             }
             tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
-    async fn heartbeat(&self, incarnation: BrokerRef, intent: Intent) -> Result<HeartbeatReply, ControlError> {
-        self.controller.send_heartbeat(BrokerHeartbeat { life: incarnation, applied: self.metadata.applied(), ready: true, intent }).await
+    async fn heartbeat(
+        &self,
+        incarnation: BrokerRef,
+        intent: Intent,
+    ) -> Result<HeartbeatReply, ControlError> {
+        self.controller
+            .send_heartbeat(BrokerHeartbeat {
+                life: incarnation,
+                applied: self.metadata.applied(),
+                ready: true,
+                intent,
+            })
+            .await
     }
 
-    /// Sends heartbeats until dropped: at the configured interval, and immediately after a controller change or after being fenced.
+    /// Sends heartbeats until dropped: at the configured interval, and immediately after a
+    /// controller change or after being fenced.
     pub async fn run(self: Arc<Self>, health: HealthCheck) {
         let silent_steps = AtomicU32::new(0);
         tokio::select! {
@@ -330,22 +450,28 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the heartbeat interval and the session timeout. If the controller's timeout is shorter than this node's, it applies.
+    /// Returns the heartbeat interval and the session timeout. If the controller's timeout is
+    /// shorter than this node's, it applies.
     fn heartbeat_timing(&self) -> (Duration, Duration) {
         let settings = self.metadata.config();
-        let granted_ms =
-            Some(self.quorum.controller_session_ms.load(Ordering::Relaxed)).filter(|ms| (1..settings.broker_session_ms).contains(ms));
-        let interval_ms =
-            granted_ms.map_or(settings.broker_heartbeat_ms, |ms| settings.broker_heartbeat_ms.min(ms / HEARTBEATS_PER_SESSION_MIN));
-        (Duration::from_millis(interval_ms), Duration::from_millis(granted_ms.unwrap_or(settings.broker_session_ms)))
+        let granted_ms = Some(self.quorum.controller_session_ms.load(Ordering::Relaxed))
+            .filter(|ms| (1..settings.broker_session_ms).contains(ms));
+        let interval_ms = granted_ms.map_or(settings.broker_heartbeat_ms, |ms| {
+            settings.broker_heartbeat_ms.min(ms / HEARTBEATS_PER_SESSION_MIN)
+        });
+        (
+            Duration::from_millis(interval_ms),
+            Duration::from_millis(granted_ms.unwrap_or(settings.broker_session_ms)),
+        )
     }
 
     async fn send_heartbeats(&self, silent_steps: &AtomicU32, mut health: HealthCheck) {
         let timeout = Duration::from_millis(self.metadata.config().broker_session_ms);
         let mut snapshot = self.metadata.watch();
         while let Some(incarnation) = self.quorum.life() {
-            // Send no heartbeats while the applier is stalled, so that the node is fenced. Otherwise it would be assigned partitions that
-            // it never learns of, and would keep leading those that have moved.
+            // Send no heartbeats while the applier is stalled, so that the node is fenced.
+            // Otherwise it would be assigned partitions that it never learns of, and would keep
+            // leading those that have moved.
             if health.is_stalled() {
                 tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
@@ -358,14 +484,16 @@ impl Lifecycle {
             let before = silent_steps.load(Ordering::Relaxed);
             let intent = health.intent();
             let request = async {
-                // After a pause, this node may wrongly believe that it is the controller and acknowledge its own heartbeat.
+                // After a pause, this node may wrongly believe that it is the controller and
+                // acknowledge its own heartbeat.
                 if role.i_lead && self.quorum.pause_detector.may_be_stale(sent) {
                     self.controller.control(Command::Confirm).await?;
                 }
                 self.heartbeat(incarnation, intent).await
             };
-            // The effects appear in the image, and a lost heartbeat is followed by the next. The timeout is a whole session, because the
-            // round trip may take longer than the heartbeat interval.
+            // The effects appear in the image, and a lost heartbeat is followed by the next. The
+            // timeout is a whole session, because the round trip may take longer than the heartbeat
+            // interval.
             tokio::select! {
                 response = tokio::time::timeout(timeout, request) => {
                     if let Ok(Ok(HeartbeatReply::Known { index, .. })) = response {
@@ -381,8 +509,14 @@ impl Lifecycle {
             }
             let fenced = async {
                 // Drop the returned guard here, so that it is not held during the sleep below.
-                let _ =
-                    snapshot.wait_for(|snapshot| snapshot.image.broker(self.metadata.node_id()).is_none_or(|broker| broker.fenced)).await;
+                let _ = snapshot
+                    .wait_for(|snapshot| {
+                        snapshot
+                            .image
+                            .broker(self.metadata.node_id())
+                            .is_none_or(|broker| broker.fenced)
+                    })
+                    .await;
             };
             tokio::select! {
                 () = tokio::time::sleep_until(sent + self.heartbeat_timing().0) => (),
@@ -392,8 +526,8 @@ impl Lifecycle {
         }
     }
 
-    /// Isolates the node after a broker session timeout without a heartbeat response. Time is counted in steps, so a process pause counts
-    /// as only one step.
+    /// Isolates the node after a broker session timeout without a heartbeat response. Time is
+    /// counted in steps, so a process pause counts as only one step.
     async fn detect_isolation(&self, silent_steps: &AtomicU32) {
         let mut is_logged = false;
         loop {
@@ -402,22 +536,36 @@ impl Lifecycle {
             let is_long = silent_steps.fetch_add(1, Ordering::Relaxed) + 1 >= SESSION_STEPS;
             is_logged &= is_long;
             if is_long {
-                // A peer is dead if it recently refused a connection. Right after a pause, the peers have not been tried again yet.
+                // A peer is dead if it recently refused a connection. Right after a pause, the
+                // peers have not been tried again yet.
                 let now = Instant::now();
-                let since = now.checked_sub(session.max(DEATH_PROOF_TTL_MIN)).filter(|_| !self.quorum.pause_detector.may_be_stale(now));
-                let is_dead = |id| since.map_or(self.peers.is_dead(id), |since| self.peers.is_still_dead(id, since.into_std()));
-                let is_isolated = self.controller.may_be_outvoted(|id| !is_dead(id)) || self.peer_knows_controller(session).await;
+                let since = now
+                    .checked_sub(session.max(DEATH_PROOF_TTL_MIN))
+                    .filter(|_| !self.quorum.pause_detector.may_be_stale(now));
+                let is_dead = |id| {
+                    since.map_or(self.peers.is_dead(id), |since| {
+                        self.peers.is_still_dead(id, since.into_std())
+                    })
+                };
+                let is_isolated = self.controller.may_be_outvoted(|id| !is_dead(id))
+                    || self.peer_knows_controller(session).await;
                 // A heartbeat may have been acknowledged during the checks above.
-                self.set_isolated(is_isolated && silent_steps.load(Ordering::Relaxed) >= SESSION_STEPS);
-                if !is_isolated && self.quorum.roles.role().leader.is_none() && !std::mem::replace(&mut is_logged, true) {
+                self.set_isolated(
+                    is_isolated && silent_steps.load(Ordering::Relaxed) >= SESSION_STEPS,
+                );
+                if !is_isolated
+                    && self.quorum.roles.role().leader.is_none()
+                    && !std::mem::replace(&mut is_logged, true)
+                {
                     self.partitions.notices().log_incident(&Incident::NoController);
                 }
             }
         }
     }
 
-    /// After a process pause of half the broker session timeout, holds client requests until the metadata is current. If the controller
-    /// does not respond and the whole timeout has passed, isolates the node.
+    /// After a process pause of half the broker session timeout, holds client requests until the
+    /// metadata is current. If the controller does not respond and the whole timeout has passed,
+    /// isolates the node.
     async fn detect_pauses(&self, silent_steps: &AtomicU32) {
         let mut now = Instant::now();
         loop {
@@ -436,7 +584,9 @@ impl Lifecycle {
                 }
                 let Some((moment, resumed_at)) = missed else { break };
                 if self.controller.knows_all_before(moment)
-                    || !self.controller.may_be_outvoted(|id| !self.peers.is_still_dead(id, moment.into_std()))
+                    || !self
+                        .controller
+                        .may_be_outvoted(|id| !self.peers.is_still_dead(id, moment.into_std()))
                 {
                     break;
                 }
@@ -452,37 +602,56 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether a connected voter knows another controller. A firewall that rejects connections makes live voters look dead, while
-    /// they continue without this node.
+    /// Returns whether a connected voter knows another controller. A firewall that rejects
+    /// connections makes live voters look dead, while they continue without this node.
     async fn peer_knows_controller(&self, within: Duration) -> bool {
         let reached = &self.quorum.roles.members().voters & &self.peers.reach().borrow().connected;
-        let responses = join_all(reached.into_iter().map(|peer| tokio::time::timeout(within, self.controller.has_other_controller(peer))));
+        let responses =
+            join_all(reached.into_iter().map(|peer| {
+                tokio::time::timeout(within, self.controller.has_other_controller(peer))
+            }));
         responses.await.contains(&Ok(true))
     }
 
     /// Tells the partitions whether other nodes may have taken over their leadership.
     fn set_isolated(&self, is_isolated: bool) {
-        if self.quorum.isolated.send_if_modified(|known| std::mem::replace(known, is_isolated) != is_isolated) {
+        if self
+            .quorum
+            .isolated
+            .send_if_modified(|known| std::mem::replace(known, is_isolated) != is_isolated)
+        {
             self.partitions.cut_off(self.clock.tick(), is_isolated);
-            self.partitions.notices().log_incident(if is_isolated { &Incident::Isolated } else { &Incident::IsolationEnded });
+            self.partitions.notices().log_incident(if is_isolated {
+                &Incident::Isolated
+            } else {
+                &Incident::IsolationEnded
+            });
         }
     }
 
     /// Hands over partition and quorum leadership. Returns at once if no other broker is alive.
     pub async fn leave(&self) {
         self.quorum.is_stopping.store(true, Ordering::Relaxed);
-        let others = self.metadata.image().brokers().any(|broker| broker.id != self.metadata.node_id() && !broker.fenced);
+        let others = self
+            .metadata
+            .image()
+            .brokers()
+            .any(|broker| broker.id != self.metadata.node_id() && !broker.fenced);
         let Some(incarnation) = self.quorum.life().filter(|_| others) else { return };
         let leaving = async {
-            if let Ok(HeartbeatReply::Known { index, .. }) = self.heartbeat(incarnation, Intent::Leave).await {
+            if let Ok(HeartbeatReply::Known { index, .. }) =
+                self.heartbeat(incarnation, Intent::Leave).await
+            {
                 self.metadata.wait_for(index, Instant::now() + HANDOVER_TIMEOUT).await;
             }
             let role = self.quorum.roles.role();
-            if role.i_lead && self.quorum.driver.try_send(DriverCommand::TransferLeadership).is_ok() {
+            if role.i_lead && self.quorum.driver.try_send(DriverCommand::TransferLeadership).is_ok()
+            {
                 self.quorum.roles.changed_from(role).await;
             }
         };
-        // Shutdown proceeds in any case. Leadership that was not handed over fails over when the process exits.
+        // Shutdown proceeds in any case. Leadership that was not handed over fails over when the
+        // process exits.
         let _ = tokio::time::timeout(HANDOVER_TIMEOUT, leaving).await;
     }
 }

@@ -78,10 +78,11 @@ use roles::Roles;
 
 /// The number of Raft heartbeats per election timeout.
 const HEARTBEATS_PER_TIMEOUT: u32 = 5;
-/// The longest interval between Raft heartbeats: half a second, however long the election timeout is, because a starting node learns the
-/// leader from a heartbeat.
+/// The longest interval between Raft heartbeats: half a second, however long the election timeout
+/// is, because a starting node learns the leader from a heartbeat.
 const HEARTBEAT_TICKS_MAX: u32 = 25;
-/// Three seconds: how long the first election after a full restart waits for voters that have not started yet.
+/// Three seconds: how long the first election after a full restart waits for voters that have not
+/// started yet.
 const STARTUP_WAIT_TICKS: u32 = 150;
 
 /// A handle to this node's member of the metadata quorum. Clones share their state.
@@ -95,11 +96,13 @@ pub struct QuorumHandle {
     /// A random id of this process, which distinguishes it from earlier runs of the node.
     incarnation: Uuid,
     life: Arc<Mutex<Option<BrokerRef>>>,
-    /// Whether this node is isolated, so that the controller may have moved its partitions' leadership without its knowledge.
+    /// Whether this node is isolated, so that the controller may have moved its partitions'
+    /// leadership without its knowledge.
     isolated: watch::Sender<bool>,
     /// Detects the same risk after a process pause.
     pub(crate) pause_detector: Arc<pause::PauseDetector>,
-    /// The session timeout of the controller that last responded. 0 if that is this node, or if the controller did not send one.
+    /// The session timeout of the controller that last responded. 0 if that is this node, or if the
+    /// controller did not send one.
     controller_session_ms: Arc<AtomicU64>,
     /// The last acknowledged heartbeat.
     last_ack: Arc<Mutex<Option<HeartbeatAck>>>,
@@ -110,11 +113,12 @@ pub struct QuorumHandle {
     threads: Arc<Mutex<Vec<JoinHandle<()>>>>,
 }
 
-/// The period in which a heartbeat's response counts as recent, starting when the heartbeat was sent, and the controller's log index from
-/// that response.
+/// The period in which a heartbeat's response counts as recent, starting when the heartbeat was
+/// sent, and the controller's log index from that response.
 type HeartbeatAck = (Range<Instant>, u64);
 
-/// The Raft state and the receiving ends of the queues, held between [`QuorumHandle::open`] and [`start`].
+/// The Raft state and the receiving ends of the queues, held between [`QuorumHandle::open`] and
+/// [`start`].
 pub struct QuorumParts {
     quorum: Quorum<FolderDisk>,
     driver: DriverQueue,
@@ -122,7 +126,8 @@ pub struct QuorumParts {
     controller: mpsc::Receiver<controller::ControllerRequest>,
 }
 
-// Users of earlier klog releases may rely on these auto traits. Only `changing_members` lacks them, and it guards no data.
+// Users of earlier klog releases may rely on these auto traits. Only `changing_members` lacks them,
+// and it guards no data.
 impl std::panic::UnwindSafe for QuorumHandle {}
 impl std::panic::RefUnwindSafe for QuorumHandle {}
 
@@ -137,14 +142,17 @@ impl QuorumHandle {
         let disk = FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
         let voters = match &config.cluster {
             // Without voters, an empty log waits for a leader's snapshot.
-            Some(_) if must_fetch_metadata(config, data) && !config.has_other_voters() => BTreeSet::new(),
+            Some(_) if must_fetch_metadata(config, data) && !config.has_other_voters() => {
+                BTreeSet::new()
+            }
             Some(cluster) => cluster.voters.keys().copied().collect(),
             None => BTreeSet::from([config.node_id]),
         };
         let mut seed = [0; 8];
         getrandom::fill(&mut seed).expect("the system always has randomness");
         let tick_ms = u64::try_from(TICK.as_millis()).expect("some milliseconds");
-        let election_ticks = u32::try_from(election_ms / tick_ms).unwrap_or(u32::MAX).max(HEARTBEATS_PER_TIMEOUT);
+        let election_ticks =
+            u32::try_from(election_ms / tick_ms).unwrap_or(u32::MAX).max(HEARTBEATS_PER_TIMEOUT);
         let quorum = QuorumConfig {
             me: config.node_id,
             voters,
@@ -155,7 +163,12 @@ impl QuorumHandle {
         // Without this node the others must still be a majority.
         let can_refetch = quorum.voters.iter().filter(|id| **id != config.node_id).count() >= 2;
         let mut opened = Quorum::open(disk, quorum.clone());
-        if let Err(error @ (RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog)) = &opened
+        if let Err(
+            error @ (RaftError::Foreign { .. }
+            | RaftError::Damaged { .. }
+            | RaftError::NoSnapshot
+            | RaftError::NoLog),
+        ) = &opened
             && can_refetch
             && let Ok(kept) = quarantine::quarantine(data)
         {
@@ -163,12 +176,20 @@ impl QuorumHandle {
             let event = "file_damaged";
             let kept = kept.display();
             tracing::error!(target: "klog::broker", node, %event, "{error}: moved it to {kept}; fetching the metadata from the other voters");
-            opened = Quorum::open(FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?, quorum);
+            opened = Quorum::open(
+                FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?,
+                quorum,
+            );
         }
         let mut quorum = opened.map_err(|error| match error {
-            RaftError::Foreign { .. } | RaftError::Damaged { .. } | RaftError::NoSnapshot | RaftError::NoLog => {
-                StartError::DamagedQuorum { folder: data.join(QUORUM), error, has_others: config.has_other_voters() }
-            }
+            RaftError::Foreign { .. }
+            | RaftError::Damaged { .. }
+            | RaftError::NoSnapshot
+            | RaftError::NoLog => StartError::DamagedQuorum {
+                folder: data.join(QUORUM),
+                error,
+                has_others: config.has_other_voters(),
+            },
             other => other.into(),
         })?;
         if !recovery::is_pending(data) {
@@ -196,7 +217,15 @@ impl QuorumHandle {
             changing_members: Arc::default(),
             threads: Arc::default(),
         };
-        Ok((handle, QuorumParts { quorum, driver: driver_queue, applier: applier_queue, controller: controller_queue }))
+        Ok((
+            handle,
+            QuorumParts {
+                quorum,
+                driver: driver_queue,
+                applier: applier_queue,
+                controller: controller_queue,
+            },
+        ))
     }
 
     /// Returns the random id that distinguishes this process from earlier runs of the node.
@@ -217,7 +246,8 @@ impl QuorumHandle {
         self.last_ack.locked().clone()
     }
 
-    /// Returns whether this node is isolated, so that the controller may have moved its partitions' leadership without its knowledge.
+    /// Returns whether this node is isolated, so that the controller may have moved its partitions'
+    /// leadership without its knowledge.
     pub fn is_cut_off(&self) -> bool {
         *self.isolated.borrow()
     }
@@ -255,7 +285,8 @@ impl QuorumHandle {
     }
 }
 
-/// Starts the Raft driver and applier threads, and returns the controller task's queue. The threads run until [`QuorumHandle::stop`].
+/// Starts the Raft driver and applier threads, and returns the controller task's queue. The threads
+/// run until [`QuorumHandle::stop`].
 pub fn start(
     publisher: Publisher,
     supervisor: &Supervisor,
@@ -275,7 +306,8 @@ pub fn start(
         data: partitions.dir().path().to_owned(),
         snapshot_bytes: metadata.config().metadata_snapshot_bytes,
         watchdog: Arc::clone(partitions.watchdog()),
-        stall_timeout: Duration::from_millis(metadata.config().broker_session_ms / 2).max(limits::DISK_STALL_MIN),
+        stall_timeout: Duration::from_millis(metadata.config().broker_session_ms / 2)
+            .max(limits::DISK_STALL_MIN),
     };
     let own = handle.clone();
     let watching = supervisor.clone();
@@ -287,15 +319,23 @@ pub fn start(
     let own = handle.clone();
     let watching = supervisor.clone();
     let applying = thread("klog-applier", move || {
-        run_thread(&own, &watching, "the metadata applier", || Applier::new(publisher, startup_index).run(&applier));
+        run_thread(&own, &watching, "the metadata applier", || {
+            Applier::new(publisher, startup_index).run(&applier)
+        });
     })
     .inspect_err(|_| handle.stop())?;
     handle.threads.locked().extend([driving, applying]);
     Ok(controller)
 }
 
-/// Runs the body of a quorum thread, and reports an error or a panic through [`QuorumHandle::failed`].
-fn run_thread<E: Display>(handle: &QuorumHandle, supervisor: &Supervisor, name: &str, work: impl FnOnce() -> Result<(), E>) {
+/// Runs the body of a quorum thread, and reports an error or a panic through
+/// [`QuorumHandle::failed`].
+fn run_thread<E: Display>(
+    handle: &QuorumHandle,
+    supervisor: &Supervisor,
+    name: &str,
+    work: impl FnOnce() -> Result<(), E>,
+) {
     let reason = match supervisor.run(name, work) {
         Some(Ok(())) => return,
         Some(Err(error)) => {
@@ -317,15 +357,17 @@ pub async fn forward_reachability(handle: QuorumHandle, peers: Arc<Peers>) {
     reachability.mark_changed();
     while reachability.changed().await.is_ok() {
         let now = reachability.borrow_and_update().clone();
-        // Retry while the driver's queue is full. If the update were dropped, a dead peer would cause no later one.
+        // Retry while the driver's queue is full. If the update were dropped, a dead peer would
+        // cause no later one.
         while handle.driver.try_send(DriverCommand::Reachability(now.clone())).is_err() {
             tokio::time::sleep(TICK).await;
         }
     }
 }
 
-/// Maintains a persistent connection to every known peer: the configured voters, the registered brokers, nodes that have connected to this
-/// one, and the controller to which a registration was redirected.
+/// Maintains a persistent connection to every known peer: the configured voters, the registered
+/// brokers, nodes that have connected to this one, and the controller to which a registration was
+/// redirected.
 pub async fn maintain_peer_connections(
     handle: QuorumHandle,
     metadata: Metadata,
@@ -339,11 +381,16 @@ pub async fn maintain_peer_connections(
     let mut watched = tokio::task::JoinSet::new();
     loop {
         let image = snapshot.borrow_and_update().image.clone();
-        let registered = image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
-        // Later sources override earlier ones. An address announced by a caller must not override a known one: the caller may be a second
-        // process with the id of a running node.
-        let mut addresses = BTreeMap::from_iter(referred.borrow_and_update().clone().filter(|_| handle.life().is_none()));
-        addresses.extend(callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())));
+        let registered =
+            image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
+        // Later sources override earlier ones. An address announced by a caller must not override a
+        // known one: the caller may be a second process with the id of a running node.
+        let mut addresses = BTreeMap::from_iter(
+            referred.borrow_and_update().clone().filter(|_| handle.life().is_none()),
+        );
+        addresses.extend(
+            callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())),
+        );
         addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
         addresses.extend(initial_voters.clone());
         drop(image);
@@ -352,15 +399,24 @@ pub async fn maintain_peer_connections(
                 let peers = peers.clone();
                 let notices = notices.clone();
                 watched.spawn(async move {
-                    let log_rejection =
-                        |address: &str, why| notices.log_once(&Notice::HandshakeRejected { id, address: address.to_owned(), why });
+                    let log_rejection = |address: &str, why| {
+                        notices.log_once(&Notice::HandshakeRejected {
+                            id,
+                            address: address.to_owned(),
+                            why,
+                        })
+                    };
                     peers.watch(id, log_rejection).await;
                 });
             }
         }
         // An unregistered voter may still be needed to commit its own removal.
         let members = handle.roles.members();
-        for id in peers.ids().into_iter().filter(|id| !addresses.contains_key(id) && !members.voters.contains(id)) {
+        for id in peers
+            .ids()
+            .into_iter()
+            .filter(|id| !addresses.contains_key(id) && !members.voters.contains(id))
+        {
             peers.forget(id);
         }
         tokio::select! {

@@ -1,15 +1,19 @@
-//! Holds back client requests after the process was paused, for example by SIGSTOP or a cgroup freezer.
+//! Holds back client requests after the process was paused, for example by SIGSTOP or a cgroup
+//! freezer.
 //!
-//! A resumed process would otherwise serve the requests queued in its sockets as the leader, although it may have been replaced.
+//! A resumed process would otherwise serve the requests queued in its sockets as the leader,
+//! although it may have been replaced.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The time until which this node is known not to have been paused. The heartbeat task keeps advancing it.
+/// The time until which this node is known not to have been paused. The heartbeat task keeps
+/// advancing it.
 ///
-/// It is a time and not a flag, because a resumed process may serve requests before any timer fires.
+/// It is a time and not a flag, because a resumed process may serve requests before any timer
+/// fires.
 pub struct PauseDetector {
     origin: Instant,
     /// Relative to `origin`.
@@ -20,7 +24,11 @@ pub struct PauseDetector {
 impl PauseDetector {
     /// Creates a detector that holds nothing back until a time is set.
     pub(super) fn new() -> PauseDetector {
-        PauseDetector { origin: Instant::now(), fresh_until_ms: AtomicU64::new(u64::MAX), advanced: Notify::new() }
+        PauseDetector {
+            origin: Instant::now(),
+            fresh_until_ms: AtomicU64::new(u64::MAX),
+            advanced: Notify::new(),
+        }
     }
 
     /// Returns whether the node may have been paused before `moment` and has not caught up since.

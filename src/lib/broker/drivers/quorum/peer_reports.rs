@@ -1,6 +1,7 @@
 //! The task that requests the other nodes' quorum reports, and passes them to the Raft driver.
 //!
-//! It requests a report when a node connects, and again as long as that report contradicts this node's voters.
+//! It requests a report when a node connects, and again as long as that report contradicts this
+//! node's voters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,9 +47,12 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
     let mut requested: BTreeMap<BrokerId, (Target, Outcome)> = BTreeMap::new();
     loop {
         let mut targets = BTreeMap::new();
-        // A node of another cluster cannot be connected to. It matters only to a node that may have founded its cluster by mistake.
+        // A node of another cluster cannot be connected to. It matters only to a node that may have
+        // founded its cluster by mistake.
         if quorum.roles.members().voters.len() <= 1 {
-            let incoming = [callers.borrow().clone(), Vec::from_iter(foreign_caller.borrow().clone())].concat();
+            let incoming =
+                [callers.borrow().clone(), Vec::from_iter(foreign_caller.borrow().clone())]
+                    .concat();
             for IncomingPeer { id, address } in incoming {
                 targets.insert(id, Target { address, incarnation: None });
             }
@@ -63,9 +67,15 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
         for id in requested.keys().filter(|id| !targets.contains_key(id)) {
             forget(&quorum, *id).await;
         }
-        requested.retain(|id, (target, outcome)| targets.get(id) == Some(target) && *outcome == Outcome::Settled);
+        requested.retain(|id, (target, outcome)| {
+            targets.get(id) == Some(target) && *outcome == Outcome::Settled
+        });
         targets.retain(|id, _| !requested.contains_key(id));
-        let outcomes = join_all(targets.iter().map(|(id, target)| request_report(&quorum, &peers, cluster, *id, &target.address))).await;
+        let outcomes =
+            join_all(targets.iter().map(|(id, target)| {
+                request_report(&quorum, &peers, cluster, *id, &target.address)
+            }))
+            .await;
         let must_repeat = outcomes.contains(&Outcome::Repeat);
         for ((id, target), outcome) in targets.into_iter().zip(outcomes) {
             requested.insert(id, (target, outcome));
@@ -81,14 +91,24 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
 }
 
 /// Requests a node's report, and passes it to the driver.
-async fn request_report(quorum: &QuorumHandle, peers: &Peers, cluster: Uuid, peer: BrokerId, address: &str) -> Outcome {
+async fn request_report(
+    quorum: &QuorumHandle,
+    peers: &Peers,
+    cluster: Uuid,
+    peer: BrokerId,
+    address: &str,
+) -> Outcome {
     let request = peers.call_any_cluster(peer, address, &QuorumReportRequest {});
     let (peer_cluster, response) = match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
         Ok(Ok(received)) => received,
         failed => {
             forget(quorum, peer).await;
             // An older klog closes the connection, because it does not know the request.
-            return if matches!(failed, Ok(Err(PeerError::Ended))) { Outcome::Settled } else { Outcome::Repeat };
+            return if matches!(failed, Ok(Err(PeerError::Ended))) {
+                Outcome::Settled
+            } else {
+                Outcome::Repeat
+            };
         }
     };
     let Ok(report) = QuorumReport::decode(response.report) else {
@@ -96,14 +116,20 @@ async fn request_report(quorum: &QuorumHandle, peers: &Peers, cluster: Uuid, pee
         return Outcome::Settled;
     };
     let is_same_cluster = peer_cluster == cluster || peer_cluster == Uuid::ZERO;
-    let origin = if is_same_cluster { ReportOrigin::SameCluster } else { ReportOrigin::OtherCluster };
-    match quorum.driver.call(|reply| DriverCommand::ReceiveReport { peer, origin, report, reply }).await {
+    let origin =
+        if is_same_cluster { ReportOrigin::SameCluster } else { ReportOrigin::OtherCluster };
+    match quorum
+        .driver
+        .call(|reply| DriverCommand::ReceiveReport { peer, origin, report, reply })
+        .await
+    {
         Ok(false) => Outcome::Settled,
         Ok(true) | Err(_) => Outcome::Repeat,
     }
 }
 
-/// Retries while the driver's queue is full, because a report that stays behind could keep this node from campaigning.
+/// Retries while the driver's queue is full, because a report that stays behind could keep this
+/// node from campaigning.
 async fn forget(quorum: &QuorumHandle, peer: BrokerId) {
     while quorum.driver.try_send(DriverCommand::ForgetReport(peer)).is_err() {
         tokio::time::sleep(TICK).await;

@@ -1,4 +1,5 @@
-//! Sends and handles BrokerReport: a broker's replica limit and static cordon, and the leader epochs that its logs have from discarded metadata.
+//! Sends and handles BrokerReport: a broker's replica limit and static cordon, and the leader
+//! epochs that its logs have from discarded metadata.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -19,19 +20,33 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 pub(super) static REPLICA_LIMIT: LazyLock<usize> = LazyLock::new(replica_capacity);
 
 impl ControllerClient {
-    /// Retries until the controller has the report. Returns at once if there is nothing new, or if the controller is too old for it.
+    /// Retries until the controller has the report. Returns at once if there is nothing new, or if
+    /// the controller is too old for it.
     pub(super) async fn report(&self, logs: Vec<LogEpoch>) {
         let me = self.metadata.node_id();
         let is_cordoned = self.metadata.has_static_cordon();
-        let request = BrokerReportRequest { replica_limit: i64::try_from(*REPLICA_LIMIT).unwrap_or(i64::MAX), logs, is_cordoned };
-        while !request.logs.is_empty() || self.replica_limit_of(me) != Some(*REPLICA_LIMIT) || self.has_static_cordon(me) != is_cordoned {
+        let request = BrokerReportRequest {
+            replica_limit: i64::try_from(*REPLICA_LIMIT).unwrap_or(i64::MAX),
+            logs,
+            is_cordoned,
+        };
+        while !request.logs.is_empty()
+            || self.replica_limit_of(me) != Some(*REPLICA_LIMIT)
+            || self.has_static_cordon(me) != is_cordoned
+        {
             let response = match self.controller_id() {
-                Some(controller) if controller == me => Some(self.handle_report(me, &request).await),
+                Some(controller) if controller == me => {
+                    Some(self.handle_report(me, &request).await)
+                }
                 // A controller that supports this API records its own limit with its first change.
                 Some(controller) if self.replica_limit_of(controller).is_none() => return,
-                Some(controller) => {
-                    tokio::time::timeout(TIMEOUT, self.peers.call_dedicated(controller, 0, &request)).await.ok().and_then(Result::ok)
-                }
+                Some(controller) => tokio::time::timeout(
+                    TIMEOUT,
+                    self.peers.call_dedicated(controller, 0, &request),
+                )
+                .await
+                .ok()
+                .and_then(Result::ok),
                 None => None,
             };
             if response.is_some_and(|response| response.error_code == 0) {
@@ -41,7 +56,8 @@ impl ControllerClient {
         }
     }
 
-    /// Reports the replica limit and the cordon whenever the metadata lacks them, as it does when the first upgraded node becomes the controller.
+    /// Reports the replica limit and the cordon whenever the metadata lacks them, as it does when
+    /// the first upgraded node becomes the controller.
     pub(super) async fn keep_limit_reported(&self) {
         let mut updates = self.metadata.watch();
         while updates.changed().await.is_ok() {
@@ -50,22 +66,48 @@ impl ControllerClient {
     }
 
     /// Commits a broker's report, if this node is the controller.
-    pub(crate) async fn handle_report(&self, broker: BrokerId, request: &BrokerReportRequest) -> BrokerReportResponse {
+    pub(crate) async fn handle_report(
+        &self,
+        broker: BrokerId,
+        request: &BrokerReportRequest,
+    ) -> BrokerReportResponse {
         let committed: Result<(), ControlError> = async {
             if self.has_static_cordon(broker) != request.is_cordoned {
-                self.commit_locally(InternalCommand::Annotate(Annotation::StaticCordon(broker, request.is_cordoned))).await?;
+                self.commit_locally(InternalCommand::Annotate(Annotation::StaticCordon(
+                    broker,
+                    request.is_cordoned,
+                )))
+                .await?;
             }
-            if let Some(limit) = usize::try_from(request.replica_limit).ok().filter(|limit| self.replica_limit_of(broker) != Some(*limit)) {
-                self.commit_locally(InternalCommand::Annotate(Annotation::ReplicaLimit(broker, limit))).await?;
+            if let Some(limit) = usize::try_from(request.replica_limit)
+                .ok()
+                .filter(|limit| self.replica_limit_of(broker) != Some(*limit))
+            {
+                self.commit_locally(InternalCommand::Annotate(Annotation::ReplicaLimit(
+                    broker, limit,
+                )))
+                .await?;
             }
-            let parse = |log: &LogEpoch| Some((log.topic_id, PartitionIndex::new(log.partition)?, LeaderEpoch::new(log.leader_epoch)?));
+            let parse = |log: &LogEpoch| {
+                Some((
+                    log.topic_id,
+                    PartitionIndex::new(log.partition)?,
+                    LeaderEpoch::new(log.leader_epoch)?,
+                ))
+            };
             if !request.logs.is_empty() {
-                self.commit_locally(InternalCommand::RecoverLogs(broker, request.logs.iter().filter_map(parse).collect())).await?;
+                self.commit_locally(InternalCommand::RecoverLogs(
+                    broker,
+                    request.logs.iter().filter_map(parse).collect(),
+                ))
+                .await?;
             }
             Ok(())
         }
         .await;
-        BrokerReportResponse { error_code: committed.map_or_else(|error| to_wire::control(&error).code(), |()| 0) }
+        BrokerReportResponse {
+            error_code: committed.map_or_else(|error| to_wire::control(&error).code(), |()| 0),
+        }
     }
 
     fn has_static_cordon(&self, broker: BrokerId) -> bool {

@@ -1,6 +1,7 @@
 //! Builds the metadata of a local cluster that is reset or restored, while its nodes are down.
 //!
-//! Clients may stay open, so nothing that they remember may go back. To them, a restore looks like an unclean leader election:
+//! Clients may stay open, so nothing that they remember may go back. To them, a restore looks like
+//! an unclean leader election:
 //!
 //! | What a client remembers | After the restore |
 //! |---|---|
@@ -23,7 +24,8 @@ use crate::raft::offline::{self, StoredLog};
 use crate::types::files::{QUORUM, QUORUM_LOG};
 use crate::types::{BrokerId, LeaderEpoch, Uuid};
 
-/// Limits the reserved topic ids, which would otherwise grow with each test that creates a topic with a new name.
+/// Limits the reserved topic ids, which would otherwise grow with each test that creates a topic
+/// with a new name.
 const RESERVED_TOPIC_IDS_MAX: usize = 10_000;
 
 /// The cluster metadata as it is stored in data directories.
@@ -34,9 +36,13 @@ pub struct StoredMetadata {
 }
 
 impl StoredMetadata {
-    /// Reads the newest metadata in these data directories. Skips damaged logs, and fails if no directory has a valid one.
+    /// Reads the newest metadata in these data directories. Skips damaged logs, and fails if no
+    /// directory has a valid one.
     pub fn read(data_dirs: &[impl AsRef<Path>]) -> io::Result<StoredMetadata> {
-        let quorums = data_dirs.iter().map(|data| data.as_ref().join(QUORUM)).filter(|quorum| quorum.join(QUORUM_LOG).exists());
+        let quorums = data_dirs
+            .iter()
+            .map(|data| data.as_ref().join(QUORUM))
+            .filter(|quorum| quorum.join(QUORUM_LOG).exists());
         let logs = quorums.filter_map(|quorum| offline::read(FolderDisk::open(&quorum).ok()?).ok());
         let newest = logs.filter_map(StoredMetadata::replay).max_by_key(|metadata| metadata.last);
         newest.ok_or_else(|| io::Error::other("no node has a valid metadata log"))
@@ -56,7 +62,8 @@ impl StoredMetadata {
         (image.cluster_id() != Uuid::ZERO).then_some(StoredMetadata { image, last: log.last })
     }
 
-    /// Returns the metadata of an empty cluster with the same id. Pass it to [`StoredMetadata::replacing`] before it is written.
+    /// Returns the metadata of an empty cluster with the same id. Pass it to
+    /// [`StoredMetadata::replacing`] before it is written.
     pub fn emptied(&self) -> StoredMetadata {
         let mut image = ClusterImage::default();
         image.apply(&Record::Cluster { id: self.image.cluster_id() });
@@ -71,7 +78,8 @@ impl StoredMetadata {
         let mut image = ClusterImage::default();
         for record in new.to_records() {
             image.apply(&match record {
-                // A fenced broker can register at once. It keeps its partitions, so the start needs no elections.
+                // A fenced broker can register at once. It keeps its partitions, so the start needs
+                // no elections.
                 Record::Broker(broker) => {
                     let at = old.broker(broker.id);
                     Record::Broker(Broker {
@@ -83,40 +91,71 @@ impl StoredMetadata {
                         ..broker
                     })
                 }
-                Record::Partition { topic, index, partition } => {
-                    Record::Partition { topic, index, partition: Partition { leader_epoch: epoch, ..partition } }
+                Record::Partition { topic, index, partition } => Record::Partition {
+                    topic,
+                    index,
+                    partition: Partition { leader_epoch: epoch, ..partition },
+                },
+                Record::ProducerIds { next } => {
+                    Record::ProducerIds { next: next.max(old.producer_id_next()) }
                 }
-                Record::ProducerIds { next } => Record::ProducerIds { next: next.max(old.producer_id_next()) },
                 // These follow from `current`, below.
-                _ if matches!(Annotation::of_record(&record), Some(Annotation::QuorumRole(..) | Annotation::ReservedTopicId(..))) => {
+                _ if matches!(
+                    Annotation::of_record(&record),
+                    Some(Annotation::QuorumRole(..) | Annotation::ReservedTopicId(..))
+                ) =>
+                {
                     continue;
                 }
                 other => other,
             });
         }
-        let roles = old.annotations().quorum_roles.iter().map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
-        let unused = old.annotations().reserved_topic_ids.iter().filter(|(_, name)| old.topic(name.as_str()).is_none()).cloned();
+        let roles = old
+            .annotations()
+            .quorum_roles
+            .iter()
+            .map(|(broker, role)| Annotation::QuorumRole(*broker, *role));
+        let unused = old
+            .annotations()
+            .reserved_topic_ids
+            .iter()
+            .filter(|(_, name)| old.topic(name.as_str()).is_none())
+            .cloned();
         let known = old.topics().map(|topic| (topic.id, topic.name.clone())).chain(unused);
-        let is_deleted = |id| new.annotations().deleted_topics.iter().any(|(deleted, _)| *deleted == id);
-        let removed = known.filter(|(id, name)| new.topic(name.as_str()).is_none() && !is_deleted(*id));
-        let reserved = removed.take(RESERVED_TOPIC_IDS_MAX).map(|(id, name)| Annotation::ReservedTopicId(id, name));
+        let is_deleted =
+            |id| new.annotations().deleted_topics.iter().any(|(deleted, _)| *deleted == id);
+        let removed =
+            known.filter(|(id, name)| new.topic(name.as_str()).is_none() && !is_deleted(*id));
+        let reserved = removed
+            .take(RESERVED_TOPIC_IDS_MAX)
+            .map(|(id, name)| Annotation::ReservedTopicId(id, name));
         for annotation in roles.chain(reserved).chain([Annotation::RestoreEpoch(epoch)]) {
             image.apply(&annotation.to_record());
         }
         // Broker epochs are indexes of the metadata log, so they continue to rise too.
-        StoredMetadata { image, last: (self.last.0.max(current.last.0) + 1, self.last.1.max(current.last.1) + 1) }
+        StoredMetadata {
+            image,
+            last: (self.last.0.max(current.last.0) + 1, self.last.1.max(current.last.1) + 1),
+        }
     }
 
     /// Replaces the metadata log in a data directory, which is created if necessary.
-    pub fn write(&self, data: &Path, voters: &[BrokerId], observers: &[BrokerId]) -> io::Result<()> {
+    pub fn write(
+        &self,
+        data: &Path,
+        voters: &[BrokerId],
+        observers: &[BrokerId],
+    ) -> io::Result<()> {
         make_private(data)?;
         remove_tree(&data.join(QUORUM))?;
         let state = Bytes::from(entry::encode(&self.image.to_records()));
-        offline::write(FolderDisk::open(&data.join(QUORUM))?, self.last, state, voters, observers).map_err(io::Error::other)
+        offline::write(FolderDisk::open(&data.join(QUORUM))?, self.last, state, voters, observers)
+            .map_err(io::Error::other)
     }
 }
 
 fn highest_epoch(image: &ClusterImage) -> LeaderEpoch {
-    let epochs = image.topics().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_epoch);
+    let epochs =
+        image.topics().flat_map(|topic| &topic.partitions).map(|partition| partition.leader_epoch);
     epochs.fold(image.annotations().restore_epoch, LeaderEpoch::max)
 }

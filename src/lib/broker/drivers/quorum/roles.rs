@@ -17,7 +17,8 @@ pub struct Role {
     pub term: u64,
     /// Whether this node is the leader and has applied all entries committed before its election.
     pub i_lead: bool,
-    /// If this node is the leader, the other node that led before it and how long that node had been silent.
+    /// If this node is the leader, the other node that led before it and how long that node had
+    /// been silent.
     pub before: Option<SilentBroker>,
 }
 
@@ -55,7 +56,8 @@ impl Default for Roles {
 }
 
 impl Roles {
-    /// Assigns the next sequence number, so that a role that is published late cannot overwrite a newer one.
+    /// Assigns the next sequence number, so that a role that is published late cannot overwrite a
+    /// newer one.
     pub fn next(&self, role: Role) -> SequencedRole {
         SequencedRole { number: self.counter.fetch_add(1, Ordering::Relaxed) + 1, role }
     }
@@ -92,7 +94,10 @@ impl Roles {
     /// Waits until the role differs from `known`.
     pub async fn changed_from(&self, known: Role) -> Role {
         let mut published = self.published.subscribe();
-        let role = published.wait_for(|published| published.role != known).await.map(|published| published.role);
+        let role = published
+            .wait_for(|published| published.role != known)
+            .await
+            .map(|published| published.role);
         role.unwrap_or(known)
     }
 }
@@ -104,7 +109,8 @@ mod tests {
     #[test]
     fn late_role_does_not_overwrite_a_newer_one() {
         let roles = Roles::default();
-        let won = roles.next(Role { leader: BrokerId::new(1), term: 2, i_lead: true, before: None });
+        let won =
+            roles.next(Role { leader: BrokerId::new(1), term: 2, i_lead: true, before: None });
         let lost = roles.next(Role { leader: None, term: 3, i_lead: false, before: None });
         roles.publish(lost);
         roles.publish(won);

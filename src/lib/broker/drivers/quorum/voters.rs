@@ -27,14 +27,20 @@ pub enum VoterError {
     AlreadyVoter(BrokerId),
     #[error("Node {id} is not a voter. The voters are {}.", list(voters))]
     NotVoter { id: BrokerId, voters: BTreeSet<BrokerId> },
-    #[error("Node {0} has not joined the cluster. Start it with the cluster's secret and --peers first.")]
+    #[error(
+        "Node {0} has not joined the cluster. Start it with the cluster's secret and --peers \
+         first."
+    )]
     Unknown(BrokerId),
     #[error("Node {0} is the only voter. Add another one first.")]
     LastVoter(BrokerId),
-    #[error("Node {0} is offline or has not caught up with the metadata log. Start it, or retry later.")]
+    #[error(
+        "Node {0} is offline or has not caught up with the metadata log. Start it, or retry later."
+    )]
     Behind(BrokerId),
     #[error(
-        "The quorum would lose its majority: the voters would be {}, with {} offline or behind. Start or remove those voters first.",
+        "The quorum would lose its majority: the voters would be {}, with {} offline or behind. \
+         Start or remove those voters first.",
         list(voters),
         list(offline)
     )]
@@ -49,21 +55,29 @@ impl VoterError {
             VoterError::AlreadyVoter(_) => ErrorCode::DuplicateVoter,
             VoterError::NotVoter { .. } => ErrorCode::VoterNotFound,
             VoterError::Unknown(_) => ErrorCode::BrokerIdNotRegistered,
-            VoterError::LastVoter(_) | VoterError::Behind(_) | VoterError::NoMajority { .. } => ErrorCode::InvalidRequest,
+            VoterError::LastVoter(_) | VoterError::Behind(_) | VoterError::NoMajority { .. } => {
+                ErrorCode::InvalidRequest
+            }
             VoterError::Control(error) => crate::broker::to_wire::control(error),
         }
     }
 }
 
 impl ControllerClient {
-    /// Gives a node a role, and returns when the change is committed. Concurrent changes run one after the other.
+    /// Gives a node a role, and returns when the change is committed. Concurrent changes run one
+    /// after the other.
     ///
-    /// Fails with `NotController` unless this node is the controller. A controller that is to be removed first transfers its leadership.
-    pub(crate) async fn change_voter(&self, id: BrokerId, role: QuorumRole) -> Result<(), VoterError> {
+    /// Fails with `NotController` unless this node is the controller. A controller that is to be
+    /// removed first transfers its leadership.
+    pub(crate) async fn change_voter(
+        &self,
+        id: BrokerId,
+        role: QuorumRole,
+    ) -> Result<(), VoterError> {
         let _guard = self.quorum.changing_members.lock().await;
         let term = self.quorum.roles.role().term;
-        // Committing the barrier also completes any change that is in progress. A node that has just died will lack this entry, so it does
-        // not count as caught up.
+        // Committing the barrier also completes any change that is in progress. A node that has
+        // just died will lack this entry, so it does not count as caught up.
         let barrier = self.commit_locally(InternalCommand::Barrier).await?;
         let status = self.leader_status().await?;
         let basis = ChangeBasis { term, voters: status.voters.clone() };
@@ -75,27 +89,44 @@ impl ControllerClient {
         // The role is recorded first, so that no later controller undoes the change.
         self.commit_locally(InternalCommand::Annotate(Annotation::QuorumRole(id, role))).await?;
         let proposed = self.quorum.driver.call(|reply| match role {
-            QuorumRole::Voter => DriverCommand::Change(MembershipChange::AddVoter(id), basis, reply),
+            QuorumRole::Voter => {
+                DriverCommand::Change(MembershipChange::AddVoter(id), basis, reply)
+            }
             QuorumRole::Observer => DriverCommand::Demote(id, basis, reply),
         });
         let index = match proposed.await {
             Ok(Ok(proposed)) => proposed.index,
             Ok(Err(MembershipChangeError::Already)) => return Ok(()),
-            Ok(Err(MembershipChangeError::NotLeader(_) | MembershipChangeError::Leader)) => return Err(ControlError::NotController.into()),
-            Ok(Err(MembershipChangeError::InProgress)) | Err(_) => return Err(ControlError::Busy.into()),
+            Ok(Err(MembershipChangeError::NotLeader(_) | MembershipChangeError::Leader)) => {
+                return Err(ControlError::NotController.into());
+            }
+            Ok(Err(MembershipChangeError::InProgress)) | Err(_) => {
+                return Err(ControlError::Busy.into());
+            }
         };
         if !self.metadata.wait_for(index, Instant::now() + COMMIT_TIMEOUT).await {
             return Err(ControlError::TimedOut.into());
         }
         // Another leader may have replaced the entry.
-        if self.leader_status().await?.voters == voters { Ok(()) } else { Err(ControlError::Lost.into()) }
+        if self.leader_status().await?.voters == voters {
+            Ok(())
+        } else {
+            Err(ControlError::Lost.into())
+        }
     }
 
-    fn voters_after(&self, status: Status, id: BrokerId, role: QuorumRole) -> Result<BTreeSet<BrokerId>, VoterError> {
+    fn voters_after(
+        &self,
+        status: Status,
+        id: BrokerId,
+        role: QuorumRole,
+    ) -> Result<BTreeSet<BrokerId>, VoterError> {
         let Status { mut voters, learners, .. } = status;
         match role {
             QuorumRole::Voter if !voters.insert(id) => Err(VoterError::AlreadyVoter(id)),
-            QuorumRole::Voter if self.metadata.image().broker(id).is_none() => Err(VoterError::Unknown(id)),
+            QuorumRole::Voter if self.metadata.image().broker(id).is_none() => {
+                Err(VoterError::Unknown(id))
+            }
             QuorumRole::Voter if !learners.contains(&id) => Err(VoterError::Behind(id)),
             QuorumRole::Observer if !voters.remove(&id) => Err(VoterError::NotVoter { id, voters }),
             QuorumRole::Observer if voters.is_empty() => Err(VoterError::LastVoter(id)),
@@ -104,15 +135,25 @@ impl ControllerClient {
     }
 
     /// Waits until the added node and a majority of `voters` have the entry at `index`.
-    async fn await_majority(&self, voters: &BTreeSet<BrokerId>, added: Option<BrokerId>, index: u64) -> Result<(), VoterError> {
+    async fn await_majority(
+        &self,
+        voters: &BTreeSet<BrokerId>,
+        added: Option<BrokerId>,
+        index: u64,
+    ) -> Result<(), VoterError> {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
             let status = self.leader_status().await?;
-            let is_offline = |id: &BrokerId| *id != status.me && status.progress.get(id).is_none_or(|progress| progress.matched < index);
+            let is_offline = |id: &BrokerId| {
+                *id != status.me
+                    && status.progress.get(id).is_none_or(|progress| progress.matched < index)
+            };
             let offline: BTreeSet<BrokerId> = voters.iter().copied().filter(is_offline).collect();
             let error = match added.filter(is_offline) {
                 Some(id) => VoterError::Behind(id),
-                None if 2 * offline.len() >= voters.len() => VoterError::NoMajority { voters: voters.clone(), offline },
+                None if 2 * offline.len() >= voters.len() => {
+                    VoterError::NoMajority { voters: voters.clone(), offline }
+                }
                 None => return Ok(()),
             };
             if Instant::now() >= deadline {
@@ -122,14 +163,17 @@ impl ControllerClient {
         }
     }
 
-    /// Transfers the leadership, and returns the error that sends the request to the next controller.
+    /// Transfers the leadership, and returns the error that sends the request to the next
+    /// controller.
     async fn resign(&self) -> ControlError {
         let role = self.quorum.roles.role();
         let deadline = Instant::now() + COMMIT_TIMEOUT;
         while Instant::now() < deadline {
             // A transfer fails if the successor does not catch up within an election timeout.
             let _ = self.quorum.driver.try_send(DriverCommand::TransferLeadership);
-            if !role.i_lead || timeout(TRANSFER_BACKOFF, self.quorum.roles.changed_from(role)).await.is_ok() {
+            if !role.i_lead
+                || timeout(TRANSFER_BACKOFF, self.quorum.roles.changed_from(role)).await.is_ok()
+            {
                 return ControlError::NotController;
             }
         }
@@ -137,19 +181,31 @@ impl ControllerClient {
     }
 
     async fn leader_status(&self) -> Result<Status, ControlError> {
-        self.quorum.status().await.ok().filter(|status| status.i_lead).ok_or(ControlError::NotController)
+        self.quorum
+            .status()
+            .await
+            .ok()
+            .filter(|status| status.i_lead)
+            .ok_or(ControlError::NotController)
     }
 }
 
 /// Returns a warning if the voters in `--peers` are not the cluster's.
-pub(super) fn peers_mismatch(peers: &BTreeSet<BrokerId>, voters: &BTreeSet<BrokerId>) -> Option<String> {
+pub(super) fn peers_mismatch(
+    peers: &BTreeSet<BrokerId>,
+    voters: &BTreeSet<BrokerId>,
+) -> Option<String> {
     let add = peers.difference(voters).map(|id| format!("'klog cluster quorum add {id}'"));
     let remove = voters.difference(peers).map(|id| format!("'klog cluster quorum remove {id}'"));
     let commands = add.chain(remove).collect::<Vec<_>>().join(", then ");
     let peers = list(peers);
     let voters = list(voters);
-    (!commands.is_empty())
-        .then(|| format!("--peers lists {peers}, but the voters are {voters}: it does not change them. Correct --peers, or run {commands}"))
+    (!commands.is_empty()).then(|| {
+        format!(
+            "--peers lists {peers}, but the voters are {voters}: it does not change them. Correct \
+             --peers, or run {commands}"
+        )
+    })
 }
 
 pub(super) fn list(ids: &BTreeSet<BrokerId>) -> String {

@@ -1,4 +1,5 @@
-//! Keeps the cluster time current, and logs when this node's clock starts or stops differing from the other nodes'.
+//! Keeps the cluster time current, and logs when this node's clock starts or stops differing from
+//! the other nodes'.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,7 +11,8 @@ use super::Replicator;
 
 /// How often this node's own clock is read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the peers' clocks are read while a majority agrees with this node's, and while it does not.
+/// How often the peers' clocks are read while a majority agrees with this node's, and while it does
+/// not.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 const SAMPLE_INTERVAL_SKEWED: Duration = Duration::from_secs(3);
 
@@ -23,7 +25,8 @@ impl Replicator {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             clock.retain(&self.peers.ids());
-            let interval = if logged == Agreement::Agrees { SAMPLE_INTERVAL } else { SAMPLE_INTERVAL_SKEWED };
+            let interval =
+                if logged == Agreement::Agrees { SAMPLE_INTERVAL } else { SAMPLE_INTERVAL_SKEWED };
             // Confirm a change before logging it, because the peers' clocks may have been set too.
             if clock.update() != logged || sampled_at.elapsed() >= interval {
                 self.peers.sample_clocks().await;

@@ -1,7 +1,9 @@
-//! The replica fetcher: one task per leader that replicates all partitions which this node follows there.
+//! The replica fetcher: one task per leader that replicates all partitions which this node follows
+//! there.
 //!
-//! One fetch at a time is delayed at the leader. A partition that is new, or whose backoff has ended, does not wait for it. It is fetched
-//! at once over a second connection, which makes the leader release the delayed fetch, so that the next one includes the partition.
+//! One fetch at a time is delayed at the leader. A partition that is new, or whose backoff has
+//! ended, does not wait for it. It is fetched at once over a second connection, which makes the
+//! leader release the delayed fetch, so that the next one includes the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -30,7 +32,8 @@ const FETCH_VERSION: i16 = 17;
 const LIST_OFFSETS_VERSION: i16 = 9;
 /// The timeout of a fetch that the leader does not delay.
 const IMMEDIATE_FETCH_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the report of a corrupt batch may hold up the other partitions. Its response is not needed.
+/// How long the report of a corrupt batch may hold up the other partitions. Its response is not
+/// needed.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long to wait for a released fetch to return before releasing it again.
 const RELEASE_RETRY_MS: u64 = 20;
@@ -38,8 +41,9 @@ const RELEASE_RETRY_MS: u64 = 20;
 const REPEATED_PARTITIONS_MAX: usize = 256;
 /// The first backoff after a failure. It doubles up to `replica.fetch.backoff.ms`.
 const BACKOFF_MS_MIN: u64 = 10;
-/// How long one response may spend on starting leader epochs. Each start writes a file, and the leader's other partitions would fall out
-/// of the ISR while thousands are written. The remaining records are fetched again.
+/// How long one response may spend on starting leader epochs. Each start writes a file, and the
+/// leader's other partitions would fall out of the ISR while thousands are written. The remaining
+/// records are fetched again.
 const NEW_EPOCHS_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// A partition that this fetcher replicates.
@@ -65,11 +69,24 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub(super) fn new(replicator: Arc<Replicator>, leader: BrokerId, inbox: Arc<FetcherInbox>) -> Fetcher {
+    pub(super) fn new(
+        replicator: Arc<Replicator>,
+        leader: BrokerId,
+        inbox: Arc<FetcherInbox>,
+    ) -> Fetcher {
         let followed = BTreeMap::new();
         let fetchable = BTreeMap::new();
         let changed = BTreeSet::new();
-        Fetcher { replicator, leader, inbox, followed, backoffs: BTreeMap::new(), fetchable, changed, session: FollowerSession::default() }
+        Fetcher {
+            replicator,
+            leader,
+            inbox,
+            followed,
+            backoffs: BTreeMap::new(),
+            fetchable,
+            changed,
+            session: FollowerSession::default(),
+        }
     }
 
     /// Replicates until dropped.
@@ -88,7 +105,8 @@ impl Fetcher {
             match self.fetch().await {
                 true => backoff_ms = 0,
                 false => {
-                    // The leader may be down or shutting down. Refresh all partitions, because they may get another leader at any moment.
+                    // The leader may be down or shutting down. Refresh all partitions, because they
+                    // may get another leader at any moment.
                     let followed: Vec<Key> = self.followed.keys().copied().collect();
                     followed.into_iter().for_each(|key| _ = self.refresh_partition(key));
                     backoff_ms = (backoff_ms * 2).clamp(BACKOFF_MS_MIN, self.backoff_ms_max());
@@ -131,7 +149,8 @@ impl Fetcher {
         }
     }
 
-    /// Processes the inbox and ends expired backoffs. Returns the partitions that have become fetchable.
+    /// Processes the inbox and ends expired backoffs. Returns the partitions that have become
+    /// fetchable.
     fn refresh(&mut self) -> BTreeSet<Key> {
         let now = self.replicator.clock.tick();
         let mut fresh = BTreeSet::new();
@@ -150,7 +169,9 @@ impl Fetcher {
     /// Pauses throttled partitions while this node is over `follower.replication.throttled.rate`.
     fn apply_throttle(&mut self, now: Tick) {
         let Some(rate) = self.replicator.metadata.config().follower_throttle_rate else { return };
-        let Some(until) = self.replicator.partitions.replication().taken.pause(now, rate) else { return };
+        let Some(until) = self.replicator.partitions.replication().taken.pause(now, rate) else {
+            return;
+        };
         let me = self.replicator.metadata.node_id();
         for (key, followed) in &self.followed {
             if self.fetchable.contains_key(key) && followed.partition.is_throttled(me, me) {
@@ -168,19 +189,30 @@ impl Fetcher {
         if let Records::Here(bytes) = &result.records
             && partition.is_throttled(me, me)
         {
-            self.replicator.partitions.replication().taken.take(self.replicator.clock.tick(), rate, bytes.len());
+            self.replicator.partitions.replication().taken.take(
+                self.replicator.clock.tick(),
+                rate,
+                bytes.len(),
+            );
         }
     }
 
-    /// Ends a partition's backoff and computes its next fetch. Drops the partition and returns `false` if it no longer follows this leader.
+    /// Ends a partition's backoff and computes its next fetch. Drops the partition and returns
+    /// `false` if it no longer follows this leader.
     fn refresh_partition(&mut self, key: Key) -> bool {
         self.changed.insert(key);
         self.backoffs.remove(&key);
         let Some(followed) = self.followed.get(&key) else { return false };
         match followed.partition.copy_ask().filter(|(fetch, _)| fetch.leader == self.leader) {
             Some((fetch, log_start)) => {
-                self.fetchable
-                    .insert(key, PartitionFetch { position: fetch, log_start, compaction: followed.partition.compaction_report() });
+                self.fetchable.insert(
+                    key,
+                    PartitionFetch {
+                        position: fetch,
+                        log_start,
+                        compaction: followed.partition.compaction_report(),
+                    },
+                );
                 true
             }
             None => {
@@ -202,12 +234,14 @@ impl Fetcher {
         }
     }
 
-    /// Runs the flushes that `flush.messages` and `flush.ms` require. Call it before each fetch, because the fetch offset acknowledges all
-    /// earlier records. A partition whose flush fails backs off, and is not fetched until a flush succeeds.
+    /// Runs the flushes that `flush.messages` and `flush.ms` require. Call it before each fetch,
+    /// because the fetch offset acknowledges all earlier records. A partition whose flush fails
+    /// backs off, and is not fetched until a flush succeeds.
     async fn flush(&mut self) {
         let now = self.replicator.clock.wall();
         let due = |key: &Key| {
-            let partition = &self.followed.get(key).filter(|_| self.fetchable.contains_key(key))?.partition;
+            let partition =
+                &self.followed.get(key).filter(|_| self.fetchable.contains_key(key))?.partition;
             let end = partition.with_log(|log| log.flush_due(now).then(|| log.end()))??;
             Some((*key, self.replicator.flushes.begin(partition, end, now)))
         };
@@ -218,16 +252,22 @@ impl Fetcher {
         }
     }
 
-    /// Runs one delayed fetch, and fetches new partitions separately while it waits. Returns `false` if the fetcher should back off.
+    /// Runs one delayed fetch, and fetches new partitions separately while it waits. Returns
+    /// `false` if the fetcher should back off.
     async fn fetch(&mut self) -> bool {
         let limits = self.limits(self.replicator.metadata.config().replica_fetch_wait_ms);
         let request = self.session.request(&self.fetchable, &self.changed, &limits);
         self.changed.clear();
         let replicator = Arc::clone(&self.replicator);
         let leader = self.leader;
-        let mut delayed = pin!(replicator.peers.call(leader, PeerConnectionClass::Fetch, FETCH_VERSION, &request));
-        // `fresh` has the partitions that the delayed fetch lacks. That fetch may reach the leader after the request that should release
-        // it, so the release is repeated until it returns.
+        let mut delayed = pin!(replicator.peers.call(
+            leader,
+            PeerConnectionClass::Fetch,
+            FETCH_VERSION,
+            &request
+        ));
+        // `fresh` has the partitions that the delayed fetch lacks. That fetch may reach the leader
+        // after the request that should release it, so the release is repeated until it returns.
         let mut fresh = BTreeSet::new();
         let mut repeat_at = None;
         let response = loop {
@@ -236,15 +276,16 @@ impl Fetcher {
                 response = &mut delayed => break response,
                 () = self.wait(until) => {
                     fresh.extend(self.refresh());
-                    // An ISR change leaves the fetch as it is. A separate one would only wait behind this node's requests to the
-                    // controller, if that is the leader, and stall the other partitions.
+                    // An ISR change leaves the fetch as it is. A separate one would only wait
+                    // behind this node's requests to the controller, if that is the leader, and
+                    // stall the other partitions.
                     fresh.retain(|key| self.fetchable.get(key).is_some_and(|fetch| self.session.sent(key) != Some(fetch)));
                     if !fresh.is_empty() {
-                        // Do not repeat after a timeout. The late response still uses bandwidth, and more of them would slow the delayed
-                        // fetch.
+                        // Do not repeat after a timeout. The late response still uses bandwidth,
+                        // and more of them would slow the delayed fetch.
                         repeat_at = self.fetch_fresh(&fresh).await.then(|| self.replicator.clock.tick().plus_ms(RELEASE_RETRY_MS));
-                        // After a failover, `fresh` has thousands of partitions. Repeat only a few; the rest can wait for the session's
-                        // next request.
+                        // After a failover, `fresh` has thousands of partitions. Repeat only a few;
+                        // the rest can wait for the session's next request.
                         fresh = fresh.into_iter().take(REPEATED_PARTITIONS_MAX).collect();
                     }
                 }
@@ -253,59 +294,89 @@ impl Fetcher {
         let Ok(response) = response else { return false };
         let was_full = self.session.is_new();
         if !self.session.handle_response(&response) {
-            // If only the session was lost, retry at once with a full request. If a full request was rejected, back off.
+            // If only the session was lost, retry at once with a full request. If a full request
+            // was rejected, back off.
             return !was_full;
         }
-        let requested: BTreeMap<Key, PartitionFetch> =
-            keys(&response).into_iter().filter_map(|key| Some((key, *self.session.sent(&key)?))).collect_map();
+        let requested: BTreeMap<Key, PartitionFetch> = keys(&response)
+            .into_iter()
+            .filter_map(|key| Some((key, *self.session.sent(&key)?)))
+            .collect_map();
         self.handle_response(response, &requested).await;
         true
     }
 
-    /// Fetches new partitions outside the session, without a delay and with a small byte limit. Returns `false` on a timeout.
+    /// Fetches new partitions outside the session, without a delay and with a small byte limit.
+    /// Returns `false` on a timeout.
     async fn fetch_fresh(&mut self, fresh: &BTreeSet<Key>) -> bool {
         self.flush().await;
-        let requested: BTreeMap<Key, PartitionFetch> = fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect_map();
+        let requested: BTreeMap<Key, PartitionFetch> =
+            fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect_map();
         let limits = self.limits(0);
-        let request = self
-            .session
-            .sessionless_request(&requested, &FetchLimits { bytes_max: limits.bytes_max.min(limits.partition_bytes_max), ..limits });
+        let request = self.session.sessionless_request(
+            &requested,
+            &FetchLimits { bytes_max: limits.bytes_max.min(limits.partition_bytes_max), ..limits },
+        );
         // An error can be ignored here, because the delayed fetch fails too.
-        let calling = self.replicator.peers.call(self.leader, PeerConnectionClass::Control, FETCH_VERSION, &request);
-        let Ok(called) = tokio::time::timeout(IMMEDIATE_FETCH_TIMEOUT, calling).await else { return false };
+        let calling = self.replicator.peers.call(
+            self.leader,
+            PeerConnectionClass::Control,
+            FETCH_VERSION,
+            &request,
+        );
+        let Ok(called) = tokio::time::timeout(IMMEDIATE_FETCH_TIMEOUT, calling).await else {
+            return false;
+        };
         if let Ok(response) = called {
             self.handle_response(response, &requested).await;
         }
         true
     }
 
-    async fn handle_response(&mut self, response: FetchResponse, requested: &BTreeMap<Key, PartitionFetch>) {
+    async fn handle_response(
+        &mut self,
+        response: FetchResponse,
+        requested: &BTreeMap<Key, PartitionFetch>,
+    ) {
         let mut checkpoint_all = false;
         let mut checkpoint_start = false;
         let mut began = Instant::now();
         let mut first_new_epoch = None;
         for topic in response.responses {
             for result in topic.partitions {
-                // Appends may create files, and there is one fetcher per leader. Without yielding, they could occupy all workers and starve
-                // the heartbeats.
+                // Appends may create files, and there is one fetcher per leader. Without yielding,
+                // they could occupy all workers and starve the heartbeats.
                 if began.elapsed() >= SHARE_THREAD_AFTER {
                     tokio::task::yield_now().await;
                     began = Instant::now();
                 }
                 let Some(key) = key(topic.topic_id, result.partition_index) else { continue };
-                let (Some(requested), Some(followed)) = (requested.get(&key), self.followed.get(&key)) else { continue };
+                let (Some(requested), Some(followed)) =
+                    (requested.get(&key), self.followed.get(&key))
+                else {
+                    continue;
+                };
                 self.charge_throttle(&followed.partition, &result);
-                if let Some(records) = result.records.bytes().filter(|records| !records.is_empty()) {
-                    if starts_epoch(requested, records) && first_new_epoch.get_or_insert_with(Instant::now).elapsed() >= NEW_EPOCHS_TIME_MAX
+                if let Some(records) = result.records.bytes().filter(|records| !records.is_empty())
+                {
+                    if starts_epoch(requested, records)
+                        && first_new_epoch.get_or_insert_with(Instant::now).elapsed()
+                            >= NEW_EPOCHS_TIME_MAX
                     {
                         continue;
                     }
                     self.session.served(key);
                 }
-                let action = self.handle_partition(Arc::clone(&followed.partition), *requested, result).await;
+                let action = self
+                    .handle_partition(Arc::clone(&followed.partition), *requested, result)
+                    .await;
                 match action {
                     Ok(FetcherAction::Ignored) => _ = self.refresh_partition(key),
-                    Ok(action @ (FetcherAction::AskOn | FetcherAction::NoteRecoveryPoint | FetcherAction::NoteStart)) => {
+                    Ok(
+                        action @ (FetcherAction::AskOn
+                        | FetcherAction::NoteRecoveryPoint
+                        | FetcherAction::NoteStart),
+                    ) => {
                         checkpoint_start |= action == FetcherAction::NoteStart;
                         checkpoint_all |= action == FetcherAction::NoteRecoveryPoint;
                         if let Some(followed) = self.followed.get_mut(&key) {
@@ -313,16 +384,25 @@ impl Fetcher {
                         }
                         self.refresh_partition(key);
                     }
-                    Err(CopyError::Append(AppendError::Damaged(_) | AppendError::NotNext { .. })) => {
-                        // This makes the leader verify the batch, and repair it if the damage is in its log.
+                    Err(CopyError::Append(
+                        AppendError::Damaged(_) | AppendError::NotNext { .. },
+                    )) => {
+                        // This makes the leader verify the batch, and repair it if the damage is in
+                        // its log.
                         if let Some(end) = followed.partition.with_log(Log::end) {
-                            let read = self.replicator.read_from_peer(&followed.partition, self.leader, end);
+                            let read = self.replicator.read_from_peer(
+                                &followed.partition,
+                                self.leader,
+                                end,
+                            );
                             let _ = tokio::time::timeout(REPORT_TIMEOUT, read).await;
                         }
                         self.back_off(key);
                     }
-                    // Retry a failed append or truncation later, when the disk may have space again.
-                    Ok(FetcherAction::Rest | FetcherAction::AskRange) | Err(CopyError::Append(_)) => self.back_off(key),
+                    // Retry a failed append or truncation later, when the disk may have space
+                    // again.
+                    Ok(FetcherAction::Rest | FetcherAction::AskRange)
+                    | Err(CopyError::Append(_)) => self.back_off(key),
                     Err(CopyError::Cut(_)) => {
                         // The truncation may have been partly done.
                         checkpoint_all = true;
@@ -343,7 +423,8 @@ impl Fetcher {
         }
     }
 
-    /// Applies one partition's response. If the fetch offset was out of range, also looks up and applies the leader's offset range.
+    /// Applies one partition's response. If the fetch offset was out of range, also looks up and
+    /// applies the leader's offset range.
     async fn handle_partition(
         &self,
         partition: Arc<Partition>,
@@ -354,16 +435,31 @@ impl Fetcher {
         if action != FetcherAction::AskRange {
             return Ok(action);
         }
-        let Some((start, end)) = self.leader_offset_range(&partition, &requested).await else { return Ok(FetcherAction::Rest) };
+        let Some((start, end)) = self.leader_offset_range(&partition, &requested).await else {
+            return Ok(FetcherAction::Rest);
+        };
         let replicator = Arc::clone(&self.replicator);
         let truncate = move |_: &Partitions| {
-            partition.copied(&requested.position, LeaderFetchResult::Range { start, end }, replicator.clock.tick(), replicator.clock.wall())
+            partition.copied(
+                &requested.position,
+                LeaderFetchResult::Range { start, end },
+                replicator.clock.tick(),
+                replicator.clock.wall(),
+            )
         };
-        self.replicator.partitions.spawn_blocking("a log truncation", truncate).await.unwrap_or(Ok(FetcherAction::Rest))
+        self.replicator
+            .partitions
+            .spawn_blocking("a log truncation", truncate)
+            .await
+            .unwrap_or(Ok(FetcherAction::Rest))
     }
 
     /// Returns the leader's log start and end offsets, using ListOffsets.
-    async fn leader_offset_range(&self, partition: &Partition, requested: &PartitionFetch) -> Option<(Offset, Offset)> {
+    async fn leader_offset_range(
+        &self,
+        partition: &Partition,
+        requested: &PartitionFetch,
+    ) -> Option<(Offset, Offset)> {
         let mut found = [None; 2];
         for (slot, timestamp) in found.iter_mut().zip([-2, -1]) {
             let query = k02::RequestPartition {
@@ -371,13 +467,24 @@ impl Fetcher {
                 current_leader_epoch: requested.position.leader_epoch.get(),
                 timestamp,
             };
-            let topic = k02::RequestTopic { name: partition.tp().topic.to_string(), partitions: vec![query] };
-            let request =
-                k02::ListOffsetsRequest { replica_id: self.replicator.metadata.node_id().get(), topics: vec![topic], ..Default::default() };
-            let response =
-                self.replicator.peers.call(self.leader, PeerConnectionClass::Control, LIST_OFFSETS_VERSION, &request).await.ok()?;
+            let topic = k02::RequestTopic {
+                name: partition.tp().topic.to_string(),
+                partitions: vec![query],
+            };
+            let request = k02::ListOffsetsRequest {
+                replica_id: self.replicator.metadata.node_id().get(),
+                topics: vec![topic],
+                ..Default::default()
+            };
+            let response = self
+                .replicator
+                .peers
+                .call(self.leader, PeerConnectionClass::Control, LIST_OFFSETS_VERSION, &request)
+                .await
+                .ok()?;
             let result = response.topics.into_iter().next()?.partitions.into_iter().next()?;
-            *slot = Offset::new(result.offset).filter(|_| result.error_code == ErrorCode::None.code());
+            *slot =
+                Offset::new(result.offset).filter(|_| result.error_code == ErrorCode::None.code());
         }
         let [start, end] = found;
         Some((start?, end?))
@@ -388,7 +495,9 @@ impl Fetcher {
 fn starts_epoch(requested: &PartitionFetch, records: &[u8]) -> bool {
     let latest = requested.position.last_epoch;
     latest < Some(requested.position.leader_epoch)
-        && split_batches(records).flatten().any(|batch| LeaderEpoch::new(batch.header().leader_epoch) > latest)
+        && split_batches(records)
+            .flatten()
+            .any(|batch| LeaderEpoch::new(batch.header().leader_epoch) > latest)
 }
 
 fn key(topic: crate::types::TopicId, index: i32) -> Option<Key> {
@@ -397,13 +506,17 @@ fn key(topic: crate::types::TopicId, index: i32) -> Option<Key> {
 
 fn keys(response: &FetchResponse) -> Vec<Key> {
     let of_topic = |topic: &crate::wire::api::k01_fetch::ResponseTopic| {
-        topic.partitions.iter().filter_map(|result| key(topic.topic_id, result.partition_index)).collect::<Vec<_>>()
+        topic
+            .partitions
+            .iter()
+            .filter_map(|result| key(topic.topic_id, result.partition_index))
+            .collect::<Vec<_>>()
     };
     response.responses.iter().flat_map(of_topic).collect()
 }
 
-/// Applies one partition's response. Records are appended inline, as a producer's are. A truncation and the start of a leader
-/// epoch write other files too, so they run on a blocking thread.
+/// Applies one partition's response. Records are appended inline, as a producer's are. A truncation
+/// and the start of a leader epoch write other files too, so they run on a blocking thread.
 async fn apply_response(
     replicator: &Arc<Replicator>,
     partition: Arc<Partition>,
@@ -416,13 +529,27 @@ async fn apply_response(
         && let Some(end) = Offset::new(diverging.end_offset)
     {
         let log_start = Offset::new(result.log_start_offset).unwrap_or_default();
-        let outcome = LeaderFetchResult::Diverging { epoch: LeaderEpoch::new(diverging.epoch), end, log_start };
-        let truncate = move |_: &Partitions| partition.copied(&requested.position, outcome, tick, wall);
-        return replicator.partitions.spawn_blocking("a log truncation", truncate).await.unwrap_or(Ok(FetcherAction::Rest));
+        let outcome = LeaderFetchResult::Diverging {
+            epoch: LeaderEpoch::new(diverging.epoch),
+            end,
+            log_start,
+        };
+        let truncate =
+            move |_: &Partitions| partition.copied(&requested.position, outcome, tick, wall);
+        return replicator
+            .partitions
+            .spawn_blocking("a log truncation", truncate)
+            .await
+            .unwrap_or(Ok(FetcherAction::Rest));
     }
     if result.records.bytes().is_some_and(|records| starts_epoch(&requested, records)) {
-        let append = move |_: &Partitions| apply_records(&partition, &requested, &result, tick, wall);
-        return replicator.partitions.spawn_blocking("the start of a leader epoch", append).await.unwrap_or(Ok(FetcherAction::Rest));
+        let append =
+            move |_: &Partitions| apply_records(&partition, &requested, &result, tick, wall);
+        return replicator
+            .partitions
+            .spawn_blocking("the start of a leader epoch", append)
+            .await
+            .unwrap_or(Ok(FetcherAction::Rest));
     }
     apply_records(&partition, &requested, &result, tick, wall)
 }
@@ -437,7 +564,11 @@ fn apply_records(
 ) -> Result<FetcherAction, CopyError> {
     let none = bytes::Bytes::new();
     let outcome = match ErrorCode::from(result.error_code) {
-        ErrorCode::None => match (Offset::new(result.high_watermark), Offset::new(result.log_start_offset), &result.records) {
+        ErrorCode::None => match (
+            Offset::new(result.high_watermark),
+            Offset::new(result.log_start_offset),
+            &result.records,
+        ) {
             (Some(high_watermark), Some(log_start), records) => {
                 let batches: &[u8] = match records {
                     Records::Here(bytes) => bytes,
@@ -448,10 +579,18 @@ fn apply_records(
             (None, _, _) | (_, None, _) => LeaderFetchResult::Failed,
         },
         ErrorCode::OffsetOutOfRange => LeaderFetchResult::OutOfRange,
-        ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch => LeaderFetchResult::NotNow,
+        ErrorCode::NotLeaderOrFollower
+        | ErrorCode::FencedLeaderEpoch
+        | ErrorCode::UnknownLeaderEpoch => LeaderFetchResult::NotNow,
         _ => LeaderFetchResult::Failed,
     };
-    partition.handle_fetch_response(&requested.position, outcome, LeaderCompaction::decode(&result.snapshot_id), tick, wall)
+    partition.handle_fetch_response(
+        &requested.position,
+        outcome,
+        LeaderCompaction::decode(&result.snapshot_id),
+        tick,
+        wall,
+    )
 }
 
 #[cfg(test)]
@@ -463,7 +602,8 @@ mod tests {
     use crate::replica::{Acks, Assignment};
     use crate::wire::records::{BatchBuilder, BatchOptions};
 
-    /// The next fetch acknowledges the records. Without the flush, a power failure of all nodes would lose acknowledged records.
+    /// The next fetch acknowledges the records. Without the flush, a power failure of all nodes
+    /// would lose acknowledged records.
     #[tokio::test]
     async fn records_are_flushed_before_the_next_fetch() {
         let dir = tempfile::tempdir().expect("a directory");
@@ -471,7 +611,11 @@ mod tests {
         let node = Arc::clone(server.node());
         let leader = BrokerId::new(7).expect("not negative");
         let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
-        let partition = node.txn_service.runtime.local_partition(TRANSACTIONS_TOPIC, "t").expect("this node is the leader");
+        let partition = node
+            .txn_service
+            .runtime
+            .local_partition(TRANSACTIONS_TOPIC, "t")
+            .expect("this node is the leader");
         let mut config = partition.with_log(|log| LogConfig::clone(log.config())).expect("is open");
         config.topic.flush_messages = Some(1);
         let (tick, wall) = (node.clock.tick(), node.clock.wall());
@@ -493,7 +637,8 @@ mod tests {
         partition.assigned(tick, assignment);
         let inbox = Arc::new(FetcherInbox::default());
         inbox.push(Arc::clone(&partition));
-        let mut fetcher = Fetcher::new(crate::broker::server::wiring::replicator(&node), leader, inbox);
+        let mut fetcher =
+            Fetcher::new(crate::broker::server::wiring::replicator(&node), leader, inbox);
         assert_eq!(fetcher.refresh().len(), 1);
         fetcher.flush().await;
         assert_eq!(partition.with_log(|log| log.recovery_point().get()), Some(1));

@@ -1,4 +1,5 @@
-//! Sends the ISR changes that this node's leaders propose to the controller, and periodically checks follower lag.
+//! Sends the ISR changes that this node's leaders propose to the controller, and periodically
+//! checks follower lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,21 +22,26 @@ use super::Replicator;
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// The longest time between checks while a peer is dead.
 const DEAD_PEER_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The number of checks per `replica.lag.time.max.ms`, because a follower can start to lag at any time.
+/// The number of checks per `replica.lag.time.max.ms`, because a follower can start to lag at any
+/// time.
 const CHECKS_PER_LAG: u64 = 4;
 
 impl Replicator {
     /// Sends ISR proposals to the controller and checks follower lag, until dropped.
     pub(super) async fn maintain_isrs(self: Arc<Self>) {
         let proposals = Arc::clone(&self.partitions.replication().proposals);
-        let interval = Duration::from_millis((self.metadata.config().replica_lag_ms_max / CHECKS_PER_LAG).max(1)).max(CHECK_INTERVAL_MIN);
+        let interval = Duration::from_millis(
+            (self.metadata.config().replica_lag_ms_max / CHECKS_PER_LAG).max(1),
+        )
+        .max(CHECK_INTERVAL_MIN);
         let mut reachability = self.peers.reach();
         let mut dead = BTreeSet::new();
         let mut check_at = Instant::now() + interval;
         let mut requests = JoinSet::new();
         loop {
             tokio::select! {
-                // Each batch gets its own task. A request can take long without a controller, and must not delay other partitions.
+                // Each batch gets its own task. A request can take long without a controller, and
+                // must not delay other partitions.
                 made = proposals.take() => drop(requests.spawn(Arc::clone(&self).propose(made).boxed())),
                 Some(told) = requests.join_next() => {
                     if !matches!(joined(told), Some(BatchOutcome::Settled)) {
@@ -56,15 +62,19 @@ impl Replicator {
         }
     }
 
-    /// Fires the timers of the active partitions and returns the time of the next check. The dead nodes are reported every time,
-    /// because a partition may have just become the leader, or have served a fetch that a dead node sent earlier.
+    /// Fires the timers of the active partitions and returns the time of the next check. The dead
+    /// nodes are reported every time, because a partition may have just become the leader, or have
+    /// served a fetch that a dead node sent earlier.
     fn check_lag(&self, interval: Duration, dead: &BTreeSet<BrokerId>) -> Instant {
         let tick = self.clock.tick();
-        let interval = if dead.is_empty() { interval } else { interval.min(DEAD_PEER_CHECK_INTERVAL) };
-        let next = self.partitions.activity().members(PartitionSet::Active).into_iter().filter_map(|partition| {
-            dead.iter().for_each(|id| partition.died(tick, *id));
-            partition.ring(tick)
-        });
+        let interval =
+            if dead.is_empty() { interval } else { interval.min(DEAD_PEER_CHECK_INTERVAL) };
+        let next = self.partitions.activity().members(PartitionSet::Active).into_iter().filter_map(
+            |partition| {
+                dead.iter().for_each(|id| partition.died(tick, *id));
+                partition.ring(tick)
+            },
+        );
         let delay = next.min().map_or(interval, |at| Duration::from_millis(at.ms_since(tick)));
         Instant::now() + delay.clamp(CHECK_INTERVAL_MIN, interval.max(CHECK_INTERVAL_MIN))
     }
@@ -74,13 +84,20 @@ impl Replicator {
         let image = self.metadata.image();
         let changes = batch.iter().map(|proposal| proposal.to_change(&image));
         let results = self.controller.alter_partitions(changes.collect()).await.ok();
-        let mut by_partition: BTreeMap<_, _> =
-            results.into_iter().flatten().map(|result| ((result.topic, result.index), result.outcome)).collect_map();
+        let mut by_partition: BTreeMap<_, _> = results
+            .into_iter()
+            .flatten()
+            .map(|result| ((result.topic, result.index), result.outcome))
+            .collect_map();
         let table = self.partitions.table();
         let tick = self.clock.tick();
         let mut status = BatchOutcome::Settled;
         for IsrProposal { topic, index, leader_epoch, partition_epoch, .. } in batch {
-            let Some(partition) = table.topic_by_id(topic).and_then(|topic| topic.partition(index.get())) else { continue };
+            let Some(partition) =
+                table.topic_by_id(topic).and_then(|topic| topic.partition(index.get()))
+            else {
+                continue;
+            };
             let result = match by_partition.remove(&(topic, index)) {
                 Some(outcome) => isr_answer_of(outcome, leader_epoch),
                 None => IsrResponse::Unanswered,

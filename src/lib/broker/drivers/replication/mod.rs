@@ -1,5 +1,5 @@
-//! The replication driver: one fetcher per leader that this node follows, and one task that sends ISR changes to the controller. The
-//! rules are in [`crate::replica`].
+//! The replication driver: one fetcher per leader that this node follows, and one task that sends
+//! ISR changes to the controller. The rules are in [`crate::replica`].
 
 mod clock;
 mod fetcher;
@@ -47,7 +47,9 @@ impl Replicator {
         let leaders = &self.partitions.replication().leaders;
         let mut known = BTreeSet::new();
         loop {
-            for (leader, inbox) in leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader)) {
+            for (leader, inbox) in
+                leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader))
+            {
                 tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run().boxed());
             }
             tokio::select! {

@@ -1,4 +1,5 @@
-//! Takes replicas that this node cannot open out of their ISRs, so that another replica leads and `acks=all` does not wait for them.
+//! Takes replicas that this node cannot open out of their ISRs, so that another replica leads and
+//! `acks=all` does not wait for them.
 //!
 //! Once such a replica is open, it fetches and rejoins like any other follower.
 
@@ -15,12 +16,17 @@ const CHANGES_PER_REQUEST_MAX: usize = 1000;
 const BACKOFF: Duration = Duration::from_secs(1);
 
 impl Replicator {
-    /// Runs until dropped. Partitions are opened before an image is published, so it is enough to check each new image.
+    /// Runs until dropped. Partitions are opened before an image is published, so it is enough to
+    /// check each new image.
     pub(super) async fn resign_offline_replicas(self: Arc<Self>) {
         let mut updates = self.metadata.watch();
         loop {
             let image = Arc::clone(&updates.borrow_and_update().image);
-            let resignations = self.partitions.unopened().into_iter().filter_map(|(topic, index)| self.resignation(&image, topic, index));
+            let resignations = self
+                .partitions
+                .unopened()
+                .into_iter()
+                .filter_map(|(topic, index)| self.resignation(&image, topic, index));
             let changes: Vec<IsrChange> = resignations.take(CHANGES_PER_REQUEST_MAX).collect();
             drop(image);
             if !changes.is_empty() {
@@ -38,10 +44,18 @@ impl Replicator {
     }
 
     /// Returns the request to leave the ISR, if this node is a member and another member can lead.
-    fn resignation(&self, image: &ClusterImage, topic: TopicId, index: PartitionIndex) -> Option<IsrChange> {
+    fn resignation(
+        &self,
+        image: &ClusterImage,
+        topic: TopicId,
+        index: PartitionIndex,
+    ) -> Option<IsrChange> {
         let me = self.metadata.node_id();
         let partition = image.topic_by_id(topic)?.partition(index)?;
-        let has_successor = partition.isr.iter().any(|id| *id != me && image.broker(*id).is_some_and(Broker::is_active));
+        let has_successor = partition
+            .isr
+            .iter()
+            .any(|id| *id != me && image.broker(*id).is_some_and(Broker::is_active));
         (partition.isr.contains(&me) && has_successor).then(|| IsrChange {
             topic,
             index,

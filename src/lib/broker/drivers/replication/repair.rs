@@ -1,4 +1,5 @@
-//! Repairs damaged replicas: one task per affected partition leaves the ISR, fetches from the peers and retries.
+//! Repairs damaged replicas: one task per affected partition leaves the ISR, fetches from the peers
+//! and retries.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -22,7 +23,8 @@ use crate::wire::error::ErrorCode;
 
 use super::Replicator;
 
-/// How often partitions are checked for suspect segments, and the shortest backoff after a failed repair.
+/// How often partitions are checked for suspect segments, and the shortest backoff after a failed
+/// repair.
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Failing reads trigger a check at most this often.
 const POLL_EVERY_MIN: Duration = Duration::from_millis(50);
@@ -42,7 +44,10 @@ struct Permits {
 impl Replicator {
     /// Starts a task for each partition that needs repair, until dropped.
     pub(super) async fn repair_replicas(self: Arc<Self>) {
-        let permits = Arc::new(Permits { scrubs: Semaphore::new(JOBS_MAX), repairs: Semaphore::new(JOBS_MAX) });
+        let permits = Arc::new(Permits {
+            scrubs: Semaphore::new(JOBS_MAX),
+            repairs: Semaphore::new(JOBS_MAX),
+        });
         let mut tasks = JoinSet::new();
         let mut running = BTreeSet::new();
         loop {
@@ -51,7 +56,12 @@ impl Replicator {
                     running.remove(&key);
                 }
             }
-            for partition in self.partitions.spawn_blocking("log repair", needing_repair).await.unwrap_or_default() {
+            for partition in self
+                .partitions
+                .spawn_blocking("log repair", needing_repair)
+                .await
+                .unwrap_or_default()
+            {
                 let key = (partition.topic_id(), partition.tp().partition);
                 if running.insert(key) {
                     let replicator = Arc::clone(&self);
@@ -76,7 +86,8 @@ impl Replicator {
             self.scrub_suspects(partition, permits).await;
             let is_new = self.log_damage(partition, &mut known);
             if let Some(change) = partition.resignation() {
-                let _ = timeout(RESIGN_TIMEOUT, self.controller.alter_partitions(vec![change])).await;
+                let _ =
+                    timeout(RESIGN_TIMEOUT, self.controller.alter_partitions(vec![change])).await;
             }
             if !known.is_empty() && (is_new || Instant::now() >= retry_at) {
                 let _permit = permits.repairs.acquire().await;
@@ -92,7 +103,10 @@ impl Replicator {
             self.partitions.replication().leaders.follow(partition);
             if is_done {
                 // A coordinator may have failed to load.
-                self.partitions.moved(partition.tp().topic.as_str()).into_iter().for_each(|moved| moved.notify_one());
+                self.partitions
+                    .moved(partition.tp().topic.as_str())
+                    .into_iter()
+                    .for_each(|moved| moved.notify_one());
                 return;
             }
             sleep(POLL_EVERY).await;
@@ -113,9 +127,11 @@ impl Replicator {
         self.partitions.spawn_blocking("log scrubbing", scrub).await;
     }
 
-    /// Runs the repair on a blocking thread, and its peer requests on this task, so that they end with the node.
+    /// Runs the repair on a blocking thread, and its peer requests on this task, so that they end
+    /// with the node.
     async fn attempt_repair(&self, partition: &Arc<Partition>) -> Option<Result<(), RepairError>> {
-        let (requests, mut requested) = mpsc::channel::<(BrokerId, Offset, oneshot::Sender<PeerRead>)>(1);
+        let (requests, mut requested) =
+            mpsc::channel::<(BrokerId, Offset, oneshot::Sender<PeerRead>)>(1);
         let own = Arc::clone(partition);
         let me = self.metadata.node_id();
         let now = self.clock.wall();
@@ -131,25 +147,40 @@ impl Replicator {
             own.repair(me, now, &read, &|| partitions.checkpoint().map_err(io::Error::other))
         });
         while let Some((peer, from, reply)) = requested.recv().await {
-            let _ = reply.send(self.read_from_peer(partition, peer, from).await.unwrap_or(PeerRead::Unavailable));
+            let _ = reply.send(
+                self.read_from_peer(partition, peer, from).await.unwrap_or(PeerRead::Unavailable),
+            );
         }
         job.await
     }
 
-    /// Reads from any replica, which verifies the batches first. An older broker serves the request like a consumer's.
-    pub(super) async fn read_from_peer(&self, partition: &Partition, peer: BrokerId, from: Offset) -> Option<PeerRead> {
+    /// Reads from any replica, which verifies the batches first. An older broker serves the request
+    /// like a consumer's.
+    pub(super) async fn read_from_peer(
+        &self,
+        partition: &Partition,
+        peer: BrokerId,
+        from: Offset,
+    ) -> Option<PeerRead> {
         let request = FetchRequest::for_repair(partition.tp(), partition.topic_id(), from);
-        let response = self.peers.call(peer, PeerConnectionClass::Control, FETCH_VERSION, &request).await.ok()?;
+        let response = self
+            .peers
+            .call(peer, PeerConnectionClass::Control, FETCH_VERSION, &request)
+            .await
+            .ok()?;
         let read = response.responses.into_iter().next()?.partitions.into_iter().next()?;
         let batches = read.records.bytes().cloned().unwrap_or_default();
         match ErrorCode::from(read.error_code) {
-            ErrorCode::None if read.last_stable_offset == VERIFIED_READ => Some(PeerRead::Verified(batches)),
+            ErrorCode::None if read.last_stable_offset == VERIFIED_READ => {
+                Some(PeerRead::Verified(batches))
+            }
             ErrorCode::None | ErrorCode::OffsetOutOfRange => Some(PeerRead::Unverified(batches)),
             _ => None,
         }
     }
 
-    /// Logs and counts how the partition's damaged files differ from the `known` ones. Returns whether any is new.
+    /// Logs and counts how the partition's damaged files differ from the `known` ones. Returns
+    /// whether any is new.
     fn log_damage(&self, partition: &Partition, known: &mut Vec<DamageReport>) -> bool {
         let Some(damage) = partition.with_log(Log::damage) else { return false };
         let faults = self.partitions.faults();
@@ -176,19 +207,28 @@ impl Replicator {
         let notices = self.partitions.notices();
         let dir = self.partitions.dir().partition(partition.tp());
         if partition.with_log(Log::repair_stage).flatten() != Some(RepairStage::NoCopy) {
-            return notices.log_once(&Notice::RepairDelayed { folder: dir, why: error.to_string() });
+            return notices
+                .log_once(&Notice::RepairDelayed { folder: dir, why: error.to_string() });
         }
-        for damage in partition.with_log(Log::damage).into_iter().flatten().filter(|damage| damage.offsets.is_some()) {
+        for damage in partition
+            .with_log(Log::damage)
+            .into_iter()
+            .flatten()
+            .filter(|damage| damage.offsets.is_some())
+        {
             notices.log_once(&Notice::NoGoodCopy { damage, folder: dir.clone() });
         }
     }
 }
 
-/// Returns the partitions with suspect or damaged segments, and logs the files that were restored without a repair.
+/// Returns the partitions with suspect or damaged segments, and logs the files that were restored
+/// without a repair.
 fn needing_repair(partitions: &Partitions) -> Vec<Arc<Partition>> {
     let mut found = Vec::new();
     for partition in partitions.activity().members(PartitionSet::Active) {
-        let (needs_repair, restored) = partition.with_log_for_repair(|log| (log.needs_repair(), log.take_restored())).unwrap_or_default();
+        let (needs_repair, restored) = partition
+            .with_log_for_repair(|log| (log.needs_repair(), log.take_restored()))
+            .unwrap_or_default();
         for file in restored {
             partitions.faults().damaged_files.fetch_add(1, Ordering::Relaxed);
             partitions.faults().repaired_files.fetch_add(1, Ordering::Relaxed);

@@ -1,4 +1,5 @@
-//! The background scrub: reads every segment of this broker in turn, at the rate of `log.scrub.bytes.per.second`.
+//! The background scrub: reads every segment of this broker in turn, at the rate of
+//! `log.scrub.bytes.per.second`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -65,22 +66,30 @@ impl Replicator {
             }
             // Files are not missing just because the whole directory is.
             if partitions.dir().check_in_place().is_ok()
-                && let Some(Err(error)) = partition.with_log_for_repair(|log| log.scrubbed(job, now))
+                && let Some(Err(error)) =
+                    partition.with_log_for_repair(|log| log.scrubbed(job, now))
             {
                 partitions.faults().file_failed(FileOperation::Scrub, &error);
             }
             (None, bytes_len)
         };
         let (job, bytes_len) = self.partitions.spawn_blocking("log scrubbing", step).await?;
-        sleep(Duration::from_secs_f64(bytes_len.max(STEP_BYTES_MIN) as f64 / rate as f64).min(STEP_PAUSE_MAX)).await;
+        sleep(
+            Duration::from_secs_f64(bytes_len.max(STEP_BYTES_MIN) as f64 / rate as f64)
+                .min(STEP_PAUSE_MAX),
+        )
+        .await;
         job
     }
 
     /// In bytes per second. `None` if scrubbing is disabled.
     fn scrub_rate(&self) -> Option<u64> {
-        let key = config::key(Scope::Broker, "log.scrub.bytes.per.second").expect("the key is in the table");
+        let key = config::key(Scope::Broker, "log.scrub.bytes.per.second")
+            .expect("the key is in the table");
         let image = self.metadata.image();
-        let Some(Value::Number(rate @ 1..)) = self.metadata.layers(&image).broker(key) else { return None };
+        let Some(Value::Number(rate @ 1..)) = self.metadata.layers(&image).broker(key) else {
+            return None;
+        };
         Some(rate.unsigned_abs())
     }
 }

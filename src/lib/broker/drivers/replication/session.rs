@@ -1,12 +1,16 @@
-//! The follower's side of a fetch session (KIP-227). It remembers what the leader's session has, so that requests carry only changes.
+//! The follower's side of a fetch session (KIP-227). It remembers what the leader's session has, so
+//! that requests carry only changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::partition::CompactionReport;
 use crate::replica::FollowerFetch;
-use crate::types::{BrokerEpoch, BrokerId, FetchOrder, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use crate::types::{
+    BrokerEpoch, BrokerId, FetchOrder, LeaderEpoch, Offset, PartitionIndex, TopicId,
+};
 use crate::wire::api::k01_fetch::{
-    FetchRequest, FetchResponse, RequestForgottenTopicsData, RequestPartition, RequestReplicaState, RequestTopic,
+    FetchRequest, FetchResponse, RequestForgottenTopicsData, RequestPartition, RequestReplicaState,
+    RequestTopic,
 };
 use crate::wire::error::ErrorCode;
 
@@ -39,12 +43,14 @@ pub(super) struct FollowerSession {
     epoch: i32,
     /// The parameters that the leader's session has for each partition.
     sent: BTreeMap<Key, PartitionFetch>,
-    /// The least-recently-served order. The leader rotates the partitions within a session; the follower orders all others.
+    /// The least-recently-served order. The leader rotates the partitions within a session; the
+    /// follower orders all others.
     order: FetchOrder<Key>,
 }
 
 impl FollowerSession {
-    /// Builds the next request: a full one if there is no session yet, otherwise one with only the changes.
+    /// Builds the next request: a full one if there is no session yet, otherwise one with only the
+    /// changes.
     pub(super) fn request(
         &mut self,
         fetchable: &BTreeMap<Key, PartitionFetch>,
@@ -60,9 +66,16 @@ impl FollowerSession {
             request.topics = self.ordered_topics(fetchable, limits);
             return request;
         }
-        let differs = |key: &&Key| fetchable.contains_key(*key) && self.sent.get(*key) != fetchable.get(*key);
-        let mut changes: Vec<_> = changed.iter().filter(differs).filter_map(|key| Some((key, fetchable.get(key)?))).collect();
-        changes.sort_by_cached_key(|(key, _)| (!self.sent.contains_key(key)).then(|| self.order.rank(key)));
+        let differs =
+            |key: &&Key| fetchable.contains_key(*key) && self.sent.get(*key) != fetchable.get(*key);
+        let mut changes: Vec<_> = changed
+            .iter()
+            .filter(differs)
+            .filter_map(|key| Some((key, fetchable.get(key)?)))
+            .collect();
+        changes.sort_by_cached_key(|(key, _)| {
+            (!self.sent.contains_key(key)).then(|| self.order.rank(key))
+        });
         request.topics = topics(changes.iter().copied(), limits);
         self.sent.extend(changes.into_iter().map(|(key, params)| (*key, *params)));
         for key in changed.iter().filter(|key| !fetchable.contains_key(*key)) {
@@ -83,7 +96,8 @@ impl FollowerSession {
         self.sent.get(key)
     }
 
-    /// Advances the session epoch after a response. If the response is a top-level error, resets the session and returns `false`.
+    /// Advances the session epoch after a response. If the response is a top-level error, resets
+    /// the session and returns `false`.
     pub(super) fn handle_response(&mut self, response: &FetchResponse) -> bool {
         if response.error_code != ErrorCode::None.code() {
             self.restart();
@@ -114,7 +128,11 @@ impl FollowerSession {
     }
 
     /// Builds a request that uses no session.
-    pub(super) fn sessionless_request(&self, params: &BTreeMap<Key, PartitionFetch>, limits: &FetchLimits) -> FetchRequest {
+    pub(super) fn sessionless_request(
+        &self,
+        params: &BTreeMap<Key, PartitionFetch>,
+        limits: &FetchLimits,
+    ) -> FetchRequest {
         FetchRequest {
             replica_state: RequestReplicaState {
                 replica_id: limits.me.get(),
@@ -128,14 +146,21 @@ impl FollowerSession {
         }
     }
 
-    fn ordered_topics(&self, params: &BTreeMap<Key, PartitionFetch>, limits: &FetchLimits) -> Vec<RequestTopic> {
+    fn ordered_topics(
+        &self,
+        params: &BTreeMap<Key, PartitionFetch>,
+        limits: &FetchLimits,
+    ) -> Vec<RequestTopic> {
         let mut params: Vec<_> = params.iter().collect();
         params.sort_by_cached_key(|(key, _)| self.order.rank(key));
         topics(params.into_iter(), limits)
     }
 }
 
-fn topics<'a>(params: impl Iterator<Item = (&'a Key, &'a PartitionFetch)>, limits: &FetchLimits) -> Vec<RequestTopic> {
+fn topics<'a>(
+    params: impl Iterator<Item = (&'a Key, &'a PartitionFetch)>,
+    limits: &FetchLimits,
+) -> Vec<RequestTopic> {
     let mut topics: Vec<RequestTopic> = Vec::new();
     for ((topic_id, index), params) in params {
         let partition = RequestPartition {
@@ -150,7 +175,11 @@ fn topics<'a>(params: impl Iterator<Item = (&'a Key, &'a PartitionFetch)>, limit
         };
         match topics.last_mut().filter(|last| last.topic_id == *topic_id) {
             Some(last) => last.partitions.push(partition),
-            None => topics.push(RequestTopic { topic_id: *topic_id, partitions: vec![partition], ..RequestTopic::default() }),
+            None => topics.push(RequestTopic {
+                topic_id: *topic_id,
+                partitions: vec![partition],
+                ..RequestTopic::default()
+            }),
         }
     }
     topics
@@ -159,9 +188,11 @@ fn topics<'a>(params: impl Iterator<Item = (&'a Key, &'a PartitionFetch)>, limit
 fn forget(topics: &mut Vec<RequestForgottenTopicsData>, (topic_id, index): Key) {
     match topics.last_mut().filter(|last| last.topic_id == topic_id) {
         Some(last) => last.partitions.push(index.get()),
-        None => {
-            topics.push(RequestForgottenTopicsData { topic_id, partitions: vec![index.get()], ..RequestForgottenTopicsData::default() })
-        }
+        None => topics.push(RequestForgottenTopicsData {
+            topic_id,
+            partitions: vec![index.get()],
+            ..RequestForgottenTopicsData::default()
+        }),
     }
 }
 
@@ -186,7 +217,11 @@ mod tests {
             .map(|(index, from)| {
                 (
                     key(*index),
-                    PartitionFetch { position: position(*from), log_start: Offset::ZERO, compaction: CompactionReport::default() },
+                    PartitionFetch {
+                        position: position(*from),
+                        log_start: Offset::ZERO,
+                        compaction: CompactionReport::default(),
+                    },
                 )
             })
             .collect()
@@ -194,11 +229,23 @@ mod tests {
 
     fn limits() -> FetchLimits {
         let me = BrokerId::new(1).expect("not negative");
-        FetchLimits { me, broker_epoch: BrokerEpoch::new(7), wait_ms: 500, bytes_min: 1, bytes_max: 1000, partition_bytes_max: 100 }
+        FetchLimits {
+            me,
+            broker_epoch: BrokerEpoch::new(7),
+            wait_ms: 500,
+            bytes_min: 1,
+            bytes_max: 1000,
+            partition_bytes_max: 100,
+        }
     }
 
     fn named(request: &FetchRequest) -> Vec<(i32, i64)> {
-        request.topics.iter().flat_map(|topic| &topic.partitions).map(|p| (p.partition, p.fetch_offset)).collect()
+        request
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .map(|p| (p.partition, p.fetch_offset))
+            .collect()
     }
 
     #[test]
@@ -206,15 +253,32 @@ mod tests {
         let mut session = FollowerSession::default();
         let all: BTreeSet<Key> = (0..4).map(key).collect();
         let first = session.request(&fetchable(&[(0, 5), (1, 6)]), &all, &limits());
-        assert_eq!((first.session_id, first.session_epoch, named(&first)), (0, 0, vec![(0, 5), (1, 6)]));
+        assert_eq!(
+            (first.session_id, first.session_epoch, named(&first)),
+            (0, 0, vec![(0, 5), (1, 6)])
+        );
         assert_eq!(first.replica_state.replica_epoch, 7);
-        assert!(session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() }));
+        assert!(
+            session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
+        );
         let second = session.request(&fetchable(&[(0, 8), (1, 6), (2, 0)]), &all, &limits());
-        assert_eq!((second.session_id, second.session_epoch, named(&second)), (9, 1, vec![(0, 8), (2, 0)]));
-        assert!(session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() }));
+        assert_eq!(
+            (second.session_id, second.session_epoch, named(&second)),
+            (9, 1, vec![(0, 8), (2, 0)])
+        );
+        assert!(
+            session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
+        );
         let third = session.request(&fetchable(&[(0, 8), (2, 0)]), &all, &limits());
         assert_eq!((third.session_epoch, named(&third).len()), (2, 0));
-        assert_eq!(third.forgotten_topics_data.iter().map(|topic| topic.partitions.clone()).collect::<Vec<_>>(), [vec![1]]);
+        assert_eq!(
+            third
+                .forgotten_topics_data
+                .iter()
+                .map(|topic| topic.partitions.clone())
+                .collect::<Vec<_>>(),
+            [vec![1]]
+        );
     }
 
     /// Throttled partitions leave the session whenever they are paused.
@@ -227,7 +291,9 @@ mod tests {
         assert_eq!(named(&session.sessionless_request(&both, &limits())), [(1, 6), (0, 5)]);
         session.restart();
         assert_eq!(named(&session.request(&both, &all, &limits())), [(1, 6), (0, 5)]);
-        assert!(session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() }));
+        assert!(
+            session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
+        );
         session.request(&BTreeMap::new(), &all, &limits());
         assert_eq!(named(&session.request(&both, &all, &limits())), [(1, 6), (0, 5)]);
     }
@@ -237,8 +303,13 @@ mod tests {
         let mut session = FollowerSession::default();
         let all: BTreeSet<Key> = (0..2).map(key).collect();
         session.request(&fetchable(&[(0, 5)]), &all, &limits());
-        assert!(session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() }));
-        let gone = FetchResponse { error_code: ErrorCode::FetchSessionIdNotFound.code(), ..FetchResponse::default() };
+        assert!(
+            session.handle_response(&FetchResponse { session_id: 9, ..FetchResponse::default() })
+        );
+        let gone = FetchResponse {
+            error_code: ErrorCode::FetchSessionIdNotFound.code(),
+            ..FetchResponse::default()
+        };
         assert!(!session.handle_response(&gone));
         let again = session.request(&fetchable(&[(0, 5)]), &BTreeSet::new(), &limits());
         assert_eq!((again.session_id, again.session_epoch, named(&again)), (0, 0, vec![(0, 5)]));

@@ -1,4 +1,5 @@
-//! Builds the dead letters of a share-partition (KIP-1191) and appends them to the group's dead-letter topic.
+//! Builds the dead letters of a share-partition (KIP-1191) and appends them to the group's
+//! dead-letter topic.
 
 use bytes::Bytes;
 
@@ -25,7 +26,8 @@ const PRODUCE_VERSION: i16 = 13;
 const CREATE_TOPICS_VERSION: i16 = 7;
 /// Shorter than the timeout of an inter-broker request.
 const TIMEOUT_MS: i32 = 5_000;
-const CREATED_TOPIC_CONFIGS: [(&str, &str); 2] = [(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")];
+const CREATED_TOPIC_CONFIGS: [(&str, &str); 2] =
+    [(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")];
 
 /// The inputs of one batch of dead letters.
 #[derive(Clone)]
@@ -42,12 +44,20 @@ struct BatchParams {
 }
 
 impl ShareService {
-    /// Makes one attempt to write a batch of the first `letters`, and returns the offset below which they may be archived.
-    /// An error has the dead-letter topic and the reason.
-    pub(super) async fn write_dead_letters(&self, group: &str, source: &Source, letters: &[DeadLetters]) -> Result<i64, (String, String)> {
+    /// Makes one attempt to write a batch of the first `letters`, and returns the offset below
+    /// which they may be archived. An error has the dead-letter topic and the reason.
+    pub(super) async fn write_dead_letters(
+        &self,
+        group: &str,
+        source: &Source,
+        letters: &[DeadLetters],
+    ) -> Result<i64, (String, String)> {
         let metadata = &self.groups.runtime.metadata;
         let image = metadata.image();
-        let config = DeadLetterConfig::read(&metadata.layers(&image), image.settings(&Resource::Group(group.to_owned())));
+        let config = DeadLetterConfig::read(
+            &metadata.layers(&image),
+            image.settings(&Resource::Group(group.to_owned())),
+        );
         let Some(config) = config else { return Ok(i64::MAX) };
         let failed = |why: String| (config.topic.clone(), why);
         let (topic, bytes_max) = self.dead_letter_topic(&image, &config).await.map_err(failed)?;
@@ -63,39 +73,61 @@ impl ShareService {
         };
         loop {
             let own = params.clone();
-            let built = spawn_blocking_isolated("a read of dead letters", move || own.build()).await;
-            let (batch, end) = built.unwrap_or_else(|| Err("the records cannot be read".to_owned())).map_err(failed)?;
+            let built =
+                spawn_blocking_isolated("a read of dead letters", move || own.build()).await;
+            let (batch, end) = built
+                .unwrap_or_else(|| Err("the records cannot be read".to_owned()))
+                .map_err(failed)?;
             if batch.is_empty() {
                 return Ok(end);
             }
             match self.append(topic, index, batch).await {
                 Ok(()) => return Ok(end),
                 // A batch this large has one record, whose headers can still be written.
-                Err((ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge, _)) if params.copies_records => {
+                Err((ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge, _))
+                    if params.copies_records =>
+                {
                     params.end = end;
                     params.copies_records = false;
                 }
-                Err((code, message)) => return Err(failed(message.unwrap_or_else(|| code.to_string()))),
+                Err((code, message)) => {
+                    return Err(failed(message.unwrap_or_else(|| code.to_string())));
+                }
             }
         }
     }
 
-    /// Returns the topic and its batch size limit if the group may write to it. Otherwise creates it, if that is allowed, for a retry.
-    async fn dead_letter_topic<'a>(&self, image: &'a ClusterImage, config: &DeadLetterConfig) -> Result<(&'a Topic, usize), String> {
+    /// Returns the topic and its batch size limit if the group may write to it. Otherwise creates
+    /// it, if that is allowed, for a retry.
+    async fn dead_letter_topic<'a>(
+        &self,
+        image: &'a ClusterImage,
+        config: &DeadLetterConfig,
+    ) -> Result<(&'a Topic, usize), String> {
         if !config.topic.starts_with(&config.prefix) {
-            return Err(format!("the name must start with '{}' (errors.deadletterqueue.topic.name.prefix)", config.prefix));
+            return Err(format!(
+                "the name must start with '{}' (errors.deadletterqueue.topic.name.prefix)",
+                config.prefix
+            ));
         }
         let Some(topic) = image.topic(&config.topic) else {
             if !config.may_create {
-                return Err(format!("the topic does not exist; create it with {DEAD_LETTERS_ENABLE}=true"));
+                return Err(format!(
+                    "the topic does not exist; create it with {DEAD_LETTERS_ENABLE}=true"
+                ));
             }
-            let why = self.create_topic(&config.topic).await.unwrap_or_else(|| "waiting for the controller".to_owned());
+            let why = self
+                .create_topic(&config.topic)
+                .await
+                .unwrap_or_else(|| "waiting for the controller".to_owned());
             return Err(format!("the topic is not created yet: {why}"));
         };
         let layers = self.groups.runtime.metadata.layers(image);
         let own = image.settings(&Resource::Topic(config.topic.clone()));
         if !DeadLetterConfig::is_enabled_on(&layers, own) {
-            return Err(format!("the topic does not accept dead letters; set {DEAD_LETTERS_ENABLE}=true on it"));
+            return Err(format!(
+                "the topic does not accept dead letters; set {DEAD_LETTERS_ENABLE}=true on it"
+            ));
         }
         let limits = TopicConfig::read(&layers, own);
         Ok((&**topic, limits.max_message_bytes.min(limits.segment_bytes) as usize))
@@ -105,41 +137,96 @@ impl ShareService {
     async fn create_topic(&self, name: &str) -> Option<String> {
         let controller = &self.groups.controller;
         let metadata = &self.groups.runtime.metadata;
-        let settings = Vec::from(CREATED_TOPIC_CONFIGS.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))));
+        let settings = Vec::from(
+            CREATED_TOPIC_CONFIGS.map(|(key, value)| (key.to_owned(), Some(value.to_owned()))),
+        );
         let controller_id = controller.controller_id()?;
         if controller_id == metadata.node_id() {
-            let topics = vec![NewTopic { settings, ..NewTopic::on_demand(name, &metadata.config()) }];
-            let reply = controller.control(Command::CreateTopics { topics, validate_only: false }).await;
+            let topics =
+                vec![NewTopic { settings, ..NewTopic::on_demand(name, &metadata.config()) }];
+            let reply =
+                controller.control(Command::CreateTopics { topics, validate_only: false }).await;
             let Ok(Reply::Created(mut results)) = reply else { return None };
             return results.pop()?.1.err().map(|error| error.to_string());
         }
-        let configs = settings.into_iter().map(|(name, value)| RequestConfig { name, value }).collect();
-        let topic = RequestTopic { name: name.to_owned(), num_partitions: -1, replication_factor: -1, assignments: Vec::new(), configs };
-        let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only: false };
+        let configs =
+            settings.into_iter().map(|(name, value)| RequestConfig { name, value }).collect();
+        let topic = RequestTopic {
+            name: name.to_owned(),
+            num_partitions: -1,
+            replication_factor: -1,
+            assignments: Vec::new(),
+            configs,
+        };
+        let request = CreateTopicsRequest {
+            topics: vec![topic],
+            timeout_ms: TIMEOUT_MS,
+            validate_only: false,
+        };
         self.call(controller_id, CREATE_TOPICS_VERSION, &request).await?.topics.pop()?.error_message
     }
 
     /// Appends a batch with `acks=all`, on this node or another.
-    async fn append(&self, topic: &Topic, index: i32, batch: Bytes) -> Result<(), (ErrorCode, Option<String>)> {
+    async fn append(
+        &self,
+        topic: &Topic,
+        index: i32,
+        batch: Bytes,
+    ) -> Result<(), (ErrorCode, Option<String>)> {
         let runtime = &self.groups.runtime;
-        let unavailable = || (ErrorCode::LeaderNotAvailable, Some(format!("the leader of its partition {index} is not available")));
-        let leader = PartitionIndex::new(index).and_then(|index| topic.partition(index)?.leader).ok_or_else(unavailable)?;
+        let unavailable = || {
+            (
+                ErrorCode::LeaderNotAvailable,
+                Some(format!("the leader of its partition {index} is not available")),
+            )
+        };
+        let leader = PartitionIndex::new(index)
+            .and_then(|index| topic.partition(index)?.leader)
+            .ok_or_else(unavailable)?;
         if leader != runtime.metadata.node_id() {
-            let partition_data = vec![RequestPartitionData { index, records: Records::Here(batch) }];
-            let topic_data = vec![RequestTopicData { name: String::new(), topic_id: topic.id, partition_data }];
-            let request = ProduceRequest { transactional_id: None, acks: -1, timeout_ms: TIMEOUT_MS, topic_data };
+            let partition_data =
+                vec![RequestPartitionData { index, records: Records::Here(batch) }];
+            let topic_data =
+                vec![RequestTopicData { name: String::new(), topic_id: topic.id, partition_data }];
+            let request = ProduceRequest {
+                transactional_id: None,
+                acks: -1,
+                timeout_ms: TIMEOUT_MS,
+                topic_data,
+            };
             let response = self.call(leader, PRODUCE_VERSION, &request).await;
-            let result = response.and_then(|mut response| response.responses.pop()?.partition_responses.pop()).ok_or_else(unavailable)?;
-            return if result.error_code == 0 { Ok(()) } else { Err((result.error_code.into(), result.error_message)) };
+            let result = response
+                .and_then(|mut response| response.responses.pop()?.partition_responses.pop())
+                .ok_or_else(unavailable)?;
+            return if result.error_code == 0 {
+                Ok(())
+            } else {
+                Err((result.error_code.into(), result.error_message))
+            };
         }
-        let partition = runtime.partitions.table().topic_by_id(topic.id).and_then(|topic| topic.partition(index).cloned());
+        let partition = runtime
+            .partitions
+            .table()
+            .topic_by_id(topic.id)
+            .and_then(|topic| topic.partition(index).cloned());
         let partition = partition.ok_or_else(unavailable)?;
-        let (rules, now, epoch) = (partition.rules(), runtime.clock.wall(), partition.marks(None).map_err(|_| unavailable())?.leader_epoch);
+        let (rules, now, epoch) = (
+            partition.rules(),
+            runtime.clock.wall(),
+            partition.marks(None).map_err(|_| unavailable())?.leader_epoch,
+        );
         // Validation compresses the batch if the topic has a codec.
-        let valid = spawn_blocking_isolated("a validation of dead letters", move || validate(&batch, &rules, now)).await;
-        let valid = valid.ok_or_else(unavailable)?.map_err(|error| (to_wire::invalid_batch(&error), Some(error.to_string())))?;
+        let valid = spawn_blocking_isolated("a validation of dead letters", move || {
+            validate(&batch, &rules, now)
+        })
+        .await;
+        let valid = valid
+            .ok_or_else(unavailable)?
+            .map_err(|error| (to_wire::invalid_batch(&error), Some(error.to_string())))?;
         let log = CoordinatorLog::new(partition, epoch);
-        let status = log.append(runtime, &valid).map_err(|error| (to_wire::write(&error), Some(error.to_string())))?;
+        let status = log
+            .append(runtime, &valid)
+            .map_err(|error| (to_wire::write(&error), Some(error.to_string())))?;
         let AppendStatus::Pending(written) = status else { return Ok(()) };
         log.committed(runtime, &written).await.map_err(|error| match error {
             CommitError::NotLeader => unavailable(),
@@ -150,16 +237,25 @@ impl ShareService {
 }
 
 impl BatchParams {
-    /// Returns a batch, and the offset below which it covers `letters`. The batch has no bytes if those offsets need no letter. Blocks.
+    /// Returns a batch, and the offset below which it covers `letters`. The batch has no bytes if
+    /// those offsets need no letter. Blocks.
     fn build(&self) -> Result<(Bytes, i64), String> {
-        // Half the limit leaves space for a codec that expands the records. A single record may exceed it.
-        let mut builder = BatchBuilder::new(BatchOptions { bytes_max: BATCH_BYTES_MAX.min(self.bytes_max / 2), ..BatchOptions::default() });
-        let end = self.fill(&mut builder).map_err(|why| format!("the records cannot be read: {why}"))?;
+        // Half the limit leaves space for a codec that expands the records. A single record may
+        // exceed it.
+        let mut builder = BatchBuilder::new(BatchOptions {
+            bytes_max: BATCH_BYTES_MAX.min(self.bytes_max / 2),
+            ..BatchOptions::default()
+        });
+        let end =
+            self.fill(&mut builder).map_err(|why| format!("the records cannot be read: {why}"))?;
         Ok((if builder.is_empty() { Bytes::new() } else { builder.finish().into() }, end))
     }
 
     fn fill(&self, builder: &mut BatchBuilder) -> Result<i64, String> {
-        let all = self.letters.iter().flat_map(|letters| letters.offsets.clone().map(move |offset| (offset, letters)));
+        let all = self
+            .letters
+            .iter()
+            .flat_map(|letters| letters.offsets.clone().map(move |offset| (offset, letters)));
         let mut waiting = all.take_while(|(offset, _)| *offset < self.end).peekable();
         while let Some(&(from, letters)) = waiting.peek() {
             if letters.cause == Cause::Rejected && !self.copies_records {
@@ -169,21 +265,28 @@ impl BatchParams {
                 waiting.next();
                 continue;
             }
-            let found = self.source.content(from..from + 1, false).map_err(|error| error.to_string())?;
+            let found =
+                self.source.content(from..from + 1, false).map_err(|error| error.to_string())?;
             let (content, end) = found.ok_or("they are not replicated yet")?;
             let bytes = match &content {
                 Content::Batch(slice) => slice.to_vec().map_err(|error| error.to_string())?,
                 Content::Deleted | Content::Empty => Vec::new(),
             };
             let batch = decompress(&bytes);
-            let records = batch.iter().flat_map(|batch| batch.records().map_while(Result::ok).map(move |one| (batch.offset_of(&one), one)));
+            let records = batch.iter().flat_map(|batch| {
+                batch.records().map_while(Result::ok).map(move |one| (batch.offset_of(&one), one))
+            });
             let mut records = records.peekable();
             while let Some((offset, letters)) = waiting.next_if(|(offset, _)| *offset < end) {
                 while records.next_if(|(at, _)| *at < offset).is_some() {}
                 let original = records.next_if(|(at, _)| *at == offset).map(|(_, record)| record);
-                // Markers and compacted offsets are acquired like records, so they also reach the limit if a member never acknowledges.
-                let is_gap = matches!(content, Content::Empty) || (batch.is_some() && original.is_none());
-                if !(is_gap && letters.cause == Cause::DeliveryLimit) && self.append(builder, offset, letters, original).is_err() {
+                // Markers and compacted offsets are acquired like records, so they also reach the
+                // limit if a member never acknowledges.
+                let is_gap =
+                    matches!(content, Content::Empty) || (batch.is_some() && original.is_none());
+                if !(is_gap && letters.cause == Cause::DeliveryLimit)
+                    && self.append(builder, offset, letters, original).is_err()
+                {
                     return Ok(offset);
                 }
             }
@@ -200,7 +303,9 @@ impl BatchParams {
         original: Option<Record<'_>>,
     ) -> Result<i32, BatchFull> {
         let tp = self.source.partition.tp();
-        let [partition, offset, count] = [tp.partition.get().into(), offset, letters.delivery_count.into()].map(|n: i64| n.to_string());
+        let [partition, offset, count] =
+            [tp.partition.get().into(), offset, letters.delivery_count.into()]
+                .map(|n: i64| n.to_string());
         let message = match letters.cause {
             Cause::Rejected => "Offset rejected by client.",
             Cause::DeliveryLimit => "Offset delivery count exceeded the threshold.",
@@ -213,9 +318,15 @@ impl BatchParams {
             ("__dlq.errors.delivery.count", count.as_str()),
             ("__dlq.errors.message", message),
         ];
-        let headers = headers.map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
-        let fits = |record: &Record<'_>| record.key.unwrap_or_default().len() + record.value.unwrap_or_default().len() < self.bytes_max;
-        let (key, value) = original.filter(|record| self.copies_records && fits(record)).map_or((None, None), |one| (one.key, one.value));
+        let headers = headers
+            .map(|(key, value)| Header { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        let fits = |record: &Record<'_>| {
+            record.key.unwrap_or_default().len() + record.value.unwrap_or_default().len()
+                < self.bytes_max
+        };
+        let (key, value) = original
+            .filter(|record| self.copies_records && fits(record))
+            .map_or((None, None), |one| (one.key, one.value));
         builder.append(self.now.0, key, value, &headers)
     }
 }

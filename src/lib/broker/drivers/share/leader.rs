@@ -1,5 +1,5 @@
-//! One share-partition at its leader. Requests change it inline, and its task loads it and stores each change at the coordinator.
-//! That task also writes its dead letters.
+//! One share-partition at its leader. Requests change it inline, and its task loads it and stores
+//! each change at the coordinator. That task also writes its dead letters.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
@@ -22,13 +22,15 @@ use crate::wire::api::k30004_share_state::{PartitionState, StateOperation};
 use super::ShareService;
 use super::scan::Source;
 
-/// How often the task checks that its state epoch is still valid, and expires locks that no request has noticed.
+/// How often the task checks that its state epoch is still valid, and expires locks that no request
+/// has noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// A share-partition without locks or dead letters is unloaded after this long without a fetch.
 const IDLE_MS_MAX: u64 = 30_000;
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
-/// A failure to write dead letters is logged once it has lasted this long, so that leader changes are not, and then at an interval.
+/// A failure to write dead letters is logged once it has lasted this long, so that leader changes
+/// are not, and then at an interval.
 const WARN_AFTER: Duration = Duration::from_secs(2);
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -60,11 +62,13 @@ struct Loaded {
     stored_sequence: i64,
     /// Nothing is acquired until this sequence is stored.
     required_sequence: i64,
-    /// Acknowledgements that wait for a sequence to be stored. Dropping a sender fails its acknowledgement.
+    /// Acknowledgements that wait for a sequence to be stored. Dropping a sender fails its
+    /// acknowledgement.
     unconfirmed: Vec<(i64, oneshot::Sender<()>)>,
 }
 
-/// A fetch's place in a share-partition's queue. The first fetch is woken when records may have become available.
+/// A fetch's place in a share-partition's queue. The first fetch is woken when records may have
+/// become available.
 pub struct QueuedFetch {
     pub leader: Arc<ShareLeader>,
     waiter: Arc<Waiter>,
@@ -77,7 +81,12 @@ impl QueuedFetch {
     }
 
     pub fn is_first(&self) -> bool {
-        self.leader.state.locked().queue.first().is_some_and(|first| Arc::ptr_eq(first, &self.waiter))
+        self.leader
+            .state
+            .locked()
+            .queue
+            .first()
+            .is_some_and(|first| Arc::ptr_eq(first, &self.waiter))
     }
 }
 
@@ -90,11 +99,23 @@ impl Drop for QueuedFetch {
 }
 
 impl ShareLeader {
-    pub(super) fn new(key: (GroupId, PartitionId), partition: Arc<Partition>, epoch: LeaderEpoch) -> ShareLeader {
-        ShareLeader { key, partition, epoch, state: Mutex::default(), changed: Notify::new(), archiving: Notify::new() }
+    pub(super) fn new(
+        key: (GroupId, PartitionId),
+        partition: Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> ShareLeader {
+        ShareLeader {
+            key,
+            partition,
+            epoch,
+            state: Mutex::default(),
+            changed: Notify::new(),
+            archiving: Notify::new(),
+        }
     }
 
-    /// Pauses acquisitions until the coordinator has confirmed the state epoch. The group's offsets may have been reset while it was empty.
+    /// Pauses acquisitions until the coordinator has confirmed the state epoch. The group's offsets
+    /// may have been reset while it was empty.
     pub fn revalidate(&self) {
         if let Some(loaded) = &mut self.state.locked().loaded {
             loaded.partition.touch();
@@ -113,11 +134,15 @@ impl ShareLeader {
         let mut state = self.state.locked();
         state.fetched_at = now;
         state.failure.map_or(Ok(()), Err)?;
-        let if_ready = |loaded: &mut Loaded| (loaded.stored_sequence >= loaded.required_sequence).then(|| acquire(&mut loaded.partition));
+        let if_ready = |loaded: &mut Loaded| {
+            (loaded.stored_sequence >= loaded.required_sequence)
+                .then(|| acquire(&mut loaded.partition))
+        };
         Ok(self.change(&mut state, now, config, if_ready).flatten())
     }
 
-    /// Applies acknowledgements. The receiver completes once they are durable, and fails if the state epoch ends first.
+    /// Applies acknowledgements. The receiver completes once they are durable, and fails if the
+    /// state epoch ends first.
     pub fn acknowledge(
         &self,
         now: Tick,
@@ -129,14 +154,26 @@ impl ShareLeader {
             let sequence = loaded.partition.acknowledge(now, member, batches, config)?;
             Ok(loaded.when_stored(sequence))
         };
-        self.change(&mut self.state.locked(), now, config, acknowledge).unwrap_or(Err(ShareError::NotAcquired))
+        self.change(&mut self.state.locked(), now, config, acknowledge)
+            .unwrap_or(Err(ShareError::NotAcquired))
     }
 
-    pub(super) fn update(&self, now: Tick, config: &ShareConfig, update: impl FnOnce(&mut SharePartition)) {
+    pub(super) fn update(
+        &self,
+        now: Tick,
+        config: &ShareConfig,
+        update: impl FnOnce(&mut SharePartition),
+    ) {
         self.change(&mut self.state.locked(), now, config, |loaded| update(&mut loaded.partition));
     }
 
-    fn change<R>(&self, state: &mut State, now: Tick, config: &ShareConfig, change: impl FnOnce(&mut Loaded) -> R) -> Option<R> {
+    fn change<R>(
+        &self,
+        state: &mut State,
+        now: Tick,
+        config: &ShareConfig,
+        change: impl FnOnce(&mut Loaded) -> R,
+    ) -> Option<R> {
         let loaded = state.loaded.as_mut()?;
         let before = loaded.partition.sequence();
         loaded.partition.expire_locks(now, config);
@@ -173,27 +210,40 @@ impl ShareLeader {
     }
 
     async fn load(&self, service: &Arc<ShareService>) -> Result<(), ShareError> {
-        // Read the offsets first, so that a group that resets to `latest` gets the records produced while the coordinator is slow.
+        // Read the offsets first, so that a group that resets to `latest` gets the records produced
+        // while the coordinator is slow.
         let offsets = self.offsets()?;
         let mut state = self.execute(service, None).await?.ok_or(ShareError::NoState)?;
         let stored_sequence = state.sequence;
         let log_epoch = LeaderEpoch::new(state.log_epoch).unwrap_or(self.epoch);
-        let epoch_end = self.partition.end_of_epoch(Some(self.epoch), log_epoch).map_err(|_| ShareError::FencedState)?;
+        let epoch_end = self
+            .partition
+            .end_of_epoch(Some(self.epoch), log_epoch)
+            .map_err(|_| ShareError::FencedState)?;
         truncate(&mut state, epoch_end.map_or(self.offsets()?.log_end, |(_, end)| end).get());
         if state.start_offset < 0 {
             let start = match service.groups.share_config(&self.key.0).offset_reset {
                 OffsetReset::Earliest => offsets.log_start,
                 OffsetReset::Latest => offsets.high_watermark,
                 OffsetReset::ByDuration(ms) => {
-                    self.offset_at(WallMs(service.groups.runtime.clock.wall().0.saturating_sub(ms).max(0)), offsets.high_watermark).await?
+                    self.offset_at(
+                        WallMs(service.groups.runtime.clock.wall().0.saturating_sub(ms).max(0)),
+                        offsets.high_watermark,
+                    )
+                    .await?
                 }
             };
-            // The start offset must be stored before any delivery, or the next leader could choose a later one.
+            // The start offset must be stored before any delivery, or the next leader could choose
+            // a later one.
             state.start_offset = start.get();
             state.sequence = stored_sequence + 1;
         }
-        let loaded =
-            Loaded { partition: SharePartition::new(&state), stored_sequence, required_sequence: state.sequence, unconfirmed: Vec::new() };
+        let loaded = Loaded {
+            partition: SharePartition::new(&state),
+            stored_sequence,
+            required_sequence: state.sequence,
+            unconfirmed: Vec::new(),
+        };
         let mut state = self.state.locked();
         state.loaded = Some(loaded);
         state.queue.iter().for_each(|waiter| waiter.wake());
@@ -206,14 +256,21 @@ impl ShareLeader {
 
     async fn offset_at(&self, time: WallMs, end: Offset) -> Result<Offset, ShareError> {
         let partition = self.partition.clone();
-        let lookup = move || partition.look_up(|log, source| log.offset_for_time(time, end, source)).ok();
-        let found = spawn_blocking_isolated("an offset lookup", lookup).await.flatten().ok_or(ShareError::Storage)?;
+        let lookup =
+            move || partition.look_up(|log, source| log.offset_for_time(time, end, source)).ok();
+        let found = spawn_blocking_isolated("an offset lookup", lookup)
+            .await
+            .flatten()
+            .ok_or(ShareError::Storage)?;
         Ok(found.map_or(end, |found| found.offset))
     }
 
-    /// Stores one snapshot at a time, each with all changes made since the previous one. Returns `Ok` after unloading an idle
-    /// share-partition.
-    async fn store_changes(self: &Arc<Self>, service: &Arc<ShareService>) -> Result<(), ShareError> {
+    /// Stores one snapshot at a time, each with all changes made since the previous one. Returns
+    /// `Ok` after unloading an idle share-partition.
+    async fn store_changes(
+        self: &Arc<Self>,
+        service: &Arc<ShareService>,
+    ) -> Result<(), ShareError> {
         let mut checks = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -237,7 +294,8 @@ impl ShareLeader {
         }
     }
 
-    /// Writes one batch of dead letters at a time, and then archives their records. A failed write is retried for as long as it takes.
+    /// Writes one batch of dead letters at a time, and then archives their records. A failed write
+    /// is retried for as long as it takes.
     async fn write_dead_letters(&self, service: &ShareService) -> Infallible {
         let group = &self.key.0;
         let runtime = &service.groups.runtime;
@@ -249,15 +307,18 @@ impl ShareLeader {
                 self.archiving.notified().await;
                 continue;
             };
-            // Until the state is stored, another leader can deliver these records again, and a member can accept them.
+            // Until the state is stored, another leader can deliver these records again, and a
+            // member can accept them.
             if stored.await.is_err() {
                 continue;
             }
             match service.write_dead_letters(group, &source, &letters).await {
                 Ok(end) => {
-                    self.update(runtime.clock.tick(), &service.groups.share_config(group), |share| {
-                        share.archive_dead_letters(&letters, end)
-                    });
+                    self.update(
+                        runtime.clock.tick(),
+                        &service.groups.share_config(group),
+                        |share| share.archive_dead_letters(&letters, end),
+                    );
                     backoff = BACKOFF_MIN;
                     warn_at = None;
                 }
@@ -265,7 +326,12 @@ impl ShareLeader {
                     let now = Instant::now();
                     if now >= *warn_at.get_or_insert(now + WARN_AFTER) {
                         warn_at = Some(now + WARN_INTERVAL);
-                        let incident = Incident::DeadLettersBlocked { group: group.clone(), tp: self.partition.tp().clone(), topic, why };
+                        let incident = Incident::DeadLettersBlocked {
+                            group: group.clone(),
+                            tp: self.partition.tp().clone(),
+                            topic,
+                            why,
+                        };
                         runtime.partitions.notices().log_incident(&incident);
                     }
                     tokio::time::sleep(backoff).await;
@@ -275,7 +341,8 @@ impl ShareLeader {
         }
     }
 
-    /// Returns the waiting dead letters, if there are any, and a receiver that completes once their state is stored.
+    /// Returns the waiting dead letters, if there are any, and a receiver that completes once their
+    /// state is stored.
     fn dead_letters(&self) -> Option<(Vec<DeadLetters>, oneshot::Receiver<()>)> {
         let mut state = self.state.locked();
         let loaded = state.loaded.as_mut()?;
@@ -285,7 +352,12 @@ impl ShareLeader {
     }
 
     fn unstored(&self) -> Option<PartitionState> {
-        self.state.locked().loaded.as_ref().filter(|loaded| loaded.is_dirty()).map(|loaded| loaded.partition.snapshot())
+        self.state
+            .locked()
+            .loaded
+            .as_ref()
+            .filter(|loaded| loaded.is_dirty())
+            .map(|loaded| loaded.partition.snapshot())
     }
 
     fn stored(&self, sequence: i64) {
@@ -297,19 +369,33 @@ impl ShareLeader {
     }
 
     /// Retries a load or store until the coordinator decides it, or the leader epoch ends.
-    async fn execute(&self, service: &Arc<ShareService>, state: Option<PartitionState>) -> Result<Option<PartitionState>, ShareError> {
+    async fn execute(
+        &self,
+        service: &Arc<ShareService>,
+        state: Option<PartitionState>,
+    ) -> Result<Option<PartitionState>, ShareError> {
         let (group_id, (topic_id, partition)) = (self.key.0.to_string(), self.key.1);
-        let operation =
-            StateOperation { group_id, topic_id, partition, leader_epoch: self.epoch.get(), state, supports_dead_letters: true };
+        let operation = StateOperation {
+            group_id,
+            topic_id,
+            partition,
+            leader_epoch: self.epoch.get(),
+            state,
+            supports_dead_letters: true,
+        };
         let mut backoff = BACKOFF_MIN;
         loop {
-            if let result @ (Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) = service.execute(operation.clone()).await {
+            if let result @ (Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) =
+                service.execute(operation.clone()).await
+            {
                 return result;
             }
             tokio::time::sleep(backoff).await;
             backoff = BACKOFF_MAX.min(backoff * 2);
             self.check_leadership()?;
-            if operation.state.is_none() && self.state.locked().is_unused(service.groups.runtime.clock.tick()) {
+            if operation.state.is_none()
+                && self.state.locked().is_unused(service.groups.runtime.clock.tick())
+            {
                 return Err(ShareError::NoState);
             }
         }
@@ -322,7 +408,8 @@ impl ShareLeader {
 
     fn unload_if_idle(self: &Arc<Self>, service: &ShareService, now: Tick) -> bool {
         let mut state = self.state.locked();
-        let is_idle = state.is_unused(now) && state.loaded.take_if(|loaded| loaded.is_settled()).is_some();
+        let is_idle =
+            state.is_unused(now) && state.loaded.take_if(|loaded| loaded.is_settled()).is_some();
         if is_idle {
             // A fetch that found this leader a moment ago gets a retriable error.
             state.failure = Some(ShareError::FencedState);
@@ -352,7 +439,9 @@ impl Loaded {
     }
 
     fn is_settled(&self) -> bool {
-        !self.is_dirty() && self.partition.next_deadline().is_none() && self.partition.dead_letters().is_empty()
+        !self.is_dirty()
+            && self.partition.next_deadline().is_none()
+            && self.partition.dead_letters().is_empty()
     }
 
     /// Returns a receiver that completes once `sequence` is stored.
@@ -365,7 +454,9 @@ impl Loaded {
 
     /// Completes the acknowledgements that are stored, and forgets those whose requests have ended.
     fn confirm(&mut self) {
-        for (_, sender) in self.unconfirmed.extract_if(.., |(sequence, sender)| *sequence <= self.stored_sequence || sender.is_closed()) {
+        for (_, sender) in self.unconfirmed.extract_if(.., |(sequence, sender)| {
+            *sequence <= self.stored_sequence || sender.is_closed()
+        }) {
             let _ = sender.send(());
         }
     }

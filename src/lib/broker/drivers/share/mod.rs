@@ -56,18 +56,30 @@ impl ShareService {
     }
 
     pub fn connect(self: &Arc<Self>) -> ShareConnection {
-        ShareConnection { service: self.clone(), id: self.next_connection_id.fetch_add(1, Ordering::Relaxed) }
+        ShareConnection {
+            service: self.clone(),
+            id: self.next_connection_id.fetch_add(1, Ordering::Relaxed),
+        }
     }
 
     pub fn sessions(&self) -> MutexGuard<'_, ShareSessions> {
         self.sessions.locked()
     }
 
-    /// Returns a group's share-partition for a partition that this node leads in `epoch`, and starts to load it if it is new.
-    pub fn leader(self: &Arc<Self>, group: &GroupId, partition: &Arc<Partition>, epoch: LeaderEpoch) -> Arc<ShareLeader> {
+    /// Returns a group's share-partition for a partition that this node leads in `epoch`, and
+    /// starts to load it if it is new.
+    pub fn leader(
+        self: &Arc<Self>,
+        group: &GroupId,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+    ) -> Arc<ShareLeader> {
         let key = (group.clone(), (partition.topic_id(), partition.tp().partition.get()));
         let mut leaders = self.leaders.locked();
-        if let Some(known) = leaders.get(&key).filter(|known| Arc::ptr_eq(&known.partition, partition) && known.epoch >= epoch) {
+        if let Some(known) = leaders
+            .get(&key)
+            .filter(|known| Arc::ptr_eq(&known.partition, partition) && known.epoch >= epoch)
+        {
             return known.clone();
         }
         let leader = Arc::new(ShareLeader::new(key.clone(), partition.clone(), epoch));
@@ -77,13 +89,19 @@ impl ShareService {
         leader
     }
 
-    /// Releases the records of a closed session, including those in partitions that it had forgotten.
+    /// Releases the records of a closed session, including those in partitions that it had
+    /// forgotten.
     pub fn release_all(&self, session: &SessionKey) {
-        let (now, config) = (self.groups.runtime.clock.tick(), self.groups.share_config(&session.group));
-        let range = (session.group.clone(), (TopicId::ZERO, 0))..=(session.group.clone(), (TopicId::from_bytes([0xff; 16]), i32::MAX));
-        let leaders: Vec<_> = self.leaders.locked().range(range).map(|(_, leader)| leader.clone()).collect();
+        let (now, config) =
+            (self.groups.runtime.clock.tick(), self.groups.share_config(&session.group));
+        let range = (session.group.clone(), (TopicId::ZERO, 0))
+            ..=(session.group.clone(), (TopicId::from_bytes([0xff; 16]), i32::MAX));
+        let leaders: Vec<_> =
+            self.leaders.locked().range(range).map(|(_, leader)| leader.clone()).collect();
         for leader in leaders {
-            leader.update(now, &config, |partition| partition.release_member(&session.member, &config));
+            leader.update(now, &config, |partition| {
+                partition.release_member(&session.member, &config)
+            });
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A coordinator's reports of stored state to partition leaders. They compute lag and resume dead letters while no member is fetching.
+//! A coordinator's reports of stored state to partition leaders. They compute lag and resume dead
+//! letters while no member is fetching.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,9 +21,14 @@ use super::scan::Source;
 const RESUME_INTERVAL: Duration = Duration::from_secs(2);
 
 impl ShareService {
-    /// Returns the lag of those share-partitions that have a start offset and whose leaders respond. It excludes the offsets without a
-    /// record before the first record to deliver, so it is 0 if only transaction markers remain.
-    pub async fn lags(self: &Arc<Self>, group: &str, states: &BTreeMap<PartitionId, StateValue>) -> BTreeMap<PartitionId, i64> {
+    /// Returns the lag of those share-partitions that have a start offset and whose leaders
+    /// respond. It excludes the offsets without a record before the first record to deliver, so it
+    /// is 0 if only transaction markers remain.
+    pub async fn lags(
+        self: &Arc<Self>,
+        group: &str,
+        states: &BTreeMap<PartitionId, StateValue>,
+    ) -> BTreeMap<PartitionId, i64> {
         let mut lags = BTreeMap::new();
         let mut reports = Vec::new();
         let partitions = states.keys().copied().collect();
@@ -47,7 +53,8 @@ impl ShareService {
             let mut reports = Vec::new();
             self.groups.read_loaded_share_groups(&mut |groups| {
                 for (name, group) in groups.iter() {
-                    let waiting = group.partitions.iter().filter(|(_, stored)| is_archiving(&stored.state));
+                    let waiting =
+                        group.partitions.iter().filter(|(_, stored)| is_archiving(&stored.state));
                     reports.extend(waiting.map(|(id, stored)| report(name, *id, stored, 0)));
                 }
             });
@@ -55,14 +62,23 @@ impl ShareService {
         }
     }
 
-    /// Returns a running broker that has share groups but no dead-letter topics. Such a broker responds to a report without a count.
+    /// Returns a running broker that has share groups but no dead-letter topics. Such a broker
+    /// responds to a report without a count.
     pub async fn broker_without_dead_letters(&self) -> Option<BrokerId> {
         let metadata = &self.groups.runtime.metadata;
-        let others: Vec<BrokerId> = metadata.image().brokers().map(|broker| broker.id).filter(|id| *id != metadata.node_id()).collect();
-        let request = ShareStateRequest { operations: Vec::new(), reports: vec![StateReport::default()] };
+        let others: Vec<BrokerId> = metadata
+            .image()
+            .brokers()
+            .map(|broker| broker.id)
+            .filter(|id| *id != metadata.node_id())
+            .collect();
+        let request =
+            ShareStateRequest { operations: Vec::new(), reports: vec![StateReport::default()] };
         let calls: Vec<_> = others.iter().map(|id| self.call(*id, 0, &request)).collect();
         let responses = join_all(calls).await;
-        let position = responses.iter().position(|response| response.as_ref().is_some_and(|response| response.empty_counts.is_empty()))?;
+        let position = responses.iter().position(|response| {
+            response.as_ref().is_some_and(|response| response.empty_counts.is_empty())
+        })?;
         others.get(position).copied()
     }
 
@@ -73,18 +89,25 @@ impl ShareService {
         }
         let prepare = |report: &StateReport| {
             let table = self.groups.runtime.partitions.table();
-            let partition = table.topic_by_id(report.topic_id)?.partition(report.partition)?.clone();
+            let partition =
+                table.topic_by_id(report.topic_id)?.partition(report.partition)?.clone();
             let epoch = partition.marks(None).ok()?.leader_epoch;
             if is_archiving(&report.state) {
                 self.leader(&report.group_id.as_str().into(), &partition, epoch);
             }
             let is_read_committed = self.groups.share_config(&report.group_id).is_read_committed;
-            Some((Source { partition, epoch }, deliverable(&report.state, report.end_offset), is_read_committed))
+            Some((
+                Source { partition, epoch },
+                deliverable(&report.state, report.end_offset),
+                is_read_committed,
+            ))
         };
         let scans: Vec<_> = reports.iter().map(prepare).collect();
         let count = move || {
-            let counts =
-                scans.iter().map(|scan| scan.as_ref().map_or(0, |(source, ranges, committed)| source.count_empty(ranges, *committed)));
+            let counts = scans.iter().map(|scan| {
+                scan.as_ref()
+                    .map_or(0, |(source, ranges, committed)| source.count_empty(ranges, *committed))
+            });
             counts.collect::<Vec<i64>>()
         };
         spawn_blocking_isolated("a lag lookup", count).await.unwrap_or_default()
@@ -95,28 +118,58 @@ impl ShareService {
         let image = self.groups.runtime.metadata.image();
         let mut requests = Vec::<(BrokerId, Vec<StateReport>)>::new();
         for report in reports {
-            let leader = || image.topic_by_id(report.topic_id)?.partition(PartitionIndex::new(report.partition)?)?.leader;
+            let leader = || {
+                image
+                    .topic_by_id(report.topic_id)?
+                    .partition(PartitionIndex::new(report.partition)?)?
+                    .leader
+            };
             let Some(leader) = leader() else { continue };
-            match requests.iter_mut().find(|(to, reports)| *to == leader && reports.len() < OPERATIONS_PER_REQUEST_MAX) {
+            match requests
+                .iter_mut()
+                .find(|(to, reports)| *to == leader && reports.len() < OPERATIONS_PER_REQUEST_MAX)
+            {
                 Some((_, reports)) => reports.push(report),
                 None => requests.push((leader, vec![report])),
             }
         }
-        let calls: Vec<_> = requests.into_iter().map(|(leader, reports)| self.send_reports_to(leader, reports)).collect();
+        let calls: Vec<_> = requests
+            .into_iter()
+            .map(|(leader, reports)| self.send_reports_to(leader, reports))
+            .collect();
         join_all(calls).await.concat()
     }
 
-    async fn send_reports_to(self: &Arc<Self>, leader: BrokerId, reports: Vec<StateReport>) -> Vec<(PartitionId, i64)> {
-        let ids: Vec<PartitionId> = reports.iter().map(|report| (report.topic_id, report.partition)).collect();
+    async fn send_reports_to(
+        self: &Arc<Self>,
+        leader: BrokerId,
+        reports: Vec<StateReport>,
+    ) -> Vec<(PartitionId, i64)> {
+        let ids: Vec<PartitionId> =
+            reports.iter().map(|report| (report.topic_id, report.partition)).collect();
         let counts = if leader == self.groups.runtime.metadata.node_id() {
             self.handle_reports(reports).await
         } else {
-            self.call(leader, 0, &ShareStateRequest { operations: Vec::new(), reports }).await.unwrap_or_default().empty_counts
+            self.call(leader, 0, &ShareStateRequest { operations: Vec::new(), reports })
+                .await
+                .unwrap_or_default()
+                .empty_counts
         };
         ids.into_iter().zip(counts).collect()
     }
 }
 
-fn report(group: &str, (topic_id, partition): PartitionId, stored: &StateValue, end_offset: i64) -> StateReport {
-    StateReport { group_id: group.to_owned(), topic_id, partition, state: stored.state.clone(), end_offset }
+fn report(
+    group: &str,
+    (topic_id, partition): PartitionId,
+    stored: &StateValue,
+    end_offset: i64,
+) -> StateReport {
+    StateReport {
+        group_id: group.to_owned(),
+        topic_id,
+        partition,
+        state: stored.state.clone(),
+        end_offset,
+    }
 }

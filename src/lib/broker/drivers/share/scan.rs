@@ -1,4 +1,5 @@
-//! Finds out which offsets of a partition have records, for lag and for dead letters. Everything here blocks on the disk.
+//! Finds out which offsets of a partition have records, for lag and for dead letters. Everything
+//! here blocks on the disk.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,20 +28,32 @@ pub struct Source {
 pub enum Content {
     /// They are below the log start offset.
     Deleted,
-    /// Transaction markers, offsets that compaction removed, or aborted records under `read_committed`.
+    /// Transaction markers, offsets that compaction removed, or aborted records under
+    /// `read_committed`.
     Empty,
     /// One batch, from which compaction may have removed records.
     Batch(FileSlice),
 }
 
 impl Source {
-    /// Returns what the first of `offsets` holds, and the offset at which that ends. Returns `None` if a consumer cannot read it yet.
-    pub fn content(&self, offsets: Range<i64>, is_read_committed: bool) -> Result<Option<(Content, i64)>, PartitionReadError> {
+    /// Returns what the first of `offsets` holds, and the offset at which that ends. Returns `None`
+    /// if a consumer cannot read it yet.
+    pub fn content(
+        &self,
+        offsets: Range<i64>,
+        is_read_committed: bool,
+    ) -> Result<Option<(Content, i64)>, PartitionReadError> {
         let from = offsets.start;
         let epoch = self.epoch;
         let before = self.partition.marks(Some(self.epoch))?;
-        let mut params =
-            SpanParams { epoch, offsets, bytes_max: READ_BYTES_MAX, first_batch_always: true, is_read_committed, source: ReadFrom::Memory };
+        let mut params = SpanParams {
+            epoch,
+            offsets,
+            bytes_max: READ_BYTES_MAX,
+            first_batch_always: true,
+            is_read_committed,
+            source: ReadFrom::Memory,
+        };
         let mut loads_count = 0;
         let span = loop {
             match self.partition.read_span(&params) {
@@ -50,23 +63,32 @@ impl Source {
             loads_count += 1;
             params.source = ReadFrom::after_loads(loads_count);
         };
-        // A read that finds nothing proves a gap only between the log start offset after it and the upper bound before it.
+        // A read that finds nothing proves a gap only between the log start offset after it and the
+        // upper bound before it.
         let log_start = self.partition.marks(Some(epoch))?.log_start.get();
-        let upper = if is_read_committed { before.last_stable.get() } else { before.high_watermark.get() };
+        let upper =
+            if is_read_committed { before.last_stable.get() } else { before.high_watermark.get() };
         if from < log_start {
             return Ok(Some((Content::Deleted, log_start)));
         }
         let Some(span) = span else { return Ok((from < upper).then_some((Content::Empty, upper))) };
-        let end = span.skipped.iter().fold(span.offsets.start, |end, skipped| if skipped.start <= end { skipped.end } else { end });
+        let end = span.skipped.iter().fold(span.offsets.start, |end, skipped| {
+            if skipped.start <= end { skipped.end } else { end }
+        });
         if end > from {
             return Ok(Some((Content::Empty, end)));
         }
         let header = header_of(&span.slice)?;
-        let content = if header.attributes.is_control() { Content::Empty } else { Content::Batch(span.slice.part(0, header.total_len())) };
+        let content = if header.attributes.is_control() {
+            Content::Empty
+        } else {
+            Content::Batch(span.slice.part(0, header.total_len()))
+        };
         Ok(Some((content, header.last_offset().max(from).saturating_add(1))))
     }
 
-    /// Counts the offsets in `ranges` that precede the first record to deliver. Stops early after an error or [`READS_MAX`] reads.
+    /// Counts the offsets in `ranges` that precede the first record to deliver. Stops early after
+    /// an error or [`READS_MAX`] reads.
     pub fn count_empty(&self, ranges: &[Range<i64>], is_read_committed: bool) -> i64 {
         let mut count = 0;
         let mut reads = 0..READS_MAX;
@@ -76,9 +98,14 @@ impl Source {
             while at < range.end {
                 // The reads grow within a long aborted transaction.
                 let offsets = at..at.saturating_add(step).saturating_add(step + 1);
-                let next = match reads.next().and_then(|_| self.content(offsets, is_read_committed).ok()?) {
+                let next = match reads
+                    .next()
+                    .and_then(|_| self.content(offsets, is_read_committed).ok()?)
+                {
                     Some((Content::Deleted | Content::Empty, end)) => end,
-                    Some((Content::Batch(slice), end)) => first_record(&slice, at..end).unwrap_or(at),
+                    Some((Content::Batch(slice), end)) => {
+                        first_record(&slice, at..end).unwrap_or(at)
+                    }
                     None => at,
                 };
                 step = next.min(range.end) - at;
@@ -99,7 +126,8 @@ pub fn decompress(bytes: &[u8]) -> Option<DecompressedBatch<'_>> {
     batch.check_crc().and_then(|()| batch.unpack(UNCOMPRESSED_BYTES_MAX)).ok()
 }
 
-/// Returns the first of `offsets` that has a record in a batch, or their end. Returns `None` if the batch is unreadable.
+/// Returns the first of `offsets` that has a record in a batch, or their end. Returns `None` if the
+/// batch is unreadable.
 fn first_record(slice: &FileSlice, offsets: Range<i64>) -> Option<i64> {
     let header = header_of(slice).ok()?;
     if header.records_count > header.last_offset_delta {

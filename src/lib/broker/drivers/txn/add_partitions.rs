@@ -1,5 +1,5 @@
-//! Adds partitions to a transaction, or verifies that they are in it, on behalf of a partition leader (KIP-890). The coordinator may be on
-//! this node or another.
+//! Adds partitions to a transaction, or verifies that they are in it, on behalf of a partition
+//! leader (KIP-890). The coordinator may be on this node or another.
 
 use std::sync::Arc;
 
@@ -7,7 +7,10 @@ use crate::broker::to_wire;
 use crate::client::peer::PeerConnectionClass;
 use crate::controller::ClusterImage;
 use crate::txn::{Producer, Protocol, TxnError, TxnRequest, TxnResponse};
-use crate::types::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicPartition, TransactionalId, Uuid};
+use crate::types::{
+    BrokerId, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName, TopicPartition,
+    TransactionalId, Uuid,
+};
 use crate::wire::api::k24_add_partitions_to_txn::{
     AddPartitionsToTxnRequest, RequestTopic, RequestTransaction, ResponseResultsByTransaction,
 };
@@ -18,7 +21,8 @@ use super::TxnService;
 /// The AddPartitionsToTxn version that brokers send to each other.
 const VERSION: i16 = 5;
 
-/// The request that a partition leader sends to the coordinator before it accepts a transaction's first write.
+/// The request that a partition leader sends to the coordinator before it accepts a transaction's
+/// first write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InTxn {
     /// Check that the client has added the partition to the transaction.
@@ -28,13 +32,16 @@ pub enum InTxn {
 }
 
 impl TxnService {
-    /// Adds or verifies partitions at the transaction's coordinator, and returns one result per partition, in order.
+    /// Adds or verifies partitions at the transaction's coordinator, and returns one result per
+    /// partition, in order.
     ///
-    /// The error codes are the coordinator's. TRANSACTION_ABORTABLE means that the partition is not in the transaction. If this node is the
-    /// coordinator and nothing has to be written, the future completes at its first poll.
+    /// The error codes are the coordinator's. TRANSACTION_ABORTABLE means that the partition is not
+    /// in the transaction. If this node is the coordinator and nothing has to be written, the
+    /// future completes at its first poll.
     ///
-    /// The coordinator treats a partition as unknown until its image has it under the same topic id. Markers are routed by that image, so
-    /// they would otherwise go to an earlier topic of the same name or nowhere, and the transaction would stay open forever.
+    /// The coordinator treats a partition as unknown until its image has it under the same topic
+    /// id. Markers are routed by that image, so they would otherwise go to an earlier topic of the
+    /// same name or nowhere, and the transaction would stay open forever.
     pub async fn add_or_verify(
         self: &Arc<Self>,
         mode: InTxn,
@@ -53,10 +60,14 @@ impl TxnService {
                 // A new topic's logs are opened shortly before its image is published.
                 let known = partitions
                     .iter()
-                    .map(|(tp, id)| has_partition(&self.runtime.metadata.image(), tp, *id).then(|| tp.clone()))
+                    .map(|(tp, id)| {
+                        has_partition(&self.runtime.metadata.image(), tp, *id).then(|| tp.clone())
+                    })
                     .collect::<Option<Vec<_>>>();
                 let Some(known) = known else { return all(ErrorCode::UnknownTopicOrPartition) };
-                return self.add_or_verify_locally(mode, &transactional_id.into(), producer, &known).await;
+                return self
+                    .add_or_verify_locally(mode, &transactional_id.into(), producer, &known)
+                    .await;
             }
             Some(coordinator) => coordinator,
             None => return all(ErrorCode::CoordinatorNotAvailable),
@@ -73,8 +84,12 @@ impl TxnService {
             self.runtime.tasks.spawn(send_queued(self.clone(), coordinator));
         }
         let Ok(Some(result)) = result.await else { return all(ErrorCode::CoordinatorNotAvailable) };
-        let code = |tp: &TopicPartition| code_of(&result, tp).unwrap_or(ErrorCode::UnknownServerError);
-        partitions.iter().map(|(tp, _)| Some(code(tp)).filter(|code| code.is_error()).map_or(Ok(()), Err)).collect()
+        let code =
+            |tp: &TopicPartition| code_of(&result, tp).unwrap_or(ErrorCode::UnknownServerError);
+        partitions
+            .iter()
+            .map(|(tp, _)| Some(code(tp)).filter(|code| code.is_error()).map_or(Ok(()), Err))
+            .collect()
     }
 
     /// Like [`TxnService::add_or_verify`], for a coordinator on this node.
@@ -87,13 +102,22 @@ impl TxnService {
     ) -> Vec<Result<(), ErrorCode>> {
         let request = match mode {
             InTxn::Verify => TxnRequest::Verify { producer, partitions: partitions.to_vec() },
-            InTxn::Add => TxnRequest::Add { producer, partitions: partitions.iter().cloned().collect(), protocol: Protocol::V2 },
+            InTxn::Add => TxnRequest::Add {
+                producer,
+                partitions: partitions.iter().cloned().collect(),
+                protocol: Protocol::V2,
+            },
         };
         let code = match self.submit(id, request).await {
             Ok(Ok(TxnResponse::Verified(is_in))) => {
-                return is_in.into_iter().map(|is_in| if is_in { Ok(()) } else { Err(ErrorCode::TransactionAbortable) }).collect();
+                return is_in
+                    .into_iter()
+                    .map(|is_in| if is_in { Ok(()) } else { Err(ErrorCode::TransactionAbortable) })
+                    .collect();
             }
-            Ok(Ok(TxnResponse::Added | TxnResponse::Producer(_))) => return partitions.iter().map(|_| Ok(())).collect(),
+            Ok(Ok(TxnResponse::Added | TxnResponse::Producer(_))) => {
+                return partitions.iter().map(|_| Ok(())).collect();
+            }
             Ok(Err(error)) => to_wire::transaction(error),
             Err(unavailable) => to_wire::unavailable(unavailable),
         };
@@ -105,13 +129,18 @@ impl TxnService {
 async fn send_queued(service: Arc<TxnService>, coordinator: BrokerId) {
     while let Some(queued) = service.transactions.add_partitions.take(coordinator) {
         let (transactions, senders): (Vec<_>, Vec<_>) = queued.into_iter().unzip();
-        let request = AddPartitionsToTxnRequest { transactions, ..AddPartitionsToTxnRequest::default() };
-        let sent = service.call_broker(coordinator, PeerConnectionClass::Transactions, VERSION, &request).await;
+        let request =
+            AddPartitionsToTxnRequest { transactions, ..AddPartitionsToTxnRequest::default() };
+        let sent = service
+            .call_broker(coordinator, PeerConnectionClass::Transactions, VERSION, &request)
+            .await;
         let results = sent.map(|response| response.results_by_transaction).unwrap_or_default();
         let mut results = results.into_iter();
         for (sent, sender) in request.transactions.iter().zip(senders) {
             // Results are in request order. The receiver may have stopped waiting.
-            let _ = sender.send(results.next().filter(|result| result.transactional_id == sent.transactional_id));
+            let _ = sender.send(
+                results.next().filter(|result| result.transactional_id == sent.transactional_id),
+            );
         }
     }
 }
@@ -123,17 +152,26 @@ pub fn producer_of(id: i64, epoch: i16) -> Result<Producer, TxnError> {
     Ok(Producer { id, epoch })
 }
 
-/// Returns whether the image has the partition under this topic id. A zero id matches any topic of that name.
+/// Returns whether the image has the partition under this topic id. A zero id matches any topic of
+/// that name.
 fn has_partition(image: &ClusterImage, tp: &TopicPartition, id: TopicId) -> bool {
-    image.topic(tp.topic.as_str()).is_some_and(|topic| (id == Uuid::ZERO || id == topic.id) && topic.partition(tp.partition).is_some())
+    image.topic(tp.topic.as_str()).is_some_and(|topic| {
+        (id == Uuid::ZERO || id == topic.id) && topic.partition(tp.partition).is_some()
+    })
 }
 
 /// Returns the partitions that a request names, with `None` for each one that is not in the image.
 pub fn partitions_of(image: &ClusterImage, topics: &[RequestTopic]) -> Vec<Option<TopicPartition>> {
     let of_topic = |topic: &RequestTopic| {
         let name = TopicName::new(&topic.name).ok();
-        let tp = |index: &i32| Some(TopicPartition { topic: name.clone()?, partition: PartitionIndex::new(*index)? });
-        topic.partitions.iter().map(|index| tp(index).filter(|tp| has_partition(image, tp, topic.topic_id))).collect::<Vec<_>>()
+        let tp = |index: &i32| {
+            Some(TopicPartition { topic: name.clone()?, partition: PartitionIndex::new(*index)? })
+        };
+        topic
+            .partitions
+            .iter()
+            .map(|index| tp(index).filter(|tp| has_partition(image, tp, topic.topic_id)))
+            .collect::<Vec<_>>()
     };
     topics.iter().flat_map(of_topic).collect()
 }
@@ -143,7 +181,11 @@ fn topics(partitions: &[(TopicPartition, TopicId)]) -> Vec<RequestTopic> {
     for (TopicPartition { topic, partition }, topic_id) in partitions {
         match topics.iter_mut().find(|known| known.topic_id == *topic_id) {
             Some(known) => known.partitions.push(partition.get()),
-            None => topics.push(RequestTopic { name: topic.to_string(), partitions: vec![partition.get()], topic_id: *topic_id }),
+            None => topics.push(RequestTopic {
+                name: topic.to_string(),
+                partitions: vec![partition.get()],
+                topic_id: *topic_id,
+            }),
         }
     }
     topics
@@ -151,7 +193,10 @@ fn topics(partitions: &[(TopicPartition, TopicId)]) -> Vec<RequestTopic> {
 
 fn code_of(response: &ResponseResultsByTransaction, tp: &TopicPartition) -> Option<ErrorCode> {
     let topic = response.topic_results.iter().find(|topic| topic.name == tp.topic.as_str())?;
-    let result = topic.results_by_partition.iter().find(|result| result.partition_index == tp.partition.get())?;
+    let result = topic
+        .results_by_partition
+        .iter()
+        .find(|result| result.partition_index == tp.partition.get())?;
     Some(result.partition_error_code.into())
 }
 
@@ -185,11 +230,20 @@ mod tests {
         let other = Uuid::from_bytes([7; 16]);
         let unknown = Err(ErrorCode::UnknownTopicOrPartition);
         for mode in [InTxn::Add, InTxn::Verify] {
-            for (topic, id, result) in [("unknown", other, unknown), (own, other, unknown), (own, id, Ok(()))] {
+            for (topic, id, result) in
+                [("unknown", other, unknown), (own, other, unknown), (own, id, Ok(()))]
+            {
                 let partitions = [(first(topic), id)];
-                assert_eq!(node.in_txn(mode, "t", 7, 0, &partitions).await, [result], "{mode:?} {topic}");
+                assert_eq!(
+                    node.in_txn(mode, "t", 7, 0, &partitions).await,
+                    [result],
+                    "{mode:?} {topic}"
+                );
                 // The same holds for a request from another node.
-                assert_eq!(partitions_of(&node.image(), &topics(&partitions)), [result.ok().map(|()| first(topic))]);
+                assert_eq!(
+                    partitions_of(&node.image(), &topics(&partitions)),
+                    [result.ok().map(|()| first(topic))]
+                );
             }
         }
         server.stop().await.expect("stops");

@@ -1,4 +1,5 @@
-//! Runs a transaction coordinator's state machine: feeds it events, appends the records that it produces, and starts sending markers.
+//! Runs a transaction coordinator's state machine: feeds it events, appends the records that it
+//! produces, and starts sending markers.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -9,7 +10,8 @@ use std::task::{Context, Waker};
 use tokio::sync::oneshot;
 
 use crate::broker::drivers::coordinators::{
-    AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorRuntime, CoordinatorService, Coordinators, State, encode_batch,
+    AppendStatus, CommitError, Coordinator, CoordinatorLog, CoordinatorRuntime, CoordinatorService,
+    Coordinators, State, encode_batch,
 };
 use crate::broker::error::Unavailable;
 use crate::broker::storage::TRANSACTIONS_TOPIC;
@@ -17,7 +19,10 @@ use crate::broker::storage::partition::Written;
 use crate::broker::telemetry::incidents::Incident;
 use crate::txn::layout::{decode, encode};
 use crate::txn::restore::after_restore;
-use crate::txn::{AppendFailure, AppendId, Effect, Event, Record, Reply, Ticket, Transactions, TxnMarkers, TxnRequest};
+use crate::txn::{
+    AppendFailure, AppendId, Effect, Event, Record, Reply, Ticket, Transactions, TxnMarkers,
+    TxnRequest,
+};
 use crate::types::{Clock as _, Tick, TransactionalId};
 
 use super::{TxnService, now, send_markers, txn_config};
@@ -35,7 +40,8 @@ impl Submitted {
     pub(super) async fn reply(self) -> Result<Reply, Unavailable> {
         match self {
             Submitted::Done(reply) => Ok(reply),
-            // Retiring a coordinator drops the senders. The clients then look for the new coordinator.
+            // Retiring a coordinator drops the senders. The clients then look for the new
+            // coordinator.
             Submitted::Pending(receiver) => receiver.await.map_err(|_| Unavailable::NotCoordinator),
         }
     }
@@ -57,22 +63,32 @@ impl CoordinatorService for TxnService {
     }
 
     fn load(&self, log: &CoordinatorLog) -> Option<(Transactions, Vec<TxnMarkers>)> {
-        let mut transactions = Transactions::new(Arc::new(txn_config(&self.runtime.metadata.config())));
+        let mut transactions =
+            Transactions::new(Arc::new(txn_config(&self.runtime.metadata.config())));
         let restore_epoch = self.runtime.metadata.image().annotations().restore_epoch;
         log.replay(&self.runtime, |batch, key, value| {
             let is_restored = (0..restore_epoch.get()).contains(&batch.leader_epoch);
-            Ok(decode(key, value)?.map(|(id, txn)| transactions.replay((id, if is_restored { txn.and_then(after_restore) } else { txn }))))
+            Ok(decode(key, value)?.map(|(id, txn)| {
+                transactions
+                    .replay((id, if is_restored { txn.and_then(after_restore) } else { txn }))
+            }))
         })?;
         let mut effects = Vec::new();
         transactions.replayed(&mut effects);
         let marking = effects.into_iter().map(|effect| match effect {
             Effect::Mark(marking) => marking,
-            Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => unreachable!("a replay only resumes markers"),
+            Effect::Append(..) | Effect::Reply(..) | Effect::TimedOut(..) => {
+                unreachable!("a replay only resumes markers")
+            }
         });
         Some((transactions, marking.collect()))
     }
 
-    fn after_load(coordinator: &Arc<Coordinator<TxnService>>, service: &Arc<TxnService>, prepared: Vec<TxnMarkers>) {
+    fn after_load(
+        coordinator: &Arc<Coordinator<TxnService>>,
+        service: &Arc<TxnService>,
+        prepared: Vec<TxnMarkers>,
+    ) {
         coordinator.start_markers(service, prepared);
     }
 
@@ -92,7 +108,8 @@ impl Coordinator<TxnService> {
         let (submitted, marking) = {
             let mut state = self.lock()?;
             let ticket = state.next_ticket();
-            let (reply, marking) = self.run_steps(service, &mut state, Event::Ask(ticket, id, request), Some(ticket));
+            let (reply, marking) =
+                self.run_steps(service, &mut state, Event::Ask(ticket, id, request), Some(ticket));
             (reply.map_or_else(|| Submitted::Pending(state.wait(ticket)), Submitted::Done), marking)
         };
         self.start_markers(service, marking);
@@ -110,7 +127,8 @@ impl Coordinator<TxnService> {
 
     /// Starts sending the markers of these transactions. Call it without the lock.
     ///
-    /// The work is polled once inline. If all partitions are local and commit immediately, as on a single node, no task is spawned.
+    /// The work is polled once inline. If all partitions are local and commit immediately, as on a
+    /// single node, no task is spawned.
     fn start_markers(self: &Arc<Self>, service: &Arc<TxnService>, marking: Vec<TxnMarkers>) {
         for marking in marking {
             let mut work: Pin<Box<dyn Future<Output = ()> + Send>> =
@@ -121,8 +139,8 @@ impl Coordinator<TxnService> {
         }
     }
 
-    /// Applies an event and all events that follow from it immediately. Returns the reply to `request`, if there is one already, and the
-    /// transactions that need markers.
+    /// Applies an event and all events that follow from it immediately. Returns the reply to
+    /// `request`, if there is one already, and the transactions that need markers.
     fn run_steps(
         self: &Arc<Self>,
         service: &Arc<TxnService>,
@@ -138,13 +156,19 @@ impl Coordinator<TxnService> {
             state.core.step(now(service), event, &mut effects);
             for effect in effects.drain(..) {
                 match effect {
-                    Effect::Append(append, records) => events.extend(self.append(service, append, &records)),
-                    Effect::Reply(ticket, reply) if Some(ticket) == request => own_reply = Some(reply),
+                    Effect::Append(append, records) => {
+                        events.extend(self.append(service, append, &records))
+                    }
+                    Effect::Reply(ticket, reply) if Some(ticket) == request => {
+                        own_reply = Some(reply)
+                    }
                     Effect::Reply(ticket, reply) => state.reply(ticket, reply),
                     Effect::Mark(one) => marking.push(one),
-                    Effect::TimedOut(id, timeout_ms) => {
-                        service.runtime.partitions.notices().log_incident(&Incident::TransactionTimedOut { id, timeout_ms })
-                    }
+                    Effect::TimedOut(id, timeout_ms) => service
+                        .runtime
+                        .partitions
+                        .notices()
+                        .log_incident(&Incident::TransactionTimedOut { id, timeout_ms }),
                 }
             }
         }
@@ -152,9 +176,17 @@ impl Coordinator<TxnService> {
         (own_reply, marking)
     }
 
-    /// Appends records under the coordinator's lock, which keeps them in step order. Returns the outcome if it is known immediately.
-    fn append(self: &Arc<Self>, service: &Arc<TxnService>, append: AppendId, records: &[Record]) -> Option<Event> {
-        let Some(batch) = encode_batch(records.iter().map(encode), service.runtime.clock.wall(), None) else {
+    /// Appends records under the coordinator's lock, which keeps them in step order. Returns the
+    /// outcome if it is known immediately.
+    fn append(
+        self: &Arc<Self>,
+        service: &Arc<TxnService>,
+        append: AppendId,
+        records: &[Record],
+    ) -> Option<Event> {
+        let Some(batch) =
+            encode_batch(records.iter().map(encode), service.runtime.clock.wall(), None)
+        else {
             return Some(Event::Refused(append, AppendFailure::TooLarge));
         };
         match self.log.append(&service.runtime, &batch) {
@@ -168,9 +200,20 @@ impl Coordinator<TxnService> {
     }
 
     async fn finish(self: Arc<Self>, service: Arc<TxnService>, append: AppendId, written: Written) {
-        let is_committed =
-            self.log.wait_for_outcome(&service.runtime, written, |why| self.drive(&service, Event::Late(append, failure(why)))).await;
-        self.drive(&service, if is_committed { Event::Committed(append) } else { Event::Refused(append, AppendFailure::NotLeader) });
+        let is_committed = self
+            .log
+            .wait_for_outcome(&service.runtime, written, |why| {
+                self.drive(&service, Event::Late(append, failure(why)))
+            })
+            .await;
+        self.drive(
+            &service,
+            if is_committed {
+                Event::Committed(append)
+            } else {
+                Event::Refused(append, AppendFailure::NotLeader)
+            },
+        );
     }
 }
 

@@ -1,4 +1,5 @@
-//! Runs the transaction coordinators of this node, and sends and writes transaction markers. The protocol rules are in [`crate::txn`].
+//! Runs the transaction coordinators of this node, and sends and writes transaction markers. The
+//! protocol rules are in [`crate::txn`].
 //!
 //! No coordinator lock is held while a marker is written.
 
@@ -18,7 +19,9 @@ use crate::config::BrokerConfig;
 use crate::txn::{Event, Now, Reply, Transactions, TxnCoordinatorConfig, TxnRequest};
 use crate::types::{BrokerId, Clock as _, Tick, TransactionalId};
 use crate::wire::api::Request;
-use crate::wire::api::k24_add_partitions_to_txn::{RequestTransaction, ResponseResultsByTransaction};
+use crate::wire::api::k24_add_partitions_to_txn::{
+    RequestTransaction, ResponseResultsByTransaction,
+};
 use crate::wire::api::k27_write_txn_markers::{RequestMarker, ResponseMarker};
 
 use super::coordinators::request_queues::RequestQueues;
@@ -38,7 +41,8 @@ pub struct TxnCoordinators {
     add_partitions: Arc<RequestQueues<RequestTransaction, Option<ResponseResultsByTransaction>>>,
 }
 
-/// Routes requests to the transaction coordinators of this node, runs their timers, and sends and writes transaction markers.
+/// Routes requests to the transaction coordinators of this node, runs their timers, and sends and
+/// writes transaction markers.
 pub struct TxnService {
     pub runtime: CoordinatorRuntime,
     pub peers: Arc<Peers>,
@@ -47,31 +51,54 @@ pub struct TxnService {
 }
 
 impl TxnService {
-    /// Submits a request to the coordinator of a transactional id, if it is on this node, and waits for the reply.
-    pub async fn submit(self: &Arc<Self>, id: &TransactionalId, request: TxnRequest) -> Result<Reply, Unavailable> {
+    /// Submits a request to the coordinator of a transactional id, if it is on this node, and waits
+    /// for the reply.
+    pub async fn submit(
+        self: &Arc<Self>,
+        id: &TransactionalId,
+        request: TxnRequest,
+    ) -> Result<Reply, Unavailable> {
         let coordinator = self.transactions.coordinators.for_key(self, id)?;
         coordinator.loaded().await?;
         coordinator.submit(self, id.clone(), request)?.reply().await
     }
 
     /// Reads the state of the coordinator that owns the transactional id, if it is on this node.
-    pub async fn read_transaction<R>(self: &Arc<Self>, id: &str, read: impl FnOnce(&Transactions) -> R) -> Result<R, Unavailable> {
+    pub async fn read_transaction<R>(
+        self: &Arc<Self>,
+        id: &str,
+        read: impl FnOnce(&Transactions) -> R,
+    ) -> Result<R, Unavailable> {
         let coordinator = self.transactions.coordinators.for_key(self, id)?;
         coordinator.loaded().await?;
         Ok(read(&coordinator.lock()?.core))
     }
 
     /// Reads the state of every transaction coordinator on this node.
-    pub async fn read_transactions(self: &Arc<Self>, mut read: impl FnMut(&Transactions)) -> Result<(), Unavailable> {
+    pub async fn read_transactions(
+        self: &Arc<Self>,
+        mut read: impl FnMut(&Transactions),
+    ) -> Result<(), Unavailable> {
         for coordinator in self.transactions.coordinators.ensure_all(self) {
             coordinator.read(&mut read).await?;
         }
         Ok(())
     }
 
-    /// Sends a request to a partition leader or coordinator. Returns `None` on an error or timeout, and as soon as that broker is fenced.
-    async fn call_broker<R: Request>(&self, to: BrokerId, class: PeerConnectionClass, version: i16, request: &R) -> Option<R::Response> {
-        self.runtime.metadata.unless_fenced(to, self.peers.call(to, class, version, request)).await?.ok()
+    /// Sends a request to a partition leader or coordinator. Returns `None` on an error or timeout,
+    /// and as soon as that broker is fenced.
+    async fn call_broker<R: Request>(
+        &self,
+        to: BrokerId,
+        class: PeerConnectionClass,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
+        self.runtime
+            .metadata
+            .unless_fenced(to, self.peers.call(to, class, version, request))
+            .await?
+            .ok()
     }
 
     /// Returns the coordinator of a transactional id, according to this node's metadata.
@@ -79,8 +106,8 @@ impl TxnService {
         self.runtime.metadata.leader_of_key(TRANSACTIONS_TOPIC, id)
     }
 
-    /// Runs the timers of all coordinators until dropped. Loads the coordinators first, so that prepared transactions complete even if no
-    /// request arrives.
+    /// Runs the timers of all coordinators until dropped. Loads the coordinators first, so that
+    /// prepared transactions complete even if no request arrives.
     pub async fn run(self: Arc<Self>) {
         let coordinators = &self.transactions.coordinators;
         coordinators.ensure_all(&self);
@@ -91,7 +118,8 @@ impl TxnService {
             coordinators.wait_for_deadline(&self, abort_check_at.min(expiry_check_at)).await;
             let tick = self.runtime.clock.tick();
             let due = |at: Tick, event: Event| (at <= tick).then_some(event);
-            let forget_unused = due(expiry_check_at, Event::ForgetUnused).filter(|_| self.runtime.partitions.faults().clocks.is_trusted());
+            let forget_unused = due(expiry_check_at, Event::ForgetUnused)
+                .filter(|_| self.runtime.partitions.faults().clocks.is_trusted());
             let events = [due(abort_check_at, Event::AbortOverdue), forget_unused];
             for coordinator in coordinators.all() {
                 if coordinator.next_deadline().is_some_and(|at| at <= tick) {

@@ -1,4 +1,5 @@
-//! Sends a transaction's markers to the leaders of its partitions, and retries until all have been written.
+//! Sends a transaction's markers to the leaders of its partitions, and retries until all have been
+//! written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -9,7 +10,9 @@ use crate::client::peer::PeerConnectionClass;
 use crate::controller::ClusterImage;
 use crate::txn::{Event, Protocol, TxnMarkers, TxnResult};
 use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
-use crate::wire::api::k27_write_txn_markers::{RequestMarker, RequestTopic, ResponseMarker, WriteTxnMarkersRequest};
+use crate::wire::api::k27_write_txn_markers::{
+    RequestMarker, RequestTopic, ResponseMarker, WriteTxnMarkersRequest,
+};
 use crate::wire::error::ErrorCode;
 
 use super::TxnService;
@@ -22,14 +25,21 @@ const VERSION: i16 = 2;
 
 /// Writes the markers of one transaction, and then reports completion to its coordinator.
 ///
-/// Returns early if the coordinator's leader epoch ends, because its successor sends the markers again. Pauses while this node is isolated.
-/// The weak reference does not keep a stopped node alive.
-pub(super) async fn write(coordinator: Arc<Coordinator<TxnService>>, service: Weak<TxnService>, marking: TxnMarkers) {
+/// Returns early if the coordinator's leader epoch ends, because its successor sends the markers
+/// again. Pauses while this node is isolated. The weak reference does not keep a stopped node
+/// alive.
+pub(super) async fn write(
+    coordinator: Arc<Coordinator<TxnService>>,
+    service: Weak<TxnService>,
+    marking: TxnMarkers,
+) {
     let mut remaining = marking.partitions.clone();
     let mut backoff = BACKOFF_MIN;
     loop {
         {
-            let Some(service) = service.upgrade().filter(|_| coordinator.log.is_current()) else { return };
+            let Some(service) = service.upgrade().filter(|_| coordinator.log.is_current()) else {
+                return;
+            };
             if coordinator.log.is_active() {
                 send_once(&service, &coordinator, &marking, &mut remaining).await;
             }
@@ -42,7 +52,8 @@ pub(super) async fn write(coordinator: Arc<Coordinator<TxnService>>, service: We
     }
 }
 
-/// Sends one request to each leader, concurrently, and removes the completed partitions from `remaining`.
+/// Sends one request to each leader, concurrently, and removes the completed partitions from
+/// `remaining`.
 async fn send_once(
     service: &Arc<TxnService>,
     coordinator: &Coordinator<TxnService>,
@@ -60,7 +71,8 @@ async fn send_once(
         }
     }
     if let Some(marker) = local {
-        let response = service.write_txn_markers(WriteTxnMarkersRequest { markers: vec![marker] }).await;
+        let response =
+            service.write_txn_markers(WriteTxnMarkersRequest { markers: vec![marker] }).await;
         response.markers.iter().for_each(|result| remove_completed(result, remaining));
     }
     for result in remote {
@@ -70,13 +82,15 @@ async fn send_once(
     }
 }
 
-/// Groups the remaining partitions by leader. A deleted partition is dropped, and one without a leader waits.
+/// Groups the remaining partitions by leader. A deleted partition is dropped, and one without a
+/// leader waits.
 ///
-/// A new coordinator can run before the image that elected it is published. An older image may lack a new topic, or have its predecessor of
-/// the same name, so nothing is sent until then.
+/// A new coordinator can run before the image that elected it is published. An older image may lack
+/// a new topic, or have its predecessor of the same name, so nothing is sent until then.
 ///
-/// Each partition is identified by topic id and leader epoch. A marker can be delayed while a retry is written elsewhere. If the producer
-/// keeps its epoch, nothing else prevents the late marker from ending its next transaction.
+/// Each partition is identified by topic id and leader epoch. A marker can be delayed while a retry
+/// is written elsewhere. If the producer keeps its epoch, nothing else prevents the late marker
+/// from ending its next transaction.
 fn by_leader(
     image: &ClusterImage,
     log: &CoordinatorLog,
@@ -91,11 +105,12 @@ fn by_leader(
         let Some(partition) = topic.partition(tp.partition) else { return false };
         let Some(leader) = partition.leader else { return true };
         let topics = by_leader.entry(leader).or_default();
-        let mut named = topics.pop_if(|last| last.topic_id == topic.id).unwrap_or_else(|| RequestTopic {
-            name: tp.topic.to_string(),
-            topic_id: topic.id,
-            ..RequestTopic::default()
-        });
+        let mut named =
+            topics.pop_if(|last| last.topic_id == topic.id).unwrap_or_else(|| RequestTopic {
+                name: tp.topic.to_string(),
+                topic_id: topic.id,
+                ..RequestTopic::default()
+            });
         named.partition_indexes.push(tp.partition.get());
         named.leader_epochs.push(partition.leader_epoch.get());
         topics.push(named);
@@ -104,7 +119,11 @@ fn by_leader(
     by_leader
 }
 
-fn marker(coordinator: &Coordinator<TxnService>, marking: &TxnMarkers, topics: Vec<RequestTopic>) -> RequestMarker {
+fn marker(
+    coordinator: &Coordinator<TxnService>,
+    marking: &TxnMarkers,
+    topics: Vec<RequestTopic>,
+) -> RequestMarker {
     RequestMarker {
         producer_id: marking.producer.id.get(),
         producer_epoch: marking.producer.epoch.get(),
@@ -124,20 +143,27 @@ fn remove_completed(result: &ResponseMarker, remaining: &mut BTreeSet<TopicParti
         for partition in &topic.partitions {
             let is_written = match ErrorCode::from(partition.error_code) {
                 ErrorCode::None => true,
-                // A newer producer epoch has written to the partition. That is possible only if the transaction has already been ended
-                // there.
+                // A newer producer epoch has written to the partition. That is possible only if the
+                // transaction has already been ended there.
                 ErrorCode::InvalidProducerEpoch => true,
                 _ => false,
             };
-            if let Some(partition) = PartitionIndex::new(partition.partition_index).filter(|_| is_written) {
+            if let Some(partition) =
+                PartitionIndex::new(partition.partition_index).filter(|_| is_written)
+            {
                 remaining.remove(&TopicPartition { topic: name.clone(), partition });
             }
         }
     }
 }
 
-/// Queues a marker for another broker. Markers that arrive during a request are batched into the next.
-fn send(service: &Arc<TxnService>, to: BrokerId, marker: RequestMarker) -> tokio::sync::oneshot::Receiver<Option<ResponseMarker>> {
+/// Queues a marker for another broker. Markers that arrive during a request are batched into the
+/// next.
+fn send(
+    service: &Arc<TxnService>,
+    to: BrokerId,
+    marker: RequestMarker,
+) -> tokio::sync::oneshot::Receiver<Option<ResponseMarker>> {
     let (result, is_first) = service.transactions.markers.push(to, marker);
     if is_first {
         service.runtime.tasks.spawn(send_queued(service.clone(), to));
@@ -149,12 +175,14 @@ async fn send_queued(service: Arc<TxnService>, to: BrokerId) {
     while let Some(queued) = service.transactions.markers.take(to) {
         let (markers, senders): (Vec<_>, Vec<_>) = queued.into_iter().unzip();
         let request = WriteTxnMarkersRequest { markers };
-        // Without a response, the markers are retried. The leader rejects this request if it arrives after that retry.
+        // Without a response, the markers are retried. The leader rejects this request if it
+        // arrives after that retry.
         let sent = service.call_broker(to, PeerConnectionClass::Markers, VERSION, &request).await;
         let mut results = sent.map(|response| response.markers).unwrap_or_default().into_iter();
         for (sender, sent) in senders.into_iter().zip(&request.markers) {
             // Results are in request order. The receiver may have stopped waiting.
-            let _ = sender.send(results.next().filter(|result| result.producer_id == sent.producer_id));
+            let _ =
+                sender.send(results.next().filter(|result| result.producer_id == sent.producer_id));
         }
     }
 }
@@ -173,13 +201,30 @@ mod tests {
         let server = Server::alone(dir.path()).await;
         let node = server.node();
         let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC]).await;
-        let partition = node.txn_service.runtime.local_partition(TRANSACTIONS_TOPIC, "t").expect("this node is the leader");
+        let partition = node
+            .txn_service
+            .runtime
+            .local_partition(TRANSACTIONS_TOPIC, "t")
+            .expect("this node is the leader");
         let published = partition.marks(None).expect("this node is the leader").leader_epoch;
-        let unknown = TopicPartition { topic: TopicName::new("t").expect("a name"), partition: PartitionIndex::new(0).expect("a number") };
-        for (epoch, remaining_count, requests_count) in [(published.next(), 2, 0), (published, 1, 1)] {
+        let unknown = TopicPartition {
+            topic: TopicName::new("t").expect("a name"),
+            partition: PartitionIndex::new(0).expect("a number"),
+        };
+        for (epoch, remaining_count, requests_count) in
+            [(published.next(), 2, 0), (published, 1, 1)]
+        {
             let mut remaining = BTreeSet::from([unknown.clone(), partition.tp().clone()]);
-            let requests = by_leader(&node.image(), &CoordinatorLog::new(partition.clone(), epoch), &mut remaining);
-            assert_eq!((remaining.len(), requests.len()), (remaining_count, requests_count), "led under {epoch}, shown under {published}");
+            let requests = by_leader(
+                &node.image(),
+                &CoordinatorLog::new(partition.clone(), epoch),
+                &mut remaining,
+            );
+            assert_eq!(
+                (remaining.len(), requests.len()),
+                (remaining_count, requests_count),
+                "led under {epoch}, shown under {published}"
+            );
         }
         server.stop().await.expect("stops");
     }
@@ -190,18 +235,41 @@ mod tests {
         let server = Server::alone(dir.path()).await;
         let node = server.node();
         let _ = node.create_on_demand(&[TRANSACTIONS_TOPIC, OFFSETS_TOPIC]).await;
-        let own = node.txn_service.runtime.local_partition(TRANSACTIONS_TOPIC, "t").expect("this node is the leader");
-        let log = CoordinatorLog::new(own.clone(), own.marks(None).expect("this node is the leader").leader_epoch);
+        let own = node
+            .txn_service
+            .runtime
+            .local_partition(TRANSACTIONS_TOPIC, "t")
+            .expect("this node is the leader");
+        let log = CoordinatorLog::new(
+            own.clone(),
+            own.marks(None).expect("this node is the leader").leader_epoch,
+        );
         for to in [own, node.partition_of_group("g").expect("this node is the leader")] {
-            let current =
-                by_leader(&node.image(), &log, &mut BTreeSet::from([to.tp().clone()])).remove(&node.id()).expect("goes here").remove(0);
-            let of_another_topic = RequestTopic { topic_id: Uuid::from_random([1; 16]), ..current.clone() };
-            let of_another_epoch = RequestTopic { leader_epochs: vec![current.leader_epochs[0] + 1], ..current.clone() };
-            for (topic, is_accepted) in [(of_another_topic, false), (of_another_epoch, false), (current, true)] {
-                let markers = vec![RequestMarker { topics: vec![topic.clone()], ..RequestMarker::default() }];
+            let current = by_leader(&node.image(), &log, &mut BTreeSet::from([to.tp().clone()]))
+                .remove(&node.id())
+                .expect("goes here")
+                .remove(0);
+            let of_another_topic =
+                RequestTopic { topic_id: Uuid::from_random([1; 16]), ..current.clone() };
+            let of_another_epoch = RequestTopic {
+                leader_epochs: vec![current.leader_epochs[0] + 1],
+                ..current.clone()
+            };
+            for (topic, is_accepted) in
+                [(of_another_topic, false), (of_another_epoch, false), (current, true)]
+            {
+                let markers =
+                    vec![RequestMarker { topics: vec![topic.clone()], ..RequestMarker::default() }];
                 let mut remaining = BTreeSet::from([to.tp().clone()]);
-                remove_completed(&node.write_txn_markers(WriteTxnMarkersRequest { markers }).await.markers[0], &mut remaining);
-                assert_eq!((remaining.is_empty(), to.high_watermark().get()), (is_accepted, is_accepted.into()), "{topic:?}");
+                remove_completed(
+                    &node.write_txn_markers(WriteTxnMarkersRequest { markers }).await.markers[0],
+                    &mut remaining,
+                );
+                assert_eq!(
+                    (remaining.is_empty(), to.high_watermark().get()),
+                    (is_accepted, is_accepted.into()),
+                    "{topic:?}"
+                );
             }
         }
         server.stop().await.expect("stops");

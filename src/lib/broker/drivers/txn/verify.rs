@@ -1,5 +1,5 @@
-//! Verifies that a transactional write belongs to an ongoing transaction (KIP-890). Either the partition already has the transaction open,
-//! or its coordinator must confirm it.
+//! Verifies that a transactional write belongs to an ongoing transaction (KIP-890). Either the
+//! partition already has the transaction open, or its coordinator must confirm it.
 
 use std::sync::Arc;
 
@@ -13,9 +13,11 @@ use crate::wire::records::ProducerStamp;
 use super::{InTxn, TxnService};
 
 impl TxnService {
-    /// Verifies that a producer's transaction may write to partitions that this node leads. Each comes with the base sequence of its batch.
+    /// Verifies that a producer's transaction may write to partitions that this node leads. Each
+    /// comes with the base sequence of its batch.
     ///
-    /// The coordinator is contacted only for a transaction's first batch in a partition. The error codes are the coordinator's.
+    /// The coordinator is contacted only for a transaction's first batch in a partition. The error
+    /// codes are the coordinator's.
     pub async fn verify_transaction(
         self: &Arc<Self>,
         mode: InTxn,
@@ -29,21 +31,34 @@ impl TxnService {
         let now = self.runtime.clock.wall();
         let begin = |(partition, base_sequence): &(Arc<Partition>, i32)| {
             let producer = ProducerStamp { base_sequence: *base_sequence, ..producer };
-            partition.begin_verification(producer, mode == InTxn::Add, now).map_err(|error| to_wire::write(&error))
+            partition
+                .begin_verification(producer, mode == InTxn::Add, now)
+                .map_err(|error| to_wire::write(&error))
         };
         let mut proofs: Vec<Result<TxnProof, ErrorCode>> = partitions.iter().map(begin).collect();
         let open = |proof: &Result<TxnProof, ErrorCode>| matches!(proof, Ok(TxnProof::Verified(_)));
         let unknown = partitions.iter().zip(&proofs).filter(|(_, proof)| open(proof));
-        let unknown: Vec<_> = unknown.map(|((partition, _), _)| (partition.tp().clone(), partition.topic_id())).collect();
+        let unknown: Vec<_> = unknown
+            .map(|((partition, _), _)| (partition.tp().clone(), partition.topic_id()))
+            .collect();
         if unknown.is_empty() {
             return proofs;
         }
-        let mut results = self.add_or_verify(mode, transactional_id, producer.id, producer.epoch, &unknown).await.into_iter();
+        let mut results = self
+            .add_or_verify(mode, transactional_id, producer.id, producer.epoch, &unknown)
+            .await
+            .into_iter();
         for ((partition, _), proof) in partitions.iter().zip(&mut proofs) {
             let Ok(TxnProof::Verified(guard)) = *proof else { continue };
             if let Err(code) = results.next().unwrap_or(Err(ErrorCode::UnknownServerError)) {
-                // After a retriable error the guard stays, so that later batches cannot overtake this one.
-                if matches!(code, ErrorCode::TransactionAbortable | ErrorCode::ProducerFenced | ErrorCode::InvalidProducerIdMapping) {
+                // After a retriable error the guard stays, so that later batches cannot overtake
+                // this one.
+                if matches!(
+                    code,
+                    ErrorCode::TransactionAbortable
+                        | ErrorCode::ProducerFenced
+                        | ErrorCode::InvalidProducerIdMapping
+                ) {
                     partition.end_verification(producer, guard);
                 }
                 *proof = Err(code);
@@ -53,13 +68,20 @@ impl TxnService {
     }
 }
 
-/// Translates a coordinator's verification error into the code to send to the producer, for which the original may have another meaning.
-/// `retriable` is a code that makes the client retry without looking for another leader.
-pub fn producer_error_code(code: ErrorCode, mode: InTxn, knows_abortable: bool, retriable: ErrorCode) -> ErrorCode {
+/// Translates a coordinator's verification error into the code to send to the producer, for which
+/// the original may have another meaning. `retriable` is a code that makes the client retry without
+/// looking for another leader.
+pub fn producer_error_code(
+    code: ErrorCode,
+    mode: InTxn,
+    knows_abortable: bool,
+    retriable: ErrorCode,
+) -> ErrorCode {
     match code {
         ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
         ErrorCode::TransactionAbortable if !knows_abortable => ErrorCode::InvalidTxnState,
-        // The previous transaction is still completing. Clients that rely on implicit adds understand this code.
+        // The previous transaction is still completing. Clients that rely on implicit adds
+        // understand this code.
         ErrorCode::ConcurrentTransactions if mode == InTxn::Add => code,
         ErrorCode::ConcurrentTransactions
         // The coordinator does not know another partition of the same request yet.
@@ -79,6 +101,9 @@ mod tests {
     #[test]
     fn unattempted_partition_gets_a_retriable_error() {
         let retriable = ErrorCode::NotEnoughReplicas;
-        assert_eq!(producer_error_code(ErrorCode::OperationNotAttempted, InTxn::Add, true, retriable), retriable);
+        assert_eq!(
+            producer_error_code(ErrorCode::OperationNotAttempted, InTxn::Add, true, retriable),
+            retriable
+        );
     }
 }

@@ -14,7 +14,8 @@ use crate::log::{EndTxn, ValidBatch};
 use crate::replica::Acks;
 use crate::types::{Clock as _, LeaderEpoch, Tick, TopicId, Uuid};
 use crate::wire::api::k27_write_txn_markers::{
-    RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    RequestMarker, RequestTopic, ResponseMarker, ResponsePartition, ResponseTopic,
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use crate::wire::error::ErrorCode;
 
@@ -25,7 +26,8 @@ const EPOCH_RAISING_VERSION: i8 = 2;
 /// How long markers may take to be committed.
 const COMMIT_TIMEOUT_MS: u64 = 30_000;
 
-/// The topic id and leader epoch that a marker is addressed to, if the sender gave them. A mismatch rejects the marker.
+/// The topic id and leader epoch that a marker is addressed to, if the sender gave them. A mismatch
+/// rejects the marker.
 #[derive(Clone, Copy)]
 struct MarkerTarget {
     topic: Option<TopicId>,
@@ -43,9 +45,12 @@ enum MarkerWrite {
 }
 
 impl TxnService {
-    /// Writes a marker to each partition and waits until all are committed. A duplicate marker counts as a success. A partition that this
-    /// node does not lead gets its own error.
-    pub async fn write_txn_markers(self: &Arc<Self>, request: WriteTxnMarkersRequest) -> WriteTxnMarkersResponse {
+    /// Writes a marker to each partition and waits until all are committed. A duplicate marker
+    /// counts as a success. A partition that this node does not lead gets its own error.
+    pub async fn write_txn_markers(
+        self: &Arc<Self>,
+        request: WriteTxnMarkersRequest,
+    ) -> WriteTxnMarkersResponse {
         let deadline = self.runtime.clock.tick().plus_ms(COMMIT_TIMEOUT_MS);
         // Append all markers before waiting for any, so that followers replicate them together.
         let mut started = Vec::new();
@@ -69,7 +74,10 @@ impl TxnService {
             for (name, write) in write {
                 let mut partitions = Vec::with_capacity(write.len());
                 for (partition_index, write) in write {
-                    partitions.push(ResponsePartition { partition_index, error_code: self.wait_for_commit(write, deadline).await.code() });
+                    partitions.push(ResponsePartition {
+                        partition_index,
+                        error_code: self.wait_for_commit(write, deadline).await.code(),
+                    });
                 }
                 topics.push(ResponseTopic { name, partitions });
             }
@@ -79,7 +87,13 @@ impl TxnService {
     }
 
     /// Appends one marker without waiting for its commit.
-    async fn append_marker(self: &Arc<Self>, topic: &str, index: i32, target: MarkerTarget, end: &EndTxn) -> MarkerWrite {
+    async fn append_marker(
+        self: &Arc<Self>,
+        topic: &str,
+        index: i32,
+        target: MarkerTarget,
+        end: &EndTxn,
+    ) -> MarkerWrite {
         if end.producer_id < 0 || end.producer_epoch < 0 {
             return MarkerWrite::Done(ErrorCode::InvalidProducerEpoch);
         }
@@ -92,8 +106,13 @@ impl TxnService {
             return MarkerWrite::Done(self.runtime.metadata.missing_replica_error(known, index));
         };
         if topic == OFFSETS_TOPIC {
-            // The marker makes the transaction's offsets visible, so it goes through the group coordinator that holds them.
-            let ending = self.group_service.clone().end_offsets_transaction(Arc::clone(partition), target.leader_epoch, *end);
+            // The marker makes the transaction's offsets visible, so it goes through the group
+            // coordinator that holds them.
+            let ending = self.group_service.clone().end_offsets_transaction(
+                Arc::clone(partition),
+                target.leader_epoch,
+                *end,
+            );
             let mut ending: Pin<Box<dyn Future<Output = ErrorCode> + Send>> =
                 Box::pin(async move { to_wire::offsets_marker(ending.await) });
             return match poll_fn(|task| Poll::Ready(ending.as_mut().poll(task))).await {
@@ -102,10 +121,18 @@ impl TxnService {
             };
         }
         let (tick, now) = (self.runtime.clock.tick(), self.runtime.clock.wall());
-        match partition.append_under(target.leader_epoch, &ValidBatch::marker(end, now), Acks::All, tick, now) {
+        match partition.append_under(
+            target.leader_epoch,
+            &ValidBatch::marker(end, now),
+            Acks::All,
+            tick,
+            now,
+        ) {
             Ok(written) if !written.must_wait(Acks::All) => MarkerWrite::Done(ErrorCode::None),
             Ok(written) => {
-                let flush = written.needs_flush.then(|| self.runtime.flushes.begin(partition, written.end(), now));
+                let flush = written
+                    .needs_flush
+                    .then(|| self.runtime.flushes.begin(partition, written.end(), now));
                 MarkerWrite::Pending(Arc::clone(partition), written, flush)
             }
             Err(error) => MarkerWrite::Done(to_wire::write(&error)),
@@ -123,7 +150,11 @@ impl TxnService {
         {
             return ErrorCode::KafkaStorageError;
         }
-        to_wire::outcome(partition.committed(written.end(), written.epoch, self.runtime.clock.tick(), deadline).await)
+        to_wire::outcome(
+            partition
+                .committed(written.end(), written.epoch, self.runtime.clock.tick(), deadline)
+                .await,
+        )
     }
 }
 
@@ -133,10 +164,11 @@ fn deduplicate(topics: Vec<RequestTopic>) -> BTreeMap<String, BTreeMap<i32, Mark
     for RequestTopic { name, partition_indexes, topic_id, leader_epochs } in topics {
         let topic = Some(topic_id).filter(|id| *id != Uuid::ZERO);
         let epochs = leader_epochs.into_iter().map(LeaderEpoch::new).chain(std::iter::repeat(None));
-        named
-            .entry(name)
-            .or_default()
-            .extend(partition_indexes.into_iter().zip(epochs.map(|leader_epoch| MarkerTarget { topic, leader_epoch })));
+        named.entry(name).or_default().extend(
+            partition_indexes
+                .into_iter()
+                .zip(epochs.map(|leader_epoch| MarkerTarget { topic, leader_epoch })),
+        );
     }
     named
 }

@@ -1,8 +1,10 @@
-//! The idle timeout of a connection, and the detection of clients that disconnect while their request waits.
+//! The idle timeout of a connection, and the detection of clients that disconnect while their
+//! request waits.
 //!
-//! Reading cannot detect such a disconnect, because unread requests may precede the end of the stream. A long wait therefore polls the
-//! socket's state periodically. Kafka allows a client to close only its write side and keep reading. That looks the same from here, so both
-//! cases get a short grace period.
+//! Reading cannot detect such a disconnect, because unread requests may precede the end of the
+//! stream. A long wait therefore polls the socket's state periodically. Kafka allows a client to
+//! close only its write side and keep reading. That looks the same from here, so both cases get a
+//! short grace period.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -39,7 +41,12 @@ impl IdleTimer {
     /// Creates a timer. `None` disables the idle timeout.
     pub fn new(idle_max: Option<Duration>) -> IdleTimer {
         let timer = Box::pin(tokio::time::sleep(CHECK_INTERVAL));
-        IdleTimer { timer, close_grace: CLOSE_GRACE, idle_max: idle_max.unwrap_or(FOREVER), last_wait: Instant::now() }
+        IdleTimer {
+            timer,
+            close_grace: CLOSE_GRACE,
+            idle_max: idle_max.unwrap_or(FOREVER),
+            last_wait: Instant::now(),
+        }
     }
 
     /// Returns the underlying timer, for a caller that waits for the socket itself.
@@ -48,7 +55,11 @@ impl IdleTimer {
     }
 
     /// Waits for `work`, unless the client disconnects or the idle timeout expires first.
-    pub async fn wait_for<T>(&mut self, stream: &TcpStream, work: impl Future<Output = T>) -> Result<T, ClientGone> {
+    pub async fn wait_for<T>(
+        &mut self,
+        stream: &TcpStream,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ClientGone> {
         let mut work = pin!(work);
         if let Poll::Ready(done) = poll_fn(|task| Poll::Ready(work.as_mut().poll(task))).await {
             return Ok(done);
@@ -70,7 +81,8 @@ impl IdleTimer {
                 () = self.timer.as_mut() => (),
             }
             let now = Instant::now();
-            let grace_end = has_closed(stream).then(|| *closed_at.get_or_insert(now) + self.close_grace);
+            let grace_end =
+                has_closed(stream).then(|| *closed_at.get_or_insert(now) + self.close_grace);
             let end = grace_end.map_or(end, |at| end.min(at));
             if now >= end {
                 return Err(ClientGone);
@@ -81,7 +93,8 @@ impl IdleTimer {
     }
 }
 
-/// Returns whether the client has closed its write side or the connection is broken. There may still be unread data.
+/// Returns whether the client has closed its write side or the connection is broken. There may
+/// still be unread data.
 fn has_closed(stream: &TcpStream) -> bool {
     let mut sockets = [PollFd::new(stream, crate::os::sys::PEER_CLOSED)];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -114,7 +127,11 @@ mod tests {
         client.write_all(b"one more").await.expect("writes");
         drop(client);
         assert_eq!(idle_timer.wait_for(&stream, pending::<()>()).await, Err(ClientGone));
-        assert_eq!(idle_timer.wait_for(&stream, async { 7 }).await, Ok(7), "a ready result is still returned");
+        assert_eq!(
+            idle_timer.wait_for(&stream, async { 7 }).await,
+            Ok(7),
+            "a ready result is still returned"
+        );
     }
 
     #[tokio::test]

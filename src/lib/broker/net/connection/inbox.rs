@@ -1,7 +1,8 @@
 //! The read buffer of a connection, charged to the node's [`RequestMemory`].
 //!
-//! Normally the buffer grows under a lease and is reused, and a request costs no accounting. If the lease cannot grow, the connection waits
-//! for a [`Reservation`] for one request. It does nothing but read while it holds that, under a deadline, so the wait cannot deadlock.
+//! Normally the buffer grows under a lease and is reused, and a request costs no accounting. If the
+//! lease cannot grow, the connection waits for a [`Reservation`] for one request. It does nothing
+//! but read while it holds that, under a deadline, so the wait cannot deadlock.
 
 use std::io;
 use std::time::Duration;
@@ -19,12 +20,14 @@ use super::transport::Transport;
 const READ_BYTES_MIN: usize = 8 << 10;
 /// The read size doubles up to this while reads fill it.
 const READ_BYTES_MAX: usize = 256 << 10;
-/// If this much of a frame is missing, reads stop at its end. The buffer is then empty after it, and nothing has to be moved.
+/// If this much of a frame is missing, reads stop at its end. The buffer is then empty after it,
+/// and nothing has to be moved.
 const LARGE_FRAME_BYTES: usize = 64 << 10;
 /// The most that is allocated for a frame when only its length prefix has arrived.
 const TRUSTED_BYTES: usize = 2 << 20;
 
-/// How long a client may stall with a reservation that others wait for. The time that it waited for the reservation is deducted, down to
+/// How long a client may stall with a reservation that others wait for. The time that it waited for
+/// the reservation is deducted, down to
 /// [`GRACE_MIN`]: it could fill the socket buffers during that wait, and a queue of stalled clients must drain quickly.
 const GRACE_MAX: Duration = Duration::from_secs(5);
 const GRACE_MIN: Duration = Duration::from_secs(1);
@@ -37,7 +40,8 @@ const RECEIVE_TIME_MAX: Duration = Duration::from_secs(30);
 pub struct Inbox {
     pub bytes: BytesMut,
     read_bytes: usize,
-    /// Covers the capacity of `bytes`. `None` between nodes: replication must not wait for clients, which may be waiting for it.
+    /// Covers the capacity of `bytes`. `None` between nodes: replication must not wait for clients,
+    /// which may be waiting for it.
     lease: Option<Reservation>,
     /// Whether the buffer has outgrown its lease and must be freed with the current frame.
     pub exceeds_lease: bool,
@@ -45,7 +49,12 @@ pub struct Inbox {
 
 impl Inbox {
     pub fn new(memory: Option<&RequestMemory>) -> Inbox {
-        Inbox { bytes: BytesMut::new(), read_bytes: READ_BYTES_MIN, lease: memory.map(RequestMemory::lease), exceeds_lease: false }
+        Inbox {
+            bytes: BytesMut::new(),
+            read_bytes: READ_BYTES_MIN,
+            lease: memory.map(RequestMemory::lease),
+            exceeds_lease: false,
+        }
     }
 
     /// Removes the first frame, if it is complete. `length` is its length prefix.
@@ -72,19 +81,32 @@ impl Inbox {
 
     /// Whether the client has stalled within a request while holding a lease that others could use.
     pub fn wastes_lease(&self, stalled: Duration) -> bool {
-        stalled >= GRACE_MAX && !self.bytes.is_empty() && self.lease.as_ref().is_some_and(Reservation::is_scarce)
+        stalled >= GRACE_MAX
+            && !self.bytes.is_empty()
+            && self.lease.as_ref().is_some_and(Reservation::is_scarce)
     }
 
-    /// Reads without waiting. `length` is the prefix of the incomplete first frame, or 0 if it has not arrived. Returns `None` if that
-    /// frame needs a reservation.
-    pub fn receive(&mut self, transport: &mut Transport, length: usize) -> io::Result<Option<usize>> {
+    /// Reads without waiting. `length` is the prefix of the incomplete first frame, or 0 if it has
+    /// not arrived. Returns `None` if that frame needs a reservation.
+    pub fn receive(
+        &mut self,
+        transport: &mut Transport,
+        length: usize,
+    ) -> io::Result<Option<usize>> {
         let len = self.bytes.len();
         let missing = (4 + length).saturating_sub(self.bytes.len());
         let is_large = missing >= LARGE_FRAME_BYTES;
-        let read_len = if is_large { allocation_len(len, missing) } else { self.read_bytes.max(missing) };
+        let read_len =
+            if is_large { allocation_len(len, missing) } else { self.read_bytes.max(missing) };
         if !self.bytes.try_reclaim(read_len.min(TRUSTED_BYTES)) {
-            let capacity = if len + read_len <= TRUSTED_BYTES { (len + read_len).next_power_of_two() } else { len + read_len };
-            if capacity <= UNCOUNTED_BYTES || self.lease.as_mut().is_none_or(|lease| lease.try_grow_to(capacity)) {
+            let capacity = if len + read_len <= TRUSTED_BYTES {
+                (len + read_len).next_power_of_two()
+            } else {
+                len + read_len
+            };
+            if capacity <= UNCOUNTED_BYTES
+                || self.lease.as_mut().is_none_or(|lease| lease.try_grow_to(capacity))
+            {
                 grow(&mut self.bytes, capacity)?;
             } else if len + missing <= UNCOUNTED_BYTES {
                 grow(&mut self.bytes, UNCOUNTED_BYTES)?;
@@ -92,7 +114,8 @@ impl Inbox {
                 return Ok(None);
             }
         }
-        let received = transport.receive(&mut self.bytes, if is_large { missing } else { usize::MAX })?;
+        let received =
+            transport.receive(&mut self.bytes, if is_large { missing } else { usize::MAX })?;
         if !is_large && received >= read_len {
             self.read_bytes = (self.read_bytes * 2).min(READ_BYTES_MAX);
         }
@@ -100,9 +123,16 @@ impl Inbox {
     }
 }
 
-/// Reads until `bytes` has exactly the size of the reservation. Fails if the client is too slow while others wait for memory.
-pub async fn receive_reserved(node: &Node, transport: &mut Transport, bytes: &mut BytesMut, reservation: Reservation) -> io::Result<()> {
-    let idle_max = node.settings().connections_idle_ms_max.map_or(Duration::MAX, Duration::from_millis);
+/// Reads until `bytes` has exactly the size of the reservation. Fails if the client is too slow
+/// while others wait for memory.
+pub async fn receive_reserved(
+    node: &Node,
+    transport: &mut Transport,
+    bytes: &mut BytesMut,
+    reservation: Reservation,
+) -> io::Result<()> {
+    let idle_max =
+        node.settings().connections_idle_ms_max.map_or(Duration::MAX, Duration::from_millis);
     let began = Instant::now();
     let mut last_read = began;
     while bytes.len() < reservation.bytes_len() {
@@ -116,7 +146,10 @@ pub async fn receive_reserved(node: &Node, transport: &mut Transport, bytes: &mu
             Ok(_) => last_read = Instant::now(),
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
             Err(_) if last_read.elapsed() >= idle_max => return Err(io::ErrorKind::TimedOut.into()),
-            Err(_) if is_too_slow(reservation.waited, began.elapsed(), last_read.elapsed(), len) && reservation.is_contended() => {
+            Err(_)
+                if is_too_slow(reservation.waited, began.elapsed(), last_read.elapsed(), len)
+                    && reservation.is_contended() =>
+            {
                 node.partitions.notices().log_closed(CloseReason::TooSlow);
                 return Err(io::ErrorKind::TimedOut.into());
             }
@@ -129,7 +162,8 @@ pub async fn receive_reserved(node: &Node, transport: &mut Transport, bytes: &mu
 
 fn is_too_slow(waited: Duration, held: Duration, stalled: Duration, received: usize) -> bool {
     let grace = GRACE_MAX.saturating_sub(waited).max(GRACE_MIN);
-    stalled >= grace || held >= RECEIVE_TIME_MAX.min(grace + Duration::from_secs_f64(received as f64 / RATE_MIN))
+    stalled >= grace
+        || held >= RECEIVE_TIME_MAX.min(grace + Duration::from_secs_f64(received as f64 / RATE_MIN))
 }
 
 /// How many of the missing bytes to allocate now. Memory follows what has arrived.
@@ -137,7 +171,8 @@ fn allocation_len(received: usize, missing: usize) -> usize {
     missing.min(received.max(TRUSTED_BYTES))
 }
 
-/// Unlike [`BytesMut::reserve`], allocates no more than `capacity` and does not abort if that fails.
+/// Unlike [`BytesMut::reserve`], allocates no more than `capacity` and does not abort if that
+/// fails.
 fn grow(bytes: &mut BytesMut, capacity: usize) -> io::Result<()> {
     // These conversions keep the allocation, unless a frame still shares it.
     let mut buffer = Vec::from(std::mem::take(bytes));
@@ -174,7 +209,11 @@ mod tests {
             ([0, 30, 0], 50 << 20, true),
         ] {
             let [waited, held, stalled] = seconds.map(Duration::from_secs);
-            assert_eq!(is_too_slow(waited, held, stalled, received), expected, "{seconds:?} {received}");
+            assert_eq!(
+                is_too_slow(waited, held, stalled, received),
+                expected,
+                "{seconds:?} {received}"
+            );
         }
     }
 }

@@ -1,6 +1,8 @@
-//! The send queue of one connection: encoded responses, with gaps that are filled from segment files.
+//! The send queue of one connection: encoded responses, with gaps that are filled from segment
+//! files.
 //!
-//! Encoded bytes are sent in as few system calls as possible. File regions go from the page cache to the socket with `sendfile`.
+//! Encoded bytes are sent in as few system calls as possible. File regions go from the page cache
+//! to the socket with `sendfile`.
 
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd};
@@ -24,7 +26,8 @@ pub enum SendStatus {
     All,
     /// The socket's send buffer is full.
     Full,
-    /// The next region is not in the page cache. Sending it now would block the worker thread, so the caller must [`load`] it.
+    /// The next region is not in the page cache. Sending it now would block the worker thread, so
+    /// the caller must [`load`] it.
     OnDisk(FileSlice),
 }
 
@@ -72,7 +75,8 @@ impl Outbox {
 
     /// Returns the number of unsent bytes, including those in files.
     pub fn waiting(&self) -> usize {
-        self.responses.writer.bytes.len() - self.sent + self.responses.slices.iter().map(|slice| slice.bytes_len).sum::<usize>()
+        self.responses.writer.bytes.len() - self.sent
+            + self.responses.slices.iter().map(|slice| slice.bytes_len).sum::<usize>()
             - self.gap_sent
     }
 
@@ -83,10 +87,14 @@ impl Outbox {
 
     /// Sends as much as the socket accepts without blocking.
     pub fn send_now(&mut self, stream: &TcpStream) -> io::Result<SendStatus> {
-        // `sendfile` has no `MSG_MORE`, and in flexible versions at least three bytes follow a region. Without corking, they would be a
-        // separate packet and wake the client again.
-        let is_region_followed =
-            self.responses.writer.gaps.get(self.gaps_sent).is_some_and(|gap| gap.at < self.responses.writer.bytes.len());
+        // `sendfile` has no `MSG_MORE`, and in flexible versions at least three bytes follow a
+        // region. Without corking, they would be a separate packet and wake the client again.
+        let is_region_followed = self
+            .responses
+            .writer
+            .gaps
+            .get(self.gaps_sent)
+            .is_some_and(|gap| gap.at < self.responses.writer.bytes.len());
         let is_corked = is_region_followed && set_corked(stream, true).is_ok();
         let sent = self.send_now_parts(stream);
         if is_corked {
@@ -110,8 +118,8 @@ impl Outbox {
         }
     }
 
-    /// Returns the next part of the current region if it is not in the page cache. Each part is returned only once, and is then sent even
-    /// if it has been evicted again.
+    /// Returns the next part of the current region if it is not in the page cache. Each part is
+    /// returned only once, and is then sent even if it has been evicted again.
     fn next_uncached(&mut self) -> Option<FileSlice> {
         let slice = self.responses.slices.front()?;
         if self.gap_sent < self.gap_resident {
@@ -129,15 +137,20 @@ impl Outbox {
         if self.sent < until {
             let part = self.responses.writer.bytes.get(self.sent..until).unwrap_or(&[]);
             let Some(slice) = gap.and(self.responses.slices.front()) else {
-                self.sent += stream.try_io(Interest::WRITABLE, || Ok(send(stream.as_raw_fd(), part, NO_SIGPIPE)?))?;
+                self.sent += stream.try_io(Interest::WRITABLE, || {
+                    Ok(send(stream.as_raw_fd(), part, NO_SIGPIPE)?)
+                })?;
                 return Ok(self.sent == self.responses.writer.bytes.len() && self.done());
             };
-            // `MSG_MORE` holds these bytes in the kernel, so that they share a packet with the region. The part of a large region before
-            // its first page boundary is copied and sent with them.
+            // `MSG_MORE` holds these bytes in the kernel, so that they share a packet with the
+            // region. The part of a large region before its first page boundary is copied and sent
+            // with them.
             let mut page = [0; PAGE_BYTES];
             let parts = [IoSlice::new(part), IoSlice::new(slice.unaligned(&mut page))];
             let flags = MORE_FOLLOWS.union(NO_SIGPIPE);
-            let sent = stream.try_io(Interest::WRITABLE, || Ok(sendmsg::<()>(stream.as_raw_fd(), &parts, &[], flags, None)?))?;
+            let sent = stream.try_io(Interest::WRITABLE, || {
+                Ok(sendmsg::<()>(stream.as_raw_fd(), &parts, &[], flags, None)?)
+            })?;
             let of_part = sent.min(part.len());
             self.sent += of_part;
             self.advance_region(sent - of_part);
@@ -151,7 +164,8 @@ impl Outbox {
         Ok(false)
     }
 
-    /// Removes and returns a copy of the next bytes, at most `bytes_max`. TLS needs this, because it cannot use `sendfile`.
+    /// Removes and returns a copy of the next bytes, at most `bytes_max`. TLS needs this, because
+    /// it cannot use `sendfile`.
     pub fn take_copy(&mut self, bytes_max: usize) -> io::Result<Chunk> {
         if let Some(on_disk) = self.next_uncached() {
             return Ok(Chunk::OnDisk(on_disk));
@@ -159,7 +173,13 @@ impl Outbox {
         let gap = self.responses.writer.gaps.get(self.gaps_sent);
         let until = gap.map_or(self.responses.writer.bytes.len(), |gap| gap.at);
         if self.sent < until {
-            let part = self.responses.writer.bytes.get(self.sent..until.min(self.sent + bytes_max)).unwrap_or(&[]).to_vec();
+            let part = self
+                .responses
+                .writer
+                .bytes
+                .get(self.sent..until.min(self.sent + bytes_max))
+                .unwrap_or(&[])
+                .to_vec();
             self.sent += part.len();
             return Ok(Chunk::Copy(part));
         }
@@ -167,7 +187,8 @@ impl Outbox {
             self.done();
             return Ok(Chunk::Nothing);
         };
-        let part = slice.part(self.gap_sent, bytes_max.min(self.gap_resident - self.gap_sent)).to_vec()?;
+        let part =
+            slice.part(self.gap_sent, bytes_max.min(self.gap_resident - self.gap_sent)).to_vec()?;
         self.advance_region(part.len());
         Ok(Chunk::Copy(part))
     }
@@ -182,7 +203,8 @@ impl Outbox {
         }
     }
 
-    /// Resets the outbox after everything was sent, and frees excess capacity. Always returns `true`.
+    /// Resets the outbox after everything was sent, and frees excess capacity. Always returns
+    /// `true`.
     fn done(&mut self) -> bool {
         self.responses.writer.bytes.clear();
         self.responses.writer.bytes.shrink_to(KEPT_BYTES);
@@ -202,8 +224,8 @@ impl Outbox {
     }
 }
 
-/// Waits until a region is in the page cache. The following data is then read ahead while the region is sent, because a consumer of old
-/// records usually continues.
+/// Waits until a region is in the page cache. The following data is then read ahead while the
+/// region is sent, because a consumer of old records usually continues.
 pub async fn load(region: FileSlice) {
     let (loaded, receiver) = oneshot::channel();
     spawn_blocking_isolated("a disk read", move || {
@@ -240,14 +262,17 @@ mod tests {
         let is_loaded = |_| {
             both.file.evict(0..2 * REGION as u64);
             // Dropping a runtime waits for its blocking threads.
-            tokio::runtime::Builder::new_current_thread().build().expect("a runtime").block_on(load(both.part(0, REGION)));
+            tokio::runtime::Builder::new_current_thread()
+                .build()
+                .expect("a runtime")
+                .block_on(load(both.part(0, REGION)));
             both.is_in_memory()
         };
         assert!((0..3).any(is_loaded));
     }
 
-    /// Sends file regions, given as position and length, with bytes before each and `suffix` after the last. Checks that everything
-    /// arrives, and returns the sending socket.
+    /// Sends file regions, given as position and length, with bytes before each and `suffix` after
+    /// the last. Checks that everything arrives, and returns the sending socket.
     async fn check(regions: &[(usize, usize)], suffix: &[u8]) -> TcpStream {
         let dir = tempfile::tempdir().expect("a directory");
         let file = LogFile::open(&dir.path().join("a")).expect("opens");
@@ -255,7 +280,10 @@ mod tests {
         file.write_at(0, &bytes).expect("writes");
         let file = Arc::new(file);
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");
-        let (ours, theirs) = tokio::join!(listener.accept(), TcpStream::connect(listener.local_addr().expect("an address")));
+        let (ours, theirs) = tokio::join!(
+            listener.accept(),
+            TcpStream::connect(listener.local_addr().expect("an address"))
+        );
         let ((ours, _), mut theirs) = (ours.expect("accepts"), theirs.expect("connects"));
         ours.set_nodelay(true).expect("a socket");
         let mut outbox = Outbox::default();
@@ -264,7 +292,12 @@ mod tests {
             outbox.responses.writer.put(b"before");
             let at = outbox.responses.writer.bytes.len();
             outbox.responses.writer.gaps.push(Gap { at, slot, bytes_len });
-            outbox.responses.slices.push_back(FileSlice { file: Arc::clone(&file), position: position as u64, bytes_len, lease: None });
+            outbox.responses.slices.push_back(FileSlice {
+                file: Arc::clone(&file),
+                position: position as u64,
+                bytes_len,
+                lease: None,
+            });
             expected.extend(b"before");
             expected.extend(&bytes[position..position + bytes_len]);
         }
@@ -279,7 +312,11 @@ mod tests {
             ours.writable().await.expect("can be written to");
         }
         #[cfg(target_os = "linux")]
-        assert_eq!(nix::sys::socket::getsockopt(&ours, nix::sys::socket::sockopt::TcpCork), Ok(false), "nothing is held back");
+        assert_eq!(
+            nix::sys::socket::getsockopt(&ours, nix::sys::socket::sockopt::TcpCork),
+            Ok(false),
+            "nothing is held back"
+        );
         assert!(reading.await.expect("no panic"));
         ours
     }
@@ -287,7 +324,19 @@ mod tests {
     #[tokio::test]
     async fn regions_arrive_intact_at_any_alignment() {
         // Within a page, up to its end, across its end, page-aligned, and nearly the whole file.
-        check(&[(5, 100), (5, PAGE_BYTES - 5), (4095, 2), (4096, 4096), (4097, 70_000), (4095, 140_000), (1, (1 << 18) - 1)], b"").await;
+        check(
+            &[
+                (5, 100),
+                (5, PAGE_BYTES - 5),
+                (4095, 2),
+                (4096, 4096),
+                (4097, 70_000),
+                (4095, 140_000),
+                (1, (1 << 18) - 1),
+            ],
+            b"",
+        )
+        .await;
     }
 
     #[cfg(all(target_os = "linux", not(feature = "portable")))]

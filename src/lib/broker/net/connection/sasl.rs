@@ -1,7 +1,7 @@
 //! SASL authentication of a client connection, and re-authentication (KIP-368).
 //!
-//! Until it has authenticated, a client may send only ApiVersions, SaslHandshake and SaslAuthenticate. The mechanisms themselves are in
-//! [`crate::access`].
+//! Until it has authenticated, a client may send only ApiVersions, SaslHandshake and
+//! SaslAuthenticate. The mechanisms themselves are in [`crate::access`].
 
 use std::io;
 use std::sync::Arc;
@@ -40,14 +40,18 @@ use super::transport::{Transport, oversized_frame_reason};
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
 const FAILURE_DELAY_MS_DEFAULT: usize = 100;
 
-/// Authenticates a client, and returns when its session expires, if ever. Returns `None` if the connection must be closed.
-pub async fn authenticate(cx: Context, transport: &mut Transport) -> Option<(Context, Option<Instant>)> {
+/// Authenticates a client, and returns when its session expires, if ever. Returns `None` if the
+/// connection must be closed.
+pub async fn authenticate(
+    cx: Context,
+    transport: &mut Transport,
+) -> Option<(Context, Option<Instant>)> {
     let (user, expiry) = run_exchange(&cx, transport, &mut BytesMut::new(), None).await.ok()?;
     Some((Context { user: user.into(), ..cx }, expiry))
 }
 
-/// Re-authenticates a client as the same user (KIP-368), and returns when the new session expires. `handshake` is its SaslHandshake frame,
-/// and `inbox` has the bytes received after that.
+/// Re-authenticates a client as the same user (KIP-368), and returns when the new session expires.
+/// `handshake` is its SaslHandshake frame, and `inbox` has the bytes received after that.
 pub async fn reauthenticate(
     cx: &Context,
     transport: &mut Transport,
@@ -66,8 +70,13 @@ async fn run_exchange(
     let cx = Arc::new(Context { is_at_door: true, ..cx.clone() });
     let lifetime = cx.node.settings().connections_reauth_ms_max.map(Duration::from_millis);
     let settings = listener_settings(&cx.node.config.settings, &cx.listener.name);
-    let number = |key: &str, default: usize| settings.get(key).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(default);
-    let failure_delay = Duration::from_millis(number("connection.failed.authentication.delay.ms", FAILURE_DELAY_MS_DEFAULT) as u64);
+    let number = |key: &str, default: usize| {
+        settings.get(key).and_then(|text| text.trim().parse::<usize>().ok()).unwrap_or(default)
+    };
+    let failure_delay = Duration::from_millis(number(
+        "connection.failed.authentication.delay.ms",
+        FAILURE_DELAY_MS_DEFAULT,
+    ) as u64);
     let request_bytes_max = number("sasl.server.max.receive.size", limits::LOGIN_BYTES_MAX);
     drop(settings);
     let exchange = SaslExchange {
@@ -104,7 +113,8 @@ struct SaslExchange<'a> {
 struct Selection {
     stage: Stage,
     mechanism: LoginMechanism,
-    /// Whether SASL messages arrive without a request header, as they did before SaslAuthenticate (KIP-152).
+    /// Whether SASL messages arrive without a request header, as they did before SaslAuthenticate
+    /// (KIP-152).
     is_headerless: bool,
 }
 
@@ -123,7 +133,8 @@ enum Stage {
 }
 
 impl SaslExchange<'_> {
-    /// Runs the exchange, and returns the user and the session's expiry. `first` is a frame that has already been received.
+    /// Runs the exchange, and returns the user and the session's expiry. `first` is a frame that
+    /// has already been received.
     async fn run(mut self, mut first: Option<Bytes>) -> Result<(String, Option<Instant>), Close> {
         for _ in 0..limits::LOGIN_MESSAGES_MAX {
             let frame = match first.take() {
@@ -132,27 +143,41 @@ impl SaslExchange<'_> {
             };
             self.cx.node.peers.faults().pass_clients().await;
             let user = match self.selection.take() {
-                Some(selection) if selection.is_headerless => self.handle_headerless(selection, &frame).await?,
+                Some(selection) if selection.is_headerless => {
+                    self.handle_headerless(selection, &frame).await?
+                }
                 selection => self.handle_request(selection, frame).await?,
             };
             if let Some(user) = user {
-                return Ok((user, self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime))));
+                return Ok((
+                    user,
+                    self.lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime)),
+                ));
             }
         }
         Err(close_connection(&self.cx, CloseReason::Unauthenticated))
     }
 
     /// Handles one request. Returns the user once authentication is complete.
-    async fn handle_request(&mut self, selection: Option<Selection>, frame: Bytes) -> Result<Option<String>, Close> {
+    async fn handle_request(
+        &mut self,
+        selection: Option<Selection>,
+        frame: Bytes,
+    ) -> Result<Option<String>, Close> {
         let mut body = Reader::of_client(frame.clone());
         let header = RequestHeader::read(&mut body).map_err(|_| Close)?;
         let api = Api::try_from(header.key).map_err(|_| Close)?;
         let version = header.version;
-        let cx = Arc::new(Context { client_id: header.client_id.as_deref().unwrap_or_default().into(), ..Context::clone(&self.cx) });
+        let cx = Arc::new(Context {
+            client_id: header.client_id.as_deref().unwrap_or_default().into(),
+            ..Context::clone(&self.cx)
+        });
         let request_bytes = frame.len();
         let responder = || Responder::new(&cx, api, &header, request_bytes);
         let mut interception = match api {
-            Api::SaslHandshake | Api::SaslAuthenticate => Interception::of(&cx, Responder::unrecorded(api, &header, request_bytes), &body),
+            Api::SaslHandshake | Api::SaslAuthenticate => {
+                Interception::of(&cx, Responder::unrecorded(api, &header, request_bytes), &body)
+            }
             _ => None,
         };
         if let Some(interception) = &mut interception
@@ -161,7 +186,8 @@ impl SaslExchange<'_> {
             self.send().await?;
             return Err(Close);
         }
-        let complete = |result| interception.map_or((), |interception| interception.complete_with(result));
+        let complete =
+            |result| interception.map_or((), |interception| interception.complete_with(result));
         let responses = self.outbox.answers();
         match (api, selection) {
             (Api::ApiVersions, selection) => {
@@ -173,23 +199,41 @@ impl SaslExchange<'_> {
                 }
                 match reply {
                     Reply::Done => (),
-                    Reply::Pending(work) | Reply::Pipelined(work) => self.outbox.append(work.await?),
+                    Reply::Pending(work) | Reply::Pipelined(work) => {
+                        self.outbox.append(work.await?)
+                    }
                     Reply::Suspended(_) => return Err(Close),
                 }
                 self.send().await?;
                 Ok(None)
             }
-            (Api::SaslHandshake, None | Some(Selection { stage: Stage::Password(_) | Stage::Token, .. })) => {
+            (
+                Api::SaslHandshake,
+                None | Some(Selection { stage: Stage::Password(_) | Stage::Token, .. }),
+            ) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
                 let request = SaslHandshakeRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let offered = &self.cx.listener.sasl;
-                let mechanism = LoginMechanism::of_name(&request.mechanism).filter(|mechanism| offered.contains(mechanism));
-                let error = if mechanism.is_some() { ErrorCode::None } else { ErrorCode::UnsupportedSaslMechanism };
-                let mechanisms = offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
-                responder().send_unthrottled(&cx, &SaslHandshakeResponse { error_code: error.code(), mechanisms }, &[], responses);
+                let mechanism = LoginMechanism::of_name(&request.mechanism)
+                    .filter(|mechanism| offered.contains(mechanism));
+                let error = if mechanism.is_some() {
+                    ErrorCode::None
+                } else {
+                    ErrorCode::UnsupportedSaslMechanism
+                };
+                let mechanisms =
+                    offered.iter().map(|mechanism| mechanism.name().to_owned()).collect();
+                responder().send_unthrottled(
+                    &cx,
+                    &SaslHandshakeResponse { error_code: error.code(), mechanisms },
+                    &[],
+                    responses,
+                );
                 complete(error);
                 if mechanism.is_none() {
-                    self.log_failure("the SASL mechanism is not in sasl.enabled.mechanisms".to_owned());
+                    self.log_failure(
+                        "the SASL mechanism is not in sasl.enabled.mechanisms".to_owned(),
+                    );
                 }
                 self.send().await?;
                 let mechanism = mechanism.ok_or(Close)?;
@@ -202,7 +246,8 @@ impl SaslExchange<'_> {
             }
             (Api::SaslAuthenticate, Some(selection)) => {
                 let encoding = api.checked_version(version).map_err(|_| Close)?;
-                let request = SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
+                let request =
+                    SaslAuthenticateRequest::get(encoding, &mut body).map_err(|_| Close)?;
                 let mechanism = selection.mechanism;
                 let responder = responder();
                 let stepped = self.step(selection, &request.auth_bytes).await;
@@ -210,17 +255,33 @@ impl SaslExchange<'_> {
                 let (user, response) = match stepped {
                     Ok((user, auth_bytes)) => {
                         let lifetime = user.as_ref().and(self.lifetime).unwrap_or_default();
-                        let session_lifetime_ms = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
-                        (user, SaslAuthenticateResponse { auth_bytes, session_lifetime_ms, ..SaslAuthenticateResponse::default() })
+                        let session_lifetime_ms =
+                            i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
+                        (
+                            user,
+                            SaslAuthenticateResponse {
+                                auth_bytes,
+                                session_lifetime_ms,
+                                ..SaslAuthenticateResponse::default()
+                            },
+                        )
                     }
                     Err(_) => {
                         tokio::time::sleep(self.failure_delay).await;
                         let text = format!(
-                            "Authentication failed during authentication due to invalid credentials with SASL mechanism {}",
+                            "Authentication failed during authentication due to invalid \
+                             credentials with SASL mechanism {}",
                             mechanism.name()
                         );
                         let error_code = ErrorCode::SaslAuthenticationFailed.code();
-                        (None, SaslAuthenticateResponse { error_code, error_message: Some(text), ..SaslAuthenticateResponse::default() })
+                        (
+                            None,
+                            SaslAuthenticateResponse {
+                                error_code,
+                                error_message: Some(text),
+                                ..SaslAuthenticateResponse::default()
+                            },
+                        )
                     }
                 };
                 responder.send_unthrottled(&cx, &response, &[], self.outbox.answers());
@@ -235,18 +296,28 @@ impl SaslExchange<'_> {
 
     fn log_rejection(&self, error: &ScramError) {
         match error {
-            ScramError::Password => {
-                self.cx.node.partitions.notices().log_incident(&Incident::WrongPassword { host: self.cx.client_host.clone() })
-            }
+            ScramError::Password => self
+                .cx
+                .node
+                .partitions
+                .notices()
+                .log_incident(&Incident::WrongPassword { host: self.cx.client_host.clone() }),
             other => self.log_failure(other.to_string()),
         }
     }
 
     fn log_failure(&self, why: String) {
-        self.cx.node.partitions.notices().log_incident(&Incident::AuthenticationFailed { host: self.cx.client_host.clone(), why });
+        self.cx.node.partitions.notices().log_incident(&Incident::AuthenticationFailed {
+            host: self.cx.client_host.clone(),
+            why,
+        });
     }
 
-    async fn handle_headerless(&mut self, selection: Selection, message: &[u8]) -> Result<Option<String>, Close> {
+    async fn handle_headerless(
+        &mut self,
+        selection: Selection,
+        message: &[u8],
+    ) -> Result<Option<String>, Close> {
         let Ok((user, response)) = self.step(selection, message).await else {
             tokio::time::sleep(self.failure_delay).await;
             return Err(Close);
@@ -256,8 +327,13 @@ impl SaslExchange<'_> {
         Ok(user)
     }
 
-    /// Processes one SASL message. Returns the user, if authentication is complete, and the bytes to send back.
-    async fn step(&mut self, selection: Selection, message: &[u8]) -> Result<(Option<String>, Bytes), ScramError> {
+    /// Processes one SASL message. Returns the user, if authentication is complete, and the bytes
+    /// to send back.
+    async fn step(
+        &mut self,
+        selection: Selection,
+        message: &[u8],
+    ) -> Result<(Option<String>, Bytes), ScramError> {
         let stepped = match selection.stage {
             Stage::Password(login) => self.step_password(login, message).await,
             Stage::Token => self.step_token(message).await,
@@ -274,17 +350,28 @@ impl SaslExchange<'_> {
     }
 
     async fn step_token(&mut self, message: &[u8]) -> Result<Outcome, ScramError> {
-        let (authorization_id, token) = parse_bearer_message(message).ok_or(ScramError::Malformed("message"))?;
-        let validator =
-            self.cx.node.token_validators.get(&self.cx.listener.name).expect("a listener that offers OAUTHBEARER has a validator");
-        let (user, valid_for) = match Box::pin(validator.validate(token, self.cx.node.clock().wall())).await {
-            Ok(valid) => valid,
-            Err(error) => {
-                self.log_failure(error.to_string());
-                return Ok(Outcome::Challenge(Stage::Rejected, Bytes::from_static(br#"{"status":"invalid_token"}"#)));
-            }
-        };
-        if authorization_id.is_some_and(|id| id != user) || self.is_reauthentication && *user != *self.cx.user {
+        let (authorization_id, token) =
+            parse_bearer_message(message).ok_or(ScramError::Malformed("message"))?;
+        let validator = self
+            .cx
+            .node
+            .token_validators
+            .get(&self.cx.listener.name)
+            .expect("a listener that offers OAUTHBEARER has a validator");
+        let (user, valid_for) =
+            match Box::pin(validator.validate(token, self.cx.node.clock().wall())).await {
+                Ok(valid) => valid,
+                Err(error) => {
+                    self.log_failure(error.to_string());
+                    return Ok(Outcome::Challenge(
+                        Stage::Rejected,
+                        Bytes::from_static(br#"{"status":"invalid_token"}"#),
+                    ));
+                }
+            };
+        if authorization_id.is_some_and(|id| id != user)
+            || self.is_reauthentication && *user != *self.cx.user
+        {
             return Err(ScramError::ForAnother);
         }
         self.lifetime = Some(self.lifetime.map_or(valid_for, |max| max.min(valid_for)));
@@ -295,8 +382,12 @@ impl SaslExchange<'_> {
         let image = self.cx.node.image();
         let known = |user: &str, mechanism| image.access().credential(user, mechanism).cloned();
         match login.step(message, &nonce(), known)? {
-            LoginStep::Challenge(login, response) => Ok(Outcome::Challenge(Stage::Password(login), response.into())),
-            LoginStep::Proven(user, _) | LoginStep::Claimed(user, _) if self.is_reauthentication && *user != *self.cx.user => {
+            LoginStep::Challenge(login, response) => {
+                Ok(Outcome::Challenge(Stage::Password(login), response.into()))
+            }
+            LoginStep::Proven(user, _) | LoginStep::Claimed(user, _)
+                if self.is_reauthentication && *user != *self.cx.user =>
+            {
                 Err(ScramError::ForAnother)
             }
             LoginStep::Proven(user, response) => Ok(Outcome::Authenticated(user, response.into())),
@@ -308,18 +399,31 @@ impl SaslExchange<'_> {
                         Err(ScramError::Password)
                     };
                 }
-                // Use only the most recently set credential. After a password change for one mechanism, the old password must not work for
-                // PLAIN.
-                let newest = image.access().credentials.get(&user).and_then(|credentials| credentials.last());
+                // Use only the most recently set credential. After a password change for one
+                // mechanism, the old password must not work for PLAIN.
+                let newest = image
+                    .access()
+                    .credentials
+                    .get(&user)
+                    .and_then(|credentials| credentials.last());
                 let (mechanism, credential) = newest.cloned().ok_or(ScramError::Password)?;
-                // A check costs thousands of hashes. The pool keeps password guessing from taking all threads and CPU time.
-                let check = self.cx.node.pools.passwords.run(move || credential.is_of(mechanism, password.reveal()));
-                // Abandon the check if the client disconnects, so that reconnecting clients do not pile up in the queue.
+                // A check costs thousands of hashes. The pool keeps password guessing from taking
+                // all threads and CPU time.
+                let check = self
+                    .cx
+                    .node
+                    .pools
+                    .passwords
+                    .run(move || credential.is_of(mechanism, password.reveal()));
+                // Abandon the check if the client disconnects, so that reconnecting clients do not
+                // pile up in the queue.
                 let checked = IdleTimer::new(None).wait_for(self.transport.socket(), check).await;
                 match checked {
                     Ok(Some(true)) => Ok(Outcome::Authenticated(user, Bytes::new())),
                     Ok(Some(false)) => Err(ScramError::Password),
-                    Ok(None) | Err(_) => Err(ScramError::Refused("the password was not checked in time".to_owned())),
+                    Ok(None) | Err(_) => {
+                        Err(ScramError::Refused("the password was not checked in time".to_owned()))
+                    }
                 }
             }
         }
@@ -341,7 +445,14 @@ impl SaslExchange<'_> {
         let length = u32::from_be_bytes(prefix) as usize;
         if length > self.request_bytes_max {
             let is_request = length <= self.cx.node.settings().socket_request_bytes_max;
-            return Err(close_connection(&self.cx, if is_request { CloseReason::Unauthenticated } else { oversized_frame_reason(prefix) }));
+            return Err(close_connection(
+                &self.cx,
+                if is_request {
+                    CloseReason::Unauthenticated
+                } else {
+                    oversized_frame_reason(prefix)
+                },
+            ));
         }
         Ok(self.read(length).await?)
     }
@@ -358,7 +469,9 @@ impl SaslExchange<'_> {
             match self.transport.receive(self.inbox, missing) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => (),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.transport.socket().readable().await?,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    self.transport.socket().readable().await?
+                }
                 Err(error) => return Err(error),
             }
         }

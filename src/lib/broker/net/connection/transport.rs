@@ -18,9 +18,14 @@ use super::outbox::{Chunk, Outbox, SendStatus};
 /// How many bytes are encrypted at a time.
 const ENCRYPT_BYTES: usize = 64 << 10;
 
-/// Explains a length prefix that exceeds the frame limit. A TLS handshake starts with its record type and major version.
+/// Explains a length prefix that exceeds the frame limit. A TLS handshake starts with its record
+/// type and major version.
 pub fn oversized_frame_reason(prefix: [u8; 4]) -> CloseReason {
-    if prefix.starts_with(&[HANDSHAKE_RECORD, 3]) { CloseReason::Tls } else { CloseReason::FrameTooLarge }
+    if prefix.starts_with(&[HANDSHAKE_RECORD, 3]) {
+        CloseReason::Tls
+    } else {
+        CloseReason::FrameTooLarge
+    }
 }
 
 /// A connection's socket, and its TLS session if it has one.
@@ -47,7 +52,9 @@ impl Write for SocketIo<'_> {
 
     /// The default would make one system call per TLS record.
     fn write_vectored(&mut self, records: &[IoSlice<'_>]) -> io::Result<usize> {
-        let send = || Ok(sendmsg::<()>(self.0.as_raw_fd(), records, &[], crate::os::sys::NO_SIGPIPE, None)?);
+        let send = || {
+            Ok(sendmsg::<()>(self.0.as_raw_fd(), records, &[], crate::os::sys::NO_SIGPIPE, None)?)
+        };
         self.0.try_io(Interest::WRITABLE, send)
     }
 
@@ -68,16 +75,21 @@ impl Transport {
         Transport { socket, has_more: tls.is_some(), tls }
     }
 
-    /// Performs the server side of a TLS handshake. A plaintext client gets no TLS alert, because it would read that as the length of a
-    /// response.
-    pub async fn secure(socket: Arc<TcpStream>, config: Arc<ServerConfig>, notices: &Notices) -> io::Result<Transport> {
+    /// Performs the server side of a TLS handshake. A plaintext client gets no TLS alert, because
+    /// it would read that as the length of a response.
+    pub async fn secure(
+        socket: Arc<TcpStream>,
+        config: Arc<ServerConfig>,
+        notices: &Notices,
+    ) -> io::Result<Transport> {
         let mut first = [0];
         if socket.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         if first != [HANDSHAKE_RECORD] {
             notices.log_closed(CloseReason::NoTls);
-            // Closing a socket with unread data sends a reset, which would look like a network failure.
+            // Closing a socket with unread data sends a reset, which would look like a network
+            // failure.
             let _ = socket.try_read(&mut [0; 4096]);
             return Err(io::ErrorKind::InvalidData.into());
         }
@@ -117,7 +129,8 @@ impl Transport {
         Some(self.tls.as_ref()?.peer_certificates()?.first()?.as_ref())
     }
 
-    /// Returns the server name that the client requested with SNI. Clients do not send IP addresses there.
+    /// Returns the server name that the client requested with SNI. Clients do not send IP addresses
+    /// there.
     pub fn asked_for(&self) -> Option<&str> {
         self.tls.as_ref()?.server_name()
     }
@@ -127,7 +140,8 @@ impl Transport {
         self.has_more
     }
 
-    /// Reads at most `limit` bytes into the spare capacity of `into`. Returns 0 at the end of the stream.
+    /// Reads at most `limit` bytes into the spare capacity of `into`. Returns 0 at the end of the
+    /// stream.
     pub fn receive(&mut self, into: &mut BytesMut, limit: usize) -> io::Result<usize> {
         let capacity = (into.capacity() - into.len()).min(limit);
         let Some(tls) = &mut self.tls else { return receive_plain(&self.socket, into, capacity) };
@@ -143,15 +157,20 @@ impl Transport {
                     tls.reader().consume(taken);
                     received += taken;
                 }
-                Err(error) if would_block(&error) => match tls.read_tls(&mut SocketIo(&self.socket)) {
-                    // As in plaintext, data received before a reset is delivered. The next read reports the end.
-                    Err(_) if received > 0 => break,
-                    read => {
-                        self.has_more = false;
-                        read?;
-                        tls.process_new_packets().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+                Err(error) if would_block(&error) => {
+                    match tls.read_tls(&mut SocketIo(&self.socket)) {
+                        // As in plaintext, data received before a reset is delivered. The next read
+                        // reports the end.
+                        Err(_) if received > 0 => break,
+                        read => {
+                            self.has_more = false;
+                            read?;
+                            tls.process_new_packets().map_err(|error| {
+                                io::Error::new(io::ErrorKind::InvalidData, error)
+                            })?;
+                        }
                     }
-                },
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -203,8 +222,8 @@ fn receive_plain(socket: &TcpStream, into: &mut BytesMut, capacity: usize) -> io
     let all = socket.try_io(Interest::READABLE, || {
         received = socket.try_read_buf(&mut (&mut *into).limit(capacity));
         match received {
-            // A short read means that the socket is drained. `WouldBlock` clears Tokio's readiness flag, which saves a system call on the
-            // next read.
+            // A short read means that the socket is drained. `WouldBlock` clears Tokio's readiness
+            // flag, which saves a system call on the next read.
             Ok(bytes_len) if bytes_len < capacity => Err(io::ErrorKind::WouldBlock.into()),
             Ok(_) | Err(_) => Ok(()),
         }

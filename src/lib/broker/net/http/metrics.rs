@@ -1,8 +1,9 @@
 //! Renders the `/metrics` page in the Prometheus text format.
 //!
-//! The names are those that Kafka dashboards expect: kafka_exporter's for topics and groups, the JMX exporter's for the broker, and the
-//! standard ones for the process. A node reports only the partitions that it leads and the groups that it coordinates, so a sum over all
-//! nodes counts each once.
+//! The names are those that Kafka dashboards expect: kafka_exporter's for topics and groups, the
+//! JMX exporter's for the broker, and the standard ones for the process. A node reports only the
+//! partitions that it leads and the groups that it coordinates, so a sum over all nodes counts each
+//! once.
 
 use std::collections::BTreeSet;
 use std::fmt::{Display, Write};
@@ -39,7 +40,8 @@ struct Page(String);
 type Samples = Vec<(String, f64)>;
 
 impl Page {
-    /// Adds a metric of type `kind`, which is `gauge` or `counter`. A metric without samples is omitted.
+    /// Adds a metric of type `kind`, which is `gauge` or `counter`. A metric without samples is
+    /// omitted.
     fn add(&mut self, name: &str, kind: &str, help: &str, samples: Samples) {
         if samples.is_empty() {
             return;
@@ -85,21 +87,35 @@ fn cluster(node: &Node, page: &mut Page) {
         // If this node is isolated, other nodes may lead and count these partitions.
         if partition.leader == Some(me) && !node.quorum.is_cut_off() {
             led += 1;
-            under_replicated += u32::from(partition.replicas.iter().any(|id| partition.misses(*id)));
+            under_replicated +=
+                u32::from(partition.replicas.iter().any(|id| partition.misses(*id)));
         }
     }
     let brokers = image.brokers().filter(|broker| !broker.fenced).count();
     let is_controller = node.controller_client.controller_id() == Some(me);
     let has_controller = node.controller_client.controller_id().is_some();
-    page.gauge("klog_has_controller", "1 if this node knows of an active controller, otherwise 0.", f64::from(u8::from(has_controller)));
+    page.gauge(
+        "klog_has_controller",
+        "1 if this node knows of an active controller, otherwise 0.",
+        f64::from(u8::from(has_controller)),
+    );
     page.gauge(
         "kafka_controller_kafkacontroller_activecontrollercount",
         "1 if this node is the active controller, otherwise 0.",
         f64::from(u8::from(is_controller)),
     );
-    page.gauge("kafka_server_replicamanager_leadercount", "Number of partitions that this node leads.", f64::from(led));
-    page.gauge("kafka_server_replicamanager_partitioncount", "Number of partitions with a replica on this node.", f64::from(hosted));
-    // Without a controller, failures are not recorded, and these metrics would wrongly look healthy.
+    page.gauge(
+        "kafka_server_replicamanager_leadercount",
+        "Number of partitions that this node leads.",
+        f64::from(led),
+    );
+    page.gauge(
+        "kafka_server_replicamanager_partitioncount",
+        "Number of partitions with a replica on this node.",
+        f64::from(hosted),
+    );
+    // Without a controller, failures are not recorded, and these metrics would wrongly look
+    // healthy.
     if has_controller {
         page.gauge("kafka_brokers", "Number of unfenced brokers in the cluster.", brokers as f64);
         page.gauge(
@@ -132,20 +148,43 @@ fn partitions(node: &Node, page: &mut Page) {
             sizes.push((labels.clone(), bytes_len as f64));
         }
         let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
-        let (Some(known), Ok(offsets)) = (known.filter(|known| known.leader == Some(me)), partition.marks(None)) else { continue };
+        let (Some(known), Ok(offsets)) =
+            (known.filter(|known| known.leader == Some(me)), partition.marks(None))
+        else {
+            continue;
+        };
         below_min += u32::from(partition.is_below_min());
         newest.push((labels.clone(), offsets.high_watermark.get() as f64));
         oldest.push((labels.clone(), offsets.log_start.get() as f64));
-        in_sync.extend(node.controller_client.controller_id().map(|_| (labels.clone(), known.isr.len() as f64)));
+        in_sync.extend(
+            node.controller_client
+                .controller_id()
+                .map(|_| (labels.clone(), known.isr.len() as f64)),
+        );
         replicas.push((labels, known.replicas.len() as f64));
     }
     if node.controller_client.controller_id().is_some() {
-        let help = "Number of partitions led by this node whose ISR is below min.insync.replicas. They reject acks=all writes.";
-        page.gauge("kafka_server_replicamanager_underminisrpartitioncount", help, f64::from(below_min));
+        let help = "Number of partitions led by this node whose ISR is below min.insync.replicas. \
+             They reject acks=all writes.";
+        page.gauge(
+            "kafka_server_replicamanager_underminisrpartitioncount",
+            help,
+            f64::from(below_min),
+        );
     }
-    page.add("kafka_topic_partition_current_offset", "gauge", "High watermark. Its rate is the incoming record rate.", newest);
+    page.add(
+        "kafka_topic_partition_current_offset",
+        "gauge",
+        "High watermark. Its rate is the incoming record rate.",
+        newest,
+    );
     page.add("kafka_topic_partition_oldest_offset", "gauge", "Log start offset.", oldest);
-    page.add("kafka_topic_partition_in_sync_replica", "gauge", "Number of in-sync replicas.", in_sync);
+    page.add(
+        "kafka_topic_partition_in_sync_replica",
+        "gauge",
+        "Number of in-sync replicas.",
+        in_sync,
+    );
     page.add("kafka_topic_partition_replicas", "gauge", "Number of assigned replicas.", replicas);
     page.add("kafka_log_log_size", "gauge", "Size of this node's replica in bytes.", sizes);
 }
@@ -153,20 +192,46 @@ fn partitions(node: &Node, page: &mut Page) {
 fn replica_health(node: &Node, page: &mut Page) {
     let active = node.partitions.activity().members(PartitionSet::Active);
     let faults = node.partitions.faults();
-    page.gauge("klog_active_replicas", "Number of replicas on this node that are not idle.", active.len() as f64);
+    page.gauge(
+        "klog_active_replicas",
+        "Number of replicas on this node that are not idle.",
+        active.len() as f64,
+    );
     let help = "Number of replicas that are assigned to this node but that it could not open.";
-    page.gauge("kafka_server_replicamanager_offlinereplicacount", help, node.partitions.unopened_count() as f64);
+    page.gauge(
+        "kafka_server_replicamanager_offlinereplicacount",
+        help,
+        node.partitions.unopened_count() as f64,
+    );
     // A damaged replica is never idle.
-    let stages: Vec<RepairStage> = active.iter().filter_map(|partition| partition.with_log(Log::repair_stage)?).collect();
+    let stages: Vec<RepairStage> =
+        active.iter().filter_map(|partition| partition.with_log(Log::repair_stage)?).collect();
     let lost = stages.iter().filter(|stage| **stage == RepairStage::NoCopy).count();
-    page.gauge("klog_log_damaged_partitions", "Number of replicas on this node with damaged records.", stages.len() as f64);
-    page.gauge("klog_log_unrepairable_partitions", "Number of damaged replicas on this node for which no good copy exists.", lost as f64);
+    page.gauge(
+        "klog_log_damaged_partitions",
+        "Number of replicas on this node with damaged records.",
+        stages.len() as f64,
+    );
+    page.gauge(
+        "klog_log_unrepairable_partitions",
+        "Number of damaged replicas on this node for which no good copy exists.",
+        lost as f64,
+    );
     for (name, help, counter) in [
         ("klog_log_damaged_files_total", "Partition files found damaged.", &faults.damaged_files),
         ("klog_log_repaired_files_total", "Partition files repaired.", &faults.repaired_files),
-        ("klog_log_scrubbed_bytes_total", "Bytes verified by the background scrub.", &faults.scrubbed_bytes),
+        (
+            "klog_log_scrubbed_bytes_total",
+            "Bytes verified by the background scrub.",
+            &faults.scrubbed_bytes,
+        ),
     ] {
-        page.add(name, "counter", help, vec![(String::new(), counter.load(Ordering::Relaxed) as f64)]);
+        page.add(
+            name,
+            "counter",
+            help,
+            vec![(String::new(), counter.load(Ordering::Relaxed) as f64)],
+        );
     }
 }
 
@@ -175,7 +240,8 @@ fn holdbacks(node: &Node, page: &mut Page) {
     for (tp, holdback) in node.partitions.holdbacks() {
         samples.push((format!("{},replica=\"{}\"", partition_labels(&tp), holdback.replica), 1.0));
     }
-    let help = "1 for each replica that keeps this leader from removing expired tombstones or transaction markers.";
+    let help = "1 for each replica that keeps this leader from removing expired tombstones or \
+         transaction markers.";
     page.add("klog_log_tombstone_removal_blocked", "gauge", help, samples);
 }
 
@@ -184,14 +250,16 @@ fn clock(node: &Node, page: &mut Page) {
         return;
     }
     let clock = &node.peers.clocks;
-    let help = "How far this node's clock is ahead of the cluster time that it uses. 0 if it uses its own clock.";
+    let help = "How far this node's clock is ahead of the cluster time that it uses. 0 if it uses \
+         its own clock.";
     page.gauge("klog_clock_skew_seconds", help, (clock.skew_ms() / 1000) as f64);
-    let help = "1 if nothing expires on this node because no majority of the nodes agrees on the time, otherwise 0.";
+    let help = "1 if nothing expires on this node because no majority of the nodes agrees on the \
+         time, otherwise 0.";
     page.gauge("klog_clock_expiry_paused", help, f64::from(u8::from(!clock.is_trusted())));
 }
 
-/// Adds committed offsets and lag. Lag is reported only for partitions with an in-sync replica on this node, because no other replica knows
-/// the high watermark.
+/// Adds committed offsets and lag. Lag is reported only for partitions with an in-sync replica on
+/// this node, because no other replica knows the high watermark.
 fn groups(node: &Arc<Node>, page: &mut Page) {
     let found = node.group_service.read_loaded_groups(|groups| {
         let one = |listed: GroupListing| {
@@ -199,14 +267,23 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
             let position = |(topic, partition, at): (&TopicName, PartitionIndex, &Committed)| {
                 (TopicPartition { topic: topic.clone(), partition }, at.offset)
             };
-            (name.to_owned(), listed.members_count, groups.all_committed(name).map(position).collect::<Vec<_>>())
+            (
+                name.to_owned(),
+                listed.members_count,
+                groups.all_committed(name).map(position).collect::<Vec<_>>(),
+            )
         };
         groups.list().map(one).collect::<Vec<_>>()
     });
-    let help = "Number of __consumer_offsets partitions that this node leads but has not loaded. Their groups are unavailable and \
-         have no metrics.";
-    page.gauge("klog_consumergroup_unloaded_partitions", help, found.iter().filter(|groups| groups.is_none()).count() as f64);
-    let [mut members, mut positions, mut lags, mut unknown, mut uncommitted]: [Samples; 5] = Default::default();
+    let help = "Number of __consumer_offsets partitions that this node leads but has not loaded. \
+         Their groups are unavailable and have no metrics.";
+    page.gauge(
+        "klog_consumergroup_unloaded_partitions",
+        help,
+        found.iter().filter(|groups| groups.is_none()).count() as f64,
+    );
+    let [mut members, mut positions, mut lags, mut unknown, mut uncommitted]: [Samples; 5] =
+        Default::default();
     let image = node.metadata.image();
     let is_in_sync = |tp: &TopicPartition| {
         let known = image.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition));
@@ -216,71 +293,137 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
         let group = format!("consumergroup=\"{}\"", escaped(&group));
         members.push((group.clone(), members_count as f64));
         let topics = BTreeSet::from_iter(committed.iter().map(|(tp, _)| tp.topic.as_str()));
-        let partitions_count: usize = topics.into_iter().filter_map(|name| image.topic(name)).map(|topic| topic.partitions.len()).sum();
-        let committed_count = committed.iter().filter(|(tp, _)| image.topic(tp.topic.as_str()).is_some()).count();
+        let partitions_count: usize = topics
+            .into_iter()
+            .filter_map(|name| image.topic(name))
+            .map(|topic| topic.partitions.len())
+            .sum();
+        let committed_count =
+            committed.iter().filter(|(tp, _)| image.topic(tp.topic.as_str()).is_some()).count();
         uncommitted.push((group.clone(), partitions_count.saturating_sub(committed_count) as f64));
         let lags_if_all = lags.len() + committed.len();
         for (tp, offset) in committed {
             let labels = format!("{group},{}", partition_labels(&tp));
             positions.push((labels.clone(), offset as f64));
-            // The lag of an offset past the end is unknown. A follower's high watermark may trail a valid offset, but its log end may not.
-            if let Some(Ok(offsets)) = node.partition(&tp).filter(|_| is_in_sync(&tp)).map(|partition| partition.marks_of_any(None))
+            // The lag of an offset past the end is unknown. A follower's high watermark may trail a
+            // valid offset, but its log end may not.
+            if let Some(Ok(offsets)) = node
+                .partition(&tp)
+                .filter(|_| is_in_sync(&tp))
+                .map(|partition| partition.marks_of_any(None))
                 && offset <= offsets.log_end.get()
             {
-                let lag = offsets.high_watermark.get().saturating_sub(offset.max(offsets.log_start.get())).max(0);
+                let lag = offsets
+                    .high_watermark
+                    .get()
+                    .saturating_sub(offset.max(offsets.log_start.get()))
+                    .max(0);
                 lags.push((labels, lag as f64));
             }
         }
         unknown.push((group, (lags_if_all - lags.len()) as f64));
     }
-    page.add("kafka_consumergroup_members", "gauge", "Number of members in a group that this node coordinates.", members);
-    page.add("kafka_consumergroup_current_offset", "gauge", "Committed offset of the group.", positions);
+    page.add(
+        "kafka_consumergroup_members",
+        "gauge",
+        "Number of members in a group that this node coordinates.",
+        members,
+    );
+    page.add(
+        "kafka_consumergroup_current_offset",
+        "gauge",
+        "Committed offset of the group.",
+        positions,
+    );
     page.add(
         "kafka_consumergroup_lag",
         "gauge",
-        "High watermark minus committed offset, for partitions with an in-sync replica on this node.",
+        "High watermark minus committed offset, for partitions with an in-sync replica on this \
+         node.",
         lags,
     );
-    let help = "Number of the group's partitions without a lag metric. For these, subtract kafka_consumergroup_current_offset from \
-         kafka_topic_partition_current_offset. A negative result means that the committed offset is past the end of the log.";
+    let help = "Number of the group's partitions without a lag metric. For these, subtract \
+         kafka_consumergroup_current_offset from kafka_topic_partition_current_offset. A negative \
+         result means that the committed offset is past the end of the log.";
     page.add("klog_consumergroup_partitions_without_lag", "gauge", help, unknown);
-    let help = "Number of partitions in the group's topics that have no committed offset. Their records are in no lag metric.";
+    let help = "Number of partitions in the group's topics that have no committed offset. Their \
+         records are in no lag metric.";
     page.add("klog_consumergroup_partitions_without_offset", "gauge", help, uncommitted);
 }
 
 fn requests(metrics: &RequestMetrics, page: &mut Page) {
     let received = metrics.produce_bytes.load(Ordering::Relaxed);
     let counter = |bytes: u64| vec![(String::new(), bytes as f64)];
-    page.add("kafka_server_brokertopicmetrics_bytesin_total", "counter", "Bytes received in Produce requests.", counter(received));
+    page.add(
+        "kafka_server_brokertopicmetrics_bytesin_total",
+        "counter",
+        "Bytes received in Produce requests.",
+        counter(received),
+    );
     let sent = metrics.response_bytes.load(Ordering::Relaxed);
-    page.add("kafka_server_brokertopicmetrics_bytesout_total", "counter", "Bytes sent in all responses to clients.", counter(sent));
+    page.add(
+        "kafka_server_brokertopicmetrics_bytesout_total",
+        "counter",
+        "Bytes sent in all responses to clients.",
+        counter(sent),
+    );
 
     const NAME: &str = "klog_request_duration_seconds";
-    let _ = writeln!(page.0, "# HELP {NAME} Request latency, including the time a Fetch waits for records.\n# TYPE {NAME} histogram");
+    let _ = writeln!(
+        page.0,
+        "# HELP {NAME} Request latency, including the time a Fetch waits for records.\n# TYPE \
+         {NAME} histogram"
+    );
     for (key, requests) in (0_i16..).zip(&metrics.latencies) {
-        let counts: Vec<u64> = requests.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
+        let counts: Vec<u64> =
+            requests.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
         let total: u64 = counts.iter().sum();
         let Some(api) = Api::try_from(key).ok().filter(|_| total > 0) else { continue };
         let labels = format!("request=\"{}\"", api.name());
         let mut upto = 0;
         for (end_us, count) in BUCKETS_US.iter().zip(&counts) {
             upto += count;
-            page.sample(&format!("{NAME}_bucket"), &format!("{labels},le=\"{}\"", *end_us as f64 / 1e6), upto);
+            page.sample(
+                &format!("{NAME}_bucket"),
+                &format!("{labels},le=\"{}\"", *end_us as f64 / 1e6),
+                upto,
+            );
         }
         page.sample(&format!("{NAME}_bucket"), &format!("{labels},le=\"+Inf\""), total);
-        page.sample(&format!("{NAME}_sum"), &labels, requests.total_us.load(Ordering::Relaxed) as f64 / 1e6);
+        page.sample(
+            &format!("{NAME}_sum"),
+            &labels,
+            requests.total_us.load(Ordering::Relaxed) as f64 / 1e6,
+        );
         page.sample(&format!("{NAME}_count"), &labels, total);
     }
 }
 
 /// Adds the process metrics.
 fn process(page: &mut Page) {
-    page.add("klog_build_info", "gauge", "The running klog version.", vec![(format!("version=\"{}\"", env!("CARGO_PKG_VERSION")), 1.0)]);
+    page.add(
+        "klog_build_info",
+        "gauge",
+        "The running klog version.",
+        vec![(format!("version=\"{}\"", env!("CARGO_PKG_VERSION")), 1.0)],
+    );
     let memory = crate::os::sys::memory_use(None).unwrap_or_default();
     for (name, help, value) in [
-        ("process_resident_memory_bytes", "Resident memory in bytes, including mapped log files.", memory.resident_bytes),
-        ("klog_process_private_memory_bytes", "Resident anonymous memory in bytes.", memory.private_bytes),
-        ("process_open_fds", "Number of open file descriptors.", crate::os::sys::descriptors_count().map(|count| count as u64)),
+        (
+            "process_resident_memory_bytes",
+            "Resident memory in bytes, including mapped log files.",
+            memory.resident_bytes,
+        ),
+        (
+            "klog_process_private_memory_bytes",
+            "Resident anonymous memory in bytes.",
+            memory.private_bytes,
+        ),
+        (
+            "process_open_fds",
+            "Number of open file descriptors.",
+            crate::os::sys::descriptors_count().map(|count| count as u64),
+        ),
     ] {
         value.into_iter().for_each(|value| page.gauge(name, help, value as f64));
     }
@@ -293,7 +436,12 @@ mod tests {
     #[test]
     fn labels_are_escaped() {
         let mut page = Page::default();
-        page.add("m", "gauge", "Help.", vec![(format!("g=\"{}\"", escaped("a\"b\\c\nd")), 1.5), (String::new(), 3.0)]);
+        page.add(
+            "m",
+            "gauge",
+            "Help.",
+            vec![(format!("g=\"{}\"", escaped("a\"b\\c\nd")), 1.5), (String::new(), 3.0)],
+        );
         assert_eq!(page.0, "# HELP m Help.\n# TYPE m gauge\nm{g=\"a\\\"b\\\\c\\nd\"} 1.5\nm 3\n");
     }
 }

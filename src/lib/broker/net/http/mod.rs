@@ -1,4 +1,5 @@
-//! The HTTP endpoints: `/metrics` for Prometheus, `/healthz` for liveness and `/readyz` for readiness.
+//! The HTTP endpoints: `/metrics` for Prometheus, `/healthz` for liveness and `/readyz` for
+//! readiness.
 
 mod metrics;
 
@@ -57,13 +58,18 @@ pub async fn serve(mut listener: Acceptor, node: Arc<Node>) {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let serving = Box::pin(endpoints.clone().serve_connection(stream, pending.enter(from.ip())));
-        connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, supervisor.clone().connection(serving)));
+        let serving =
+            Box::pin(endpoints.clone().serve_connection(stream, pending.enter(from.ip())));
+        connections.spawn(tokio::time::timeout(
+            CONNECTION_TIMEOUT,
+            supervisor.clone().connection(serving),
+        ));
     }
 }
 
 impl Endpoints {
-    /// Serves one request. The connection can be evicted until its request has arrived and has the permit it needs.
+    /// Serves one request. The connection can be evicted until its request has arrived and has the
+    /// permit it needs.
     async fn serve_connection(self: Arc<Self>, stream: TcpStream, pending: PendingConnection) {
         let (admit, mut admitted) = mpsc::channel(1);
         let service = service_fn(move |request: Request<Incoming>| {
@@ -71,14 +77,23 @@ impl Endpoints {
             let admit = admit.clone();
             async move {
                 let path = request.uri().path();
-                let permit = if path == METRICS_PATH { endpoints.scrapes.clone().acquire_owned().await.ok() } else { None };
+                let permit = if path == METRICS_PATH {
+                    endpoints.scrapes.clone().acquire_owned().await.ok()
+                } else {
+                    None
+                };
                 let _ = admit.try_send(permit);
                 endpoints.respond(request.method(), path).await
             }
         });
         let mut http = http1::Builder::new();
-        http.keep_alive(false).half_close(true).title_case_headers(true).max_buf_size(limits::MONITOR_REQUEST_BYTES_MAX);
-        let mut connection = pin!(async move { http.serve_connection(TokioIo::new(as_http_1_1(stream).await?), service).await.ok() });
+        http.keep_alive(false)
+            .half_close(true)
+            .title_case_headers(true)
+            .max_buf_size(limits::MONITOR_REQUEST_BYTES_MAX);
+        let mut connection = pin!(async move {
+            http.serve_connection(TokioIo::new(as_http_1_1(stream).await?), service).await.ok()
+        });
         let admission = async {
             tokio::select! {
                 _ = &mut connection => None,
@@ -92,7 +107,11 @@ impl Endpoints {
     }
 
     async fn respond(&self, method: &Method, path: &str) -> hyper::http::Result<Response<String>> {
-        let text = |status| Response::builder().status::<StatusCode>(status).header(CONTENT_TYPE, "text/plain; charset=utf-8");
+        let text = |status| {
+            Response::builder()
+                .status::<StatusCode>(status)
+                .header(CONTENT_TYPE, "text/plain; charset=utf-8")
+        };
         if method != Method::GET && method != Method::HEAD {
             return text(StatusCode::METHOD_NOT_ALLOWED)
                 .header(ALLOW, "GET, HEAD")
@@ -100,11 +119,17 @@ impl Endpoints {
         }
         match path {
             METRICS_PATH => {
-                // The page has lines for every partition, so building it would stall a worker thread.
+                // The page has lines for every partition, so building it would stall a worker
+                // thread.
                 let node = Arc::clone(&self.node);
-                match spawn_blocking_isolated("a metrics scrape", move || metrics::page(&node)).await {
-                    Some(page) => Response::builder().header(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8").body(page),
-                    None => text(StatusCode::INTERNAL_SERVER_ERROR).body("cannot collect the metrics; see the broker log\n".to_owned()),
+                match spawn_blocking_isolated("a metrics scrape", move || metrics::page(&node))
+                    .await
+                {
+                    Some(page) => Response::builder()
+                        .header(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")
+                        .body(page),
+                    None => text(StatusCode::INTERNAL_SERVER_ERROR)
+                        .body("cannot collect the metrics; see the broker log\n".to_owned()),
                 }
             }
             "/healthz" => text(StatusCode::OK).body("ok\n".to_owned()),
@@ -112,7 +137,8 @@ impl Endpoints {
                 None => text(StatusCode::OK).body("ok\n".to_owned()),
                 Some(reason) => text(StatusCode::SERVICE_UNAVAILABLE).body(format!("{reason}\n")),
             },
-            _ => text(StatusCode::NOT_FOUND).body("not found; the endpoints are /metrics, /healthz and /readyz\n".to_owned()),
+            _ => text(StatusCode::NOT_FOUND)
+                .body("not found; the endpoints are /metrics, /healthz and /readyz\n".to_owned()),
         }
     }
 
@@ -127,43 +153,61 @@ impl Endpoints {
             DiskState::Full => Some("the disk is full"),
             DiskState::Unwritable => Some("the data directory is not writable"),
             DiskState::Failing => Some("the disk failed"),
-            _ if node.quorum.is_cut_off() => Some("the node is isolated from the controller, or cannot apply metadata"),
-            _ if !image.broker(node.id()).is_some_and(Broker::is_active) => Some("the node is fenced or shutting down"),
-            _ if self.is_repairing() => Some("the node is repairing a damaged replica"),
-            DiskState::Good | DiskState::Faltering => {
-                (!self.has_caught_up(&image)).then_some("the node has not caught up with all its partitions yet")
+            _ if node.quorum.is_cut_off() => {
+                Some("the node is isolated from the controller, or cannot apply metadata")
             }
+            _ if !image.broker(node.id()).is_some_and(Broker::is_active) => {
+                Some("the node is fenced or shutting down")
+            }
+            _ if self.is_repairing() => Some("the node is repairing a damaged replica"),
+            DiskState::Good | DiskState::Faltering => (!self.has_caught_up(&image))
+                .then_some("the node has not caught up with all its partitions yet"),
         }
     }
 
-    /// Damage that no replica can repair does not count: taking the node out of service would only hide its intact records.
+    /// Damage that no replica can repair does not count: taking the node out of service would only
+    /// hide its intact records.
     fn is_repairing(&self) -> bool {
         let faults = self.node.partitions.faults();
         let activity = self.node.partitions.activity();
         // The counters spare a healthy node the partition locks, which a hanging disk may hold.
         faults.damaged_files.load(Ordering::Relaxed) > faults.repaired_files.load(Ordering::Relaxed)
             && activity.members(PartitionSet::Active).iter().any(|partition| {
-                matches!(partition.with_log(Log::repair_stage).flatten(), Some(RepairStage::Fetching | RepairStage::Waiting))
+                matches!(
+                    partition.with_log(Log::repair_stage).flatten(),
+                    Some(RepairStage::Fetching | RepairStage::Waiting)
+                )
             })
     }
 
-    /// Whether the node is, or has been, in the ISR of all its partitions that have a leader. Replicas being added do not count.
+    /// Whether the node is, or has been, in the ISR of all its partitions that have a leader.
+    /// Replicas being added do not count.
     fn has_caught_up(&self, image: &ClusterImage) -> bool {
-        let mut led = image.topics().flat_map(|topic| &topic.partitions).filter(|partition| partition.leader.is_some());
-        if !self.has_caught_up.load(Ordering::Relaxed) && !led.any(|partition| partition.misses(self.node.id())) {
+        let mut led = image
+            .topics()
+            .flat_map(|topic| &topic.partitions)
+            .filter(|partition| partition.leader.is_some());
+        if !self.has_caught_up.load(Ordering::Relaxed)
+            && !led.any(|partition| partition.misses(self.node.id()))
+        {
             self.has_caught_up.store(true, Ordering::Relaxed);
         }
         self.has_caught_up.load(Ordering::Relaxed)
     }
 }
 
-/// Rewrites a request line that has no version, or HTTP/1.0, to HTTP/1.1. Shell probes send `GET /healthz`, which hyper would reject,
-/// and match on `HTTP/1.1 200`. Every response has a length and closes the connection, so HTTP/1.0 clients can read it.
+/// Rewrites a request line that has no version, or HTTP/1.0, to HTTP/1.1. Shell probes send
+/// `GET /healthz`, which hyper would reject, and match on `HTTP/1.1 200`. Every response has a
+/// length and closes the connection, so HTTP/1.0 clients can read it.
 async fn as_http_1_1(stream: TcpStream) -> Option<impl AsyncRead + AsyncWrite + Unpin> {
     let (reader, writer) = stream.into_split();
     let mut reader = BufReader::new(reader);
     let mut line = Vec::new();
-    (&mut reader).take(limits::MONITOR_REQUEST_BYTES_MAX as u64).read_until(b'\n', &mut line).await.ok()?;
+    (&mut reader)
+        .take(limits::MONITOR_REQUEST_BYTES_MAX as u64)
+        .read_until(b'\n', &mut line)
+        .await
+        .ok()?;
     let unversioned = line.trim_ascii().strip_suffix(b" HTTP/1.0").unwrap_or(line.trim_ascii());
     if line.ends_with(b"\n") && unversioned.split(|byte| *byte == b' ').count() == 2 {
         line = [unversioned, b" HTTP/1.1\r\n"].concat();

@@ -1,7 +1,8 @@
 //! Decides when a connection to a peer is replaced.
 //!
-//! The kernel detects an unreachable machine, but not a proxy that acknowledges data and forwards none. So every connection is closed
-//! after a time without progress, and is not used again while a request that its caller gave up is still unanswered.
+//! The kernel detects an unreachable machine, but not a proxy that acknowledges data and forwards
+//! none. So every connection is closed after a time without progress, and is not used again while a
+//! request that its caller gave up is still unanswered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,9 +22,11 @@ const SOCKET_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const PROMPT_TIMEOUT_MAX: Duration = Duration::from_secs(10);
 /// How many pings per timeout the persistent connection carries.
 const PINGS_PER_TIMEOUT: u32 = 4;
-/// A request that was given up sooner was not slow. Its caller lost interest, for example after a controller change.
+/// A request that was given up sooner was not slow. Its caller lost interest, for example after a
+/// controller change.
 const LOGGED_WAIT_MIN: Duration = Duration::from_millis(500);
-/// The first protocol version in which a listener fences replaced connections. See [`super::RequestOrder`].
+/// The first protocol version in which a listener fences replaced connections. See
+/// [`super::RequestOrder`].
 const FENCING_VERSION: i16 = 3;
 
 /// How long inter-broker connections may go without progress.
@@ -43,9 +46,12 @@ impl Default for Deadlines {
 impl Deadlines {
     /// Reads the node's static `settings`, which have been validated.
     pub fn read(settings: &Settings, config: &BrokerConfig) -> Deadlines {
-        let configured_ms = settings.get("replica.socket.timeout.ms").and_then(|text| text.trim().parse().ok());
+        let configured_ms =
+            settings.get("replica.socket.timeout.ms").and_then(|text| text.trim().parse().ok());
         Deadlines {
-            socket_timeout: configured_ms.map_or(SOCKET_TIMEOUT, Duration::from_millis).max(SOCKET_TIMEOUT_MIN),
+            socket_timeout: configured_ms
+                .map_or(SOCKET_TIMEOUT, Duration::from_millis)
+                .max(SOCKET_TIMEOUT_MIN),
             fetch_wait: Duration::from_millis(config.replica_fetch_wait_ms.unsigned_abs().into()),
         }
     }
@@ -53,17 +59,20 @@ impl Deadlines {
     pub(super) fn timeout(self, (_, class, api): LinkKey) -> Duration {
         match (class, api) {
             (PeerConnectionClass::Fetch, _) => self.fetch_wait + self.socket_timeout,
-            // A client's request can take the controller long, for example if it creates thousands of partitions.
+            // A client's request can take the controller long, for example if it creates thousands
+            // of partitions.
             (PeerConnectionClass::Forward, None) => self.socket_timeout,
             _ => self.socket_timeout.min(PROMPT_TIMEOUT_MAX),
         }
     }
 }
 
-/// Returns whether a connection must be kept even if it is silent. Its peer is too old to reject a late request from a replaced connection,
-/// so only the order of the stream keeps that request from taking effect after later ones.
+/// Returns whether a connection must be kept even if it is silent. Its peer is too old to reject a
+/// late request from a replaced connection, so only the order of the stream keeps that request from
+/// taking effect after later ones.
 pub(super) fn is_irreplaceable((_, class, api): LinkKey, connection: &PeerConnection) -> bool {
-    let needs_order = matches!((class, api), (PeerConnectionClass::Markers | PeerConnectionClass::Forward, None));
+    let needs_order =
+        matches!((class, api), (PeerConnectionClass::Markers | PeerConnectionClass::Forward, None));
     needs_order && connection.protocol_version < FENCING_VERSION
 }
 
@@ -74,10 +83,13 @@ impl Peers {
             return;
         }
         let notices = Arc::clone(&self.security.notices);
-        connection.close_if_stalled(self.deadlines.timeout(key), move || notices.log_incident(&stalled(key)));
+        connection.close_if_stalled(self.deadlines.timeout(key), move || {
+            notices.log_incident(&stalled(key))
+        });
     }
 
-    /// Retires a connection if a new request would wait behind one that has timed out. Returns whether it did.
+    /// Retires a connection if a new request would wait behind one that has timed out. Returns
+    /// whether it did.
     pub(super) fn retire_if_blocked(&self, key: LinkKey, connection: &PeerConnection) -> bool {
         // A ping is given up sooner than a distant peer can respond.
         if key.1 == PeerConnectionClass::Ping || is_irreplaceable(key, connection) {
@@ -91,7 +103,8 @@ impl Peers {
         true
     }
 
-    /// Pings a peer over the persistent connection until that closes. Raft messages have no responses that would show progress.
+    /// Pings a peer over the persistent connection until that closes. Raft messages have no
+    /// responses that would show progress.
     pub(super) async fn ping_until_closed(&self, key: LinkKey, connection: &PeerConnection) {
         let interval = self.deadlines.timeout(key) / PINGS_PER_TIMEOUT;
         while tokio::time::timeout(interval, connection.ended()).await.is_err() {

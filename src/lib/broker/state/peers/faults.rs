@@ -1,4 +1,5 @@
-//! Network faults that a test has injected into this node: blocked peers, delays and blocked clients.
+//! Network faults that a test has injected into this node: blocked peers, delays and blocked
+//! clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +36,11 @@ impl PeerFaults {
 
 impl Default for Faults {
     fn default() -> Self {
-        Faults { table: Mutex::default(), clients: watch::channel(Fault::default()).0, clients_blocked: AtomicBool::new(false) }
+        Faults {
+            table: Mutex::default(),
+            clients: watch::channel(Fault::default()).0,
+            clients_blocked: AtomicBool::new(false),
+        }
     }
 }
 
@@ -61,7 +66,8 @@ impl Faults {
             sender.send_replace(table.fault(*peer));
         }
         self.clients_blocked.store(request.clients_blocked, Ordering::Relaxed);
-        self.clients.send_replace(Fault { blocked: request.clients_blocked, delay: Duration::ZERO });
+        self.clients
+            .send_replace(Fault { blocked: request.clients_blocked, delay: Duration::ZERO });
     }
 
     /// Waits while client traffic is blocked.

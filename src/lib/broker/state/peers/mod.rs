@@ -1,8 +1,10 @@
 //! Connections to the other nodes, their addresses, and the detection of crashed nodes.
 //!
-//! [`Peers::watch`] keeps one persistent connection to each node, which also carries Raft messages. If the peer's process exits, that
-//! connection is reset and the reconnect is refused. Together these prove that the peer is dead. A paused process, a network partition or a
-//! lost machine never gives this proof: the kernel still accepts connections for the first, and nothing arrives from the others.
+//! [`Peers::watch`] keeps one persistent connection to each node, which also carries Raft messages.
+//! If the peer's process exits, that connection is reset and the reconnect is refused. Together
+//! these prove that the peer is dead. A paused process, a network partition or a lost machine never
+//! gives this proof: the kernel still accepts connections for the first, and nothing arrives from
+//! the others.
 
 mod deadlines;
 mod faults;
@@ -25,7 +27,10 @@ use tokio::sync::{Notify, watch};
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::peer_clocks::PeerClocks;
 use crate::broker::runtime::supervisor::spawn_isolated;
-use crate::client::peer::{FaultGate, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError, Secret, connect_to};
+use crate::client::peer::{
+    FaultGate, HandshakeConfig, HandshakeError, PeerConnection, PeerConnectionClass, PeerError,
+    Secret, connect_to,
+};
 use crate::types::{BrokerId, Uuid};
 use crate::wire::api::k18_api_versions::ApiVersionsRequest;
 use crate::wire::api::{Api, ApiRequest, Request};
@@ -111,9 +116,14 @@ struct Link {
 type LinkKey = (BrokerId, PeerConnectionClass, Option<Api>);
 
 impl Peers {
-    /// Creates an empty peer set. `secret` is `None` for a standalone node. `incarnation` identifies this process, and `address` is the
-    /// inter-broker address that handshakes announce.
-    pub fn new(me: BrokerId, incarnation: Uuid, address: Option<String>, secret: Option<Secret>) -> Peers {
+    /// Creates an empty peer set. `secret` is `None` for a standalone node. `incarnation`
+    /// identifies this process, and `address` is the inter-broker address that handshakes announce.
+    pub fn new(
+        me: BrokerId,
+        incarnation: Uuid,
+        address: Option<String>,
+        secret: Option<Secret>,
+    ) -> Peers {
         Peers {
             me,
             secret,
@@ -161,14 +171,17 @@ impl Peers {
 
     /// Subscribes to the peers that have a persistent connection to this node, newest last.
     ///
-    /// A node that was down may have no other way to find a new voter, because only that voter can send it the log entry with its address.
+    /// A node that was down may have no other way to find a new voter, because only that voter can
+    /// send it the log entry with its address.
     pub fn callers(&self) -> watch::Receiver<Vec<IncomingPeer>> {
         self.callers.subscribe()
     }
 
-    /// Subscribes to the id and address of the last controller to which a peer redirected this node.
+    /// Subscribes to the id and address of the last controller to which a peer redirected this
+    /// node.
     ///
-    /// A new node may have no other way to find the controller, because its configured voters can be out of date.
+    /// A new node may have no other way to find the controller, because its configured voters can
+    /// be out of date.
     pub fn referred(&self) -> watch::Receiver<Option<(BrokerId, String)>> {
         self.referred.subscribe()
     }
@@ -176,7 +189,8 @@ impl Peers {
     /// Records a redirect for [`Peers::referred`].
     pub fn refer(&self, to: BrokerId, address: &str) {
         let referred = Some((to, address.to_owned()));
-        self.referred.send_if_modified(|known| std::mem::replace(known, referred.clone()) != referred);
+        self.referred
+            .send_if_modified(|known| std::mem::replace(known, referred.clone()) != referred);
     }
 
     /// Returns the address currently used for a peer.
@@ -185,7 +199,11 @@ impl Peers {
     }
 
     /// Lists a peer in [`Peers::callers`] while `serving` runs.
-    pub(crate) async fn track_incoming(&self, peer: IncomingPeer, serving: impl Future<Output = ()>) {
+    pub(crate) async fn track_incoming(
+        &self,
+        peer: IncomingPeer,
+        serving: impl Future<Output = ()>,
+    ) {
         self.callers.send_modify(|callers| callers.push(peer.clone()));
         serving.await;
         self.callers.send_modify(|callers| {
@@ -224,7 +242,10 @@ impl Peers {
 
     fn address(&self, id: BrokerId) -> Result<(String, Arc<Notify>), PeerError> {
         let known = self.known();
-        known.get(&id).map(|known| (known.address.clone(), known.called.clone())).ok_or(PeerError::NoAddress(id))
+        known
+            .get(&id)
+            .map(|known| (known.address.clone(), known.called.clone()))
+            .ok_or(PeerError::NoAddress(id))
     }
 
     /// Subscribes to the reachability of the peers.
@@ -237,15 +258,19 @@ impl Peers {
         self.reach.borrow().dead.contains(&id)
     }
 
-    /// Like [`Peers::is_dead`], but requires a refused connection at or after `since`. The peer may have restarted during a network
-    /// partition, or while this process was paused.
+    /// Like [`Peers::is_dead`], but requires a refused connection at or after `since`. The peer may
+    /// have restarted during a network partition, or while this process was paused.
     pub fn is_still_dead(&self, id: BrokerId, since: Instant) -> bool {
-        self.is_dead(id) && self.known().get(&id).is_some_and(|known| known.refused_at >= Some(since))
+        self.is_dead(id)
+            && self.known().get(&id).is_some_and(|known| known.refused_at >= Some(since))
     }
 
     /// Returns the incarnation id from the last handshake with a peer.
     pub fn incarnation(&self, id: BrokerId) -> Option<Uuid> {
-        self.known().get(&id).map(|known| known.incarnation).filter(|incarnation| *incarnation != Uuid::ZERO)
+        self.known()
+            .get(&id)
+            .map(|known| known.incarnation)
+            .filter(|incarnation| *incarnation != Uuid::ZERO)
     }
 
     fn set_reach(&self, change: impl FnOnce(&mut Reachability) -> bool) {
@@ -264,10 +289,12 @@ impl Peers {
         self.links.locked().entry((to, class, None)).or_default().clone()
     }
 
-    /// Sends a request and waits for the response, connecting first if necessary. Records in the response are slices of its frame.
+    /// Sends a request and waits for the response, connecting first if necessary. Records in the
+    /// response are slices of its frame.
     ///
-    /// Fails with [`PeerError::TimedOut`] if the connection makes no progress, which a slow link still does. A caller may give up sooner. In
-    /// both cases the next request gets a new connection.
+    /// Fails with [`PeerError::TimedOut`] if the connection makes no progress, which a slow link
+    /// still does. A caller may give up sooner. In both cases the next request gets a new
+    /// connection.
     pub async fn call<R: Request>(
         &self,
         to: BrokerId,
@@ -278,21 +305,40 @@ impl Peers {
         self.call_on((to, class, None), version, request).await
     }
 
-    /// Like [`Peers::call`], on a connection that only this API uses. An older node closes it if it does not know the API, and no other
-    /// request is affected.
-    pub(crate) async fn call_dedicated<R: ApiRequest>(&self, to: BrokerId, version: i16, request: &R) -> Result<R::Response, PeerError> {
+    /// Like [`Peers::call`], on a connection that only this API uses. An older node closes it if it
+    /// does not know the API, and no other request is affected.
+    pub(crate) async fn call_dedicated<R: ApiRequest>(
+        &self,
+        to: BrokerId,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, PeerError> {
         self.call_on((to, PeerConnectionClass::Forward, Some(R::API)), version, request).await
     }
 
-    async fn call_on<R: ApiRequest>(&self, key: LinkKey, version: i16, request: &R) -> Result<R::Response, PeerError> {
+    async fn call_on<R: ApiRequest>(
+        &self,
+        key: LinkKey,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, PeerError> {
         let connection = self.connection(key).await?;
-        let timeout = if deadlines::is_irreplaceable(key, &connection) { self.deadlines.timeout(key) } else { Duration::MAX };
-        tokio::time::timeout(timeout, connection.call(version, request)).await.map_err(|_| PeerError::TimedOut)?
+        let timeout = if deadlines::is_irreplaceable(key, &connection) {
+            self.deadlines.timeout(key)
+        } else {
+            Duration::MAX
+        };
+        tokio::time::timeout(timeout, connection.call(version, request))
+            .await
+            .map_err(|_| PeerError::TimedOut)?
     }
 
-    /// Returns a usable connection. The timeout includes the wait for the attempts of other callers.
+    /// Returns a usable connection. The timeout includes the wait for the attempts of other
+    /// callers.
     async fn connection(&self, key: LinkKey) -> Result<Arc<PeerConnection>, PeerError> {
-        tokio::time::timeout(PERSISTENT_CONNECT_TIMEOUT, self.connect(key)).await.map_err(|_| PeerError::TimedOut)?
+        tokio::time::timeout(PERSISTENT_CONNECT_TIMEOUT, self.connect(key))
+            .await
+            .map_err(|_| PeerError::TimedOut)?
     }
 
     async fn connect(&self, key: LinkKey) -> Result<Arc<PeerConnection>, PeerError> {
@@ -307,14 +353,23 @@ impl Peers {
         }
         // Requests that still wait on a retired connection keep it open.
         *open = None;
-        // While the persistent connection is up, reuse its resolved address. DNS may be slow or down.
+        // While the persistent connection is up, reuse its resolved address. DNS may be slow or
+        // down.
         let is_connected = self.reach.borrow().connected.contains(&to);
-        let resolved_address = self.known().get(&to).and_then(|known| known.resolved_address).filter(|_| is_connected);
+        let resolved_address =
+            self.known().get(&to).and_then(|known| known.resolved_address).filter(|_| is_connected);
         let address = self.called_at(to).ok_or(PeerError::NoAddress(to))?;
-        // A peer that the persistent connection reaches gets the same long timeout on all connections, however high its latency.
+        // A peer that the persistent connection reaches gets the same long timeout on all
+        // connections, however high its latency.
         let connection = Arc::new(
-            self.dial(&address, resolved_address, to, class, if is_connected { PERSISTENT_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT })
-                .await?,
+            self.dial(
+                &address,
+                resolved_address,
+                to,
+                class,
+                if is_connected { PERSISTENT_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT },
+            )
+            .await?,
         );
         self.enforce_deadline(key, &connection);
         *open = Some(connection.clone());
@@ -334,7 +389,9 @@ impl Peers {
         let mut gate = self.faults.gate(to);
         let dialing = async {
             gate.pass().await;
-            let stream = connect_to(&resolved.map_or_else(|| address.to_owned(), |at| at.to_string())).await?;
+            let stream =
+                connect_to(&resolved.map_or_else(|| address.to_owned(), |at| at.to_string()))
+                    .await?;
             let resolved_address = stream.peer_addr().ok();
             let destination = security::Destination { id: to, address, class, gate };
             // Boxed because TLS state is large, and would be part of the future of every request.
@@ -342,7 +399,8 @@ impl Peers {
                 .await
                 .map(|(connection, info)| (connection, info, resolved_address))
         };
-        let (mut connection, info, resolved_address) = tokio::time::timeout(timeout, dialing).await.map_err(|_| PeerError::TimedOut)??;
+        let (mut connection, info, resolved_address) =
+            tokio::time::timeout(timeout, dialing).await.map_err(|_| PeerError::TimedOut)??;
         connection.protocol_version = info.version;
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = info.incarnation;
@@ -351,39 +409,58 @@ impl Peers {
             }
         }
         self.clocks.set(to, info.time);
-        self.set_reach(|reach| info.cluster != Uuid::ZERO && !std::mem::replace(&mut reach.is_founded, true));
+        self.set_reach(|reach| {
+            info.cluster != Uuid::ZERO && !std::mem::replace(&mut reach.is_founded, true)
+        });
         Ok(connection)
     }
 
-    /// Pings a peer, and returns `false` if the connection fails. A timeout is inconclusive and returns `true`.
+    /// Pings a peer, and returns `false` if the connection fails. A timeout is inconclusive and
+    /// returns `true`.
     ///
-    /// Clients can notice a dying process before the persistent connection does. Such a process no longer responds to pings.
+    /// Clients can notice a dying process before the persistent connection does. Such a process no
+    /// longer responds to pings.
     pub async fn may_live(self: &Arc<Self>, id: BrokerId) -> bool {
-        let result =
-            tokio::time::timeout(PING_TIMEOUT, self.call(id, PeerConnectionClass::Ping, PING_VERSION, &ApiVersionsRequest::default()))
-                .await;
-        let lacks_link = |link: Arc<Link>| link.open.try_lock().is_ok_and(|open| open.as_ref().is_none_or(|open| open.has_ended()));
+        let result = tokio::time::timeout(
+            PING_TIMEOUT,
+            self.call(id, PeerConnectionClass::Ping, PING_VERSION, &ApiVersionsRequest::default()),
+        )
+        .await;
+        let lacks_link = |link: Arc<Link>| {
+            link.open.try_lock().is_ok_and(|open| open.as_ref().is_none_or(|open| open.has_ended()))
+        };
         if result.is_err() && lacks_link(self.link(id, PeerConnectionClass::Ping)) {
-            // A handshake takes three times as long as a ping. Finish it in the background, or pings to a distant peer would never get past
-            // it.
+            // A handshake takes three times as long as a ping. Finish it in the background, or
+            // pings to a distant peer would never get past it.
             let peers = Arc::clone(self);
-            spawn_isolated("a connection attempt", async move { drop(peers.connection((id, PeerConnectionClass::Ping, None)).await) });
+            spawn_isolated("a connection attempt", async move {
+                drop(peers.connection((id, PeerConnectionClass::Ping, None)).await)
+            });
         }
         matches!(result, Err(_) | Ok(Ok(_) | Err(PeerError::TimedOut)))
     }
 
-    /// Learns the time of each peer from a new handshake. The clock of a peer that has exited no longer counts.
+    /// Learns the time of each peer from a new handshake. The clock of a peer that has exited no
+    /// longer counts.
     pub(crate) async fn sample_clocks(&self) {
         for id in self.ids() {
             match self.called_at(id).filter(|_| !self.is_dead(id)) {
-                Some(address) => drop(self.dial(&address, None, id, PeerConnectionClass::Ping, CONNECT_TIMEOUT).await),
+                Some(address) => drop(
+                    self.dial(&address, None, id, PeerConnectionClass::Ping, CONNECT_TIMEOUT).await,
+                ),
                 None => self.clocks.set(id, None),
             }
         }
     }
 
-    /// Sends a request that has no response over the persistent connection. Fails if that connection is down.
-    pub fn post<R: Request>(&self, to: BrokerId, version: i16, request: &R) -> Result<(), PeerError> {
+    /// Sends a request that has no response over the persistent connection. Fails if that
+    /// connection is down.
+    pub fn post<R: Request>(
+        &self,
+        to: BrokerId,
+        version: i16,
+        request: &R,
+    ) -> Result<(), PeerError> {
         let link = self.link(to, PeerConnectionClass::Raft);
         // The lock is held only briefly, while the connection is stored.
         let Ok(open) = link.open.try_lock() else { return Err(PeerError::Busy(to)) };
@@ -393,26 +470,33 @@ impl Peers {
     /// Describes why the persistent connection to a peer is down, or returns `None` if it is up.
     pub fn trouble(&self, id: BrokerId) -> Option<String> {
         let why = match self.known().get(&id) {
-            Some(known) => known.last_error.clone().unwrap_or_else(|| PeerError::TimedOut.to_string()),
+            Some(known) => {
+                known.last_error.clone().unwrap_or_else(|| PeerError::TimedOut.to_string())
+            }
             None => "its address is unknown (see --peers)".to_owned(),
         };
         (!self.reach.borrow().connected.contains(&id)).then_some(why)
     }
 
-    /// Maintains the persistent connection to a peer until the peer is forgotten. Calls `on_rejected` with the address and the reason for
-    /// each failed handshake.
+    /// Maintains the persistent connection to a peer until the peer is forgotten. Calls
+    /// `on_rejected` with the address and the reason for each failed handshake.
     pub async fn watch(&self, to: BrokerId, on_rejected: impl Fn(&str, HandshakeError)) {
         let mut backoff = BACKOFF_MIN;
         let Ok((_, called)) = self.address(to) else { return };
         // A peer that was forgotten and added again has a new watch task.
-        while let Some((address, _)) = self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called)) {
-            let mut dialed = self.dial(&address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT).await;
+        while let Some((address, _)) =
+            self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called))
+        {
+            let mut dialed = self
+                .dial(&address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT)
+                .await;
             if dialed.is_err()
                 && let Some((moved_to, moved)) = self.dial_caller(to, &address).await
             {
                 self.redirect(to, Some(moved_to));
                 tokio::select! {
-                    // The earlier refusal came from another address, so it is no proof that this process has exited.
+                    // The earlier refusal came from another address, so it is no proof that this
+                    // process has exited.
                     () = self.hold_connection(to, moved) => dialed = Err(PeerError::Ended),
                     known = self.dial_until_reachable(to) => dialed = known,
                 }
@@ -430,12 +514,15 @@ impl Peers {
                     let since = Instant::now();
                     self.hold_connection(to, connection).await;
                     if since.elapsed() > BACKOFF_MAX {
-                        // Reconnect without a backoff, because a refusal is the proof that the peer has exited.
+                        // Reconnect without a backoff, because a refusal is the proof that the peer
+                        // has exited.
                         backoff = BACKOFF_MIN;
                         continue;
                     }
                 }
-                Err(error) if error.is_connection_refused() => self.set_reach(|reach| reach.dead.insert(to)),
+                Err(error) if error.is_connection_refused() => {
+                    self.set_reach(|reach| reach.dead.insert(to))
+                }
                 Err(PeerError::Refused(why)) => on_rejected(&address, why),
                 Err(_) => (),
             }
@@ -446,28 +533,53 @@ impl Peers {
         }
     }
 
-    /// Connects to the address that a peer announced when it called this node, if that differs from `failed_address`. Only the controller
-    /// can record a new address, and there may be no controller without this peer's vote.
-    async fn dial_caller(&self, to: BrokerId, failed_address: &str) -> Option<(String, PeerConnection)> {
-        let caller = self.callers.borrow().iter().rfind(|caller| caller.id == to && caller.address != failed_address).cloned()?;
-        let connection = self.dial(&caller.address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT).await.ok()?;
+    /// Connects to the address that a peer announced when it called this node, if that differs from
+    /// `failed_address`. Only the controller can record a new address, and there may be no
+    /// controller without this peer's vote.
+    async fn dial_caller(
+        &self,
+        to: BrokerId,
+        failed_address: &str,
+    ) -> Option<(String, PeerConnection)> {
+        let caller = self
+            .callers
+            .borrow()
+            .iter()
+            .rfind(|caller| caller.id == to && caller.address != failed_address)
+            .cloned()?;
+        let connection = self
+            .dial(&caller.address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT)
+            .await
+            .ok()?;
         Some((caller.address, connection))
     }
 
-    /// Points all connections at the process that has the persistent one, because a voter may also lead partitions or be the controller.
+    /// Points all connections at the process that has the persistent one, because a voter may also
+    /// lead partitions or be the controller.
     fn redirect(&self, id: BrokerId, moved_to: Option<String>) {
         if let Some(known) = self.known().get_mut(&id) {
             known.moved_to = moved_to;
         }
-        self.links.locked().retain(|(peer, class, _), _| *peer != id || *class == PeerConnectionClass::Raft);
+        self.links
+            .locked()
+            .retain(|(peer, class, _), _| *peer != id || *class == PeerConnectionClass::Raft);
     }
 
-    /// Retries the peer's known address until it responds or the peer is forgotten. The caller at the other address may have been a second
-    /// process with the same node id.
+    /// Retries the peer's known address until it responds or the peer is forgotten. The caller at
+    /// the other address may have been a second process with the same node id.
     async fn dial_until_reachable(&self, to: BrokerId) -> Result<PeerConnection, PeerError> {
         loop {
             tokio::time::sleep(BACKOFF_MAX).await;
-            if let Ok(connection) = self.dial(&self.address(to)?.0, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT).await {
+            if let Ok(connection) = self
+                .dial(
+                    &self.address(to)?.0,
+                    None,
+                    to,
+                    PeerConnectionClass::Raft,
+                    PERSISTENT_CONNECT_TIMEOUT,
+                )
+                .await
+            {
                 return Ok(connection);
             }
         }

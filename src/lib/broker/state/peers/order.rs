@@ -1,10 +1,12 @@
 //! Keeps a peer's requests in order when it replaces a connection.
 //!
-//! A proxy can hold a request until its sender has given up, repeated it on a new connection and moved on. A late WriteTxnMarkers would
-//! then end the producer's next transaction, and a late forwarded request would undo a newer change.
+//! A proxy can hold a request until its sender has given up, repeated it on a new connection and
+//! moved on. A late WriteTxnMarkers would then end the producer's next transaction, and a late
+//! forwarded request would undo a newer change.
 //!
-//! A node opens a connection only after the previous one of its class has completed the handshake, so the listener accepts them in that
-//! order. The rule needs nothing from the sender, and so also covers the requests of older releases.
+//! A node opens a connection only after the previous one of its class has completed the handshake,
+//! so the listener accepts them in that order. The rule needs nothing from the sender, and so also
+//! covers the requests of older releases.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -17,7 +19,8 @@ use crate::wire::api::Api;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionNumber(pub u64);
 
-/// The newest connection that has carried an API of a peer. The lock is held while such a request runs.
+/// The newest connection that has carried an API of a peer. The lock is held while such a request
+/// runs.
 type Newest = tokio::sync::Mutex<ConnectionNumber>;
 
 /// Fences the connections that peers have replaced.
@@ -27,15 +30,24 @@ pub struct RequestOrder {
 }
 
 impl RequestOrder {
-    /// Returns whether a late request of this API could do harm. Others carry an epoch or a sequence, or only read.
+    /// Returns whether a late request of this API could do harm. Others carry an epoch or a
+    /// sequence, or only read.
     pub fn applies_to(api: Api) -> bool {
         matches!(api, Api::WriteTxnMarkers | Api::Forward)
     }
 
-    /// Runs a request, or returns `None` if a newer connection of the peer has carried one of the same API.
+    /// Runs a request, or returns `None` if a newer connection of the peer has carried one of the
+    /// same API.
     ///
-    /// It first waits for the peer's running request. That one could otherwise pass the check, wait, and take effect after its retry.
-    pub async fn run<T>(&self, peer: BrokerId, api: Api, connection: ConnectionNumber, request: impl Future<Output = T>) -> Option<T> {
+    /// It first waits for the peer's running request. That one could otherwise pass the check,
+    /// wait, and take effect after its retry.
+    pub async fn run<T>(
+        &self,
+        peer: BrokerId,
+        api: Api,
+        connection: ConnectionNumber,
+        request: impl Future<Output = T>,
+    ) -> Option<T> {
         let newest = Arc::clone(self.newest.locked().entry((peer, api)).or_default());
         let mut newest = newest.lock().await;
         if connection < *newest {
@@ -59,7 +71,9 @@ mod tests {
     async fn retry_waits_for_the_running_request_and_then_fences_its_connection() {
         let order = RequestOrder::default();
         let [peer, other] = [1, 2].map(|id| BrokerId::new(id).expect("not negative"));
-        let markers = |peer, number| order.run(peer, Api::WriteTxnMarkers, ConnectionNumber(number), async {});
+        let markers = |peer, number| {
+            order.run(peer, Api::WriteTxnMarkers, ConnectionNumber(number), async {})
+        };
         let (finish, finished) = oneshot::channel();
         let mut first = pin!(order.run(peer, Api::WriteTxnMarkers, ConnectionNumber(1), finished));
         let mut retry = pin!(markers(peer, 2));

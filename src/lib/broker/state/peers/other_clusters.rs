@@ -1,6 +1,7 @@
 //! Contact with nodes that have this node's secret but another cluster id.
 //!
-//! A founding node whose data directory was emptied creates a second cluster. The nodes of the first keep dialling its address.
+//! A founding node whose data directory was emptied creates a second cluster. The nodes of the
+//! first keep dialling its address.
 
 use tokio::sync::watch;
 
@@ -16,15 +17,20 @@ impl Peers {
     pub(crate) async fn cluster_known(&self) -> Uuid {
         let mut cluster = self.cluster.subscribe();
         // This cannot fail, because `self` owns the sender.
-        cluster.wait_for(|cluster| *cluster != Uuid::ZERO).await.map_or(Uuid::ZERO, |cluster| *cluster)
+        cluster
+            .wait_for(|cluster| *cluster != Uuid::ZERO)
+            .await
+            .map_or(Uuid::ZERO, |cluster| *cluster)
     }
 
-    /// Subscribes to the last node that proved the secret and asked for this node's id, but was rejected because of its cluster id.
+    /// Subscribes to the last node that proved the secret and asked for this node's id, but was
+    /// rejected because of its cluster id.
     pub(crate) fn foreign_caller(&self) -> watch::Receiver<Option<IncomingPeer>> {
         self.security.foreign_caller.subscribe()
     }
 
-    /// Sends one request on a connection of its own, which does not compare cluster ids. Returns the peer's cluster id and the response.
+    /// Sends one request on a connection of its own, which does not compare cluster ids. Returns
+    /// the peer's cluster id and the response.
     pub(crate) async fn call_any_cluster<R: ApiRequest>(
         &self,
         to: BrokerId,

@@ -1,4 +1,5 @@
-//! Secures connections between nodes: TLS, the handshake, and warnings about mismatched security configs.
+//! Secures connections between nodes: TLS, the handshake, and warnings about mismatched security
+//! configs.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use crate::broker::config::listeners::inter_broker_settings;
 use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
 use crate::broker::telemetry::notices::{Notice, Notices};
 use crate::client::peer::{
-    self, AcceptOptions, AcceptedPeer, FaultGate, HandshakeConfig, PeerConnection, PeerConnectionClass, PeerError, PeerInfo,
+    self, AcceptOptions, AcceptedPeer, FaultGate, HandshakeConfig, PeerConnection,
+    PeerConnectionClass, PeerError, PeerInfo,
 };
 use crate::client::security::{connect_tls_with, invalid_input};
 use crate::types::BrokerId;
@@ -44,22 +46,42 @@ pub struct Destination<'a> {
 
 impl PeerSecurity {
     /// Loads the key store and trust store, if TLS is enabled. Blocks.
-    pub fn load(config: &ServerConfig, authorizer: Option<&Authorizer>, notices: Arc<Notices>) -> io::Result<PeerSecurity> {
-        let mode = if config.cluster.is_some() { TlsMode::of(&config.settings) } else { TlsMode::Disabled };
-        let tls = (mode != TlsMode::Disabled).then(|| Tls::read(inter_broker_settings(&config.settings))).transpose()?;
+    pub fn load(
+        config: &ServerConfig,
+        authorizer: Option<&Authorizer>,
+        notices: Arc<Notices>,
+    ) -> io::Result<PeerSecurity> {
+        let mode = if config.cluster.is_some() {
+            TlsMode::of(&config.settings)
+        } else {
+            TlsMode::Disabled
+        };
+        let tls = (mode != TlsMode::Disabled)
+            .then(|| Tls::read(inter_broker_settings(&config.settings)))
+            .transpose()?;
         if let Some(client) = tls.as_ref().map(Tls::client_config) {
             if client.any_name && client.trusted.source.is_none() {
                 return Err(invalid_input(
-                    "required if host names are not verified, or any public certificate would pass as a node's",
+                    "required if host names are not verified, or any public certificate would \
+                     pass as a node's",
                     "ssl.truststore.location",
                 ));
             }
             client.check_files()?;
         }
-        if let Some(key) = config.key_requesting_inter_broker_tls().filter(|_| config.cluster.is_some() && mode != TlsMode::Require) {
+        if let Some(key) = config
+            .key_requesting_inter_broker_tls()
+            .filter(|_| config.cluster.is_some() && mode != TlsMode::Require)
+        {
             notices.log_once(&Notice::PeerTlsOptional { key });
         }
-        Ok(PeerSecurity { mode, tls, authorizer: describe(authorizer), notices, foreign_caller: watch::Sender::default() })
+        Ok(PeerSecurity {
+            mode,
+            tls,
+            authorizer: describe(authorizer),
+            notices,
+            foreign_caller: watch::Sender::default(),
+        })
     }
 
     /// Authenticates an outgoing connection. It never falls back from TLS to plaintext.
@@ -76,7 +98,8 @@ impl PeerSecurity {
                 let info = peer::initiate(&mut stream, id, class, config).await?;
                 return Ok((PeerConnection::over(stream, id, gate), info));
             };
-            let mut stream = connect_tls_with(stream, address, &tls.client_config(), tls.provider()?).await?;
+            let mut stream =
+                connect_tls_with(stream, address, &tls.client_config(), tls.provider()?).await?;
             let info = peer::initiate(&mut stream, id, class, config).await?;
             Ok((PeerConnection::over_tls(stream, id, gate), info))
         };
@@ -87,14 +110,28 @@ impl PeerSecurity {
                 let protocol_version = info.version;
                 let tls = tls.is_some();
                 tracing::info!(target: "klog::broker", node = config.me.map(BrokerId::get), peer, protocol_version, tls, "connected to node");
-                if let Some(theirs) = info.authorizer.clone().filter(|theirs| *theirs != self.authorizer) {
-                    self.notices.log_once(&Notice::AuthorizerMismatch { id, ours: self.authorizer.clone(), theirs });
+                if let Some(theirs) =
+                    info.authorizer.clone().filter(|theirs| *theirs != self.authorizer)
+                {
+                    self.notices.log_once(&Notice::AuthorizerMismatch {
+                        id,
+                        ours: self.authorizer.clone(),
+                        theirs,
+                    });
                 }
             }
-            Err(PeerError::Io(error)) if tls.is_some() || error.kind() == io::ErrorKind::PermissionDenied => {
+            Err(PeerError::Io(error))
+                if tls.is_some() || error.kind() == io::ErrorKind::PermissionDenied =>
+            {
                 // The message for an expired certificate contains the current time.
-                let key = format!("peer TLS {id} {}", error.to_string().replace(|c: char| c.is_ascii_digit(), ""));
-                self.notices.log_once_per(key, &Notice::PeerTls { id, address: address.to_owned(), why: error.to_string() });
+                let key = format!(
+                    "peer TLS {id} {}",
+                    error.to_string().replace(|c: char| c.is_ascii_digit(), "")
+                );
+                self.notices.log_once_per(
+                    key,
+                    &Notice::PeerTls { id, address: address.to_owned(), why: error.to_string() },
+                );
             }
             Ok(_) | Err(_) => (),
         }
@@ -114,8 +151,11 @@ impl PeerSecurity {
                 self.foreign_caller.send_replace(caller);
             }
         };
-        let mut options =
-            AcceptOptions { authorizer: &self.authorizer, on_other_cluster: Some(&on_other_cluster), ..AcceptOptions::default() };
+        let mut options = AcceptOptions {
+            authorizer: &self.authorizer,
+            on_other_cluster: Some(&on_other_cluster),
+            ..AcceptOptions::default()
+        };
         // A plaintext handshake starts with a zero byte, the top of its length.
         let mut first = [0];
         stream.peek(&mut first).await?;
@@ -125,15 +165,19 @@ impl PeerSecurity {
             return Ok((admitted, Some(stream.into_inner().1)));
         }
         options.nodes_need_tls = self.mode == TlsMode::Require;
-        // The launcher of local clusters has the secret but no certificates, and its traffic stays on this machine.
-        options.operators_need_tls = options.nodes_need_tls && !stream.peer_addr()?.ip().to_canonical().is_loopback();
+        // The launcher of local clusters has the secret but no certificates, and its traffic stays
+        // on this machine.
+        options.operators_need_tls =
+            options.nodes_need_tls && !stream.peer_addr()?.ip().to_canonical().is_loopback();
         Ok((peer::accept(stream, me, config, options).await?, None))
     }
 }
 
-/// Nodes compare this text, so it is part of the protocol. The super users are hashed to bound its length.
+/// Nodes compare this text, so it is part of the protocol. The super users are hashed to bound its
+/// length.
 fn describe(authorizer: Option<&Authorizer>) -> String {
     let Some(Authorizer { super_users, open }) = authorizer else { return "none".to_owned() };
-    let checksum = crc_fast::crc32_iscsi(Vec::from_iter(super_users.iter().cloned()).join(";").as_bytes());
+    let checksum =
+        crc_fast::crc32_iscsi(Vec::from_iter(super_users.iter().cloned()).join(";").as_bytes());
     format!("allow.everyone.if.no.acl.found={open}, super.users checksum {checksum:08x}")
 }

@@ -1,6 +1,8 @@
-//! Indexes the partitions by the periodic jobs that concern them, so that no job has to visit idle partitions.
+//! Indexes the partitions by the periodic jobs that concern them, so that no job has to visit idle
+//! partitions.
 //!
-//! Membership is derived from a partition's state whenever its lock is released. No code that changes a partition has to announce it.
+//! Membership is derived from a partition's state whenever its lock is released. No code that
+//! changes a partition has to announce it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,13 +14,15 @@ use crate::types::{BrokerId, Offset, Tick, WallMs};
 
 use super::{BrokerObserver, Partition};
 
-/// The partitions of one node, by the jobs that they need. No other lock is taken while one of its locks is held.
+/// The partitions of one node, by the jobs that they need. No other lock is taken while one of its
+/// locks is held.
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     sets: [Mutex<BTreeMap<Address, Weak<Partition>>>; PartitionSet::ALL.len()],
     /// When idle partitions become active again. A partition has at most one entry.
     timers: Mutex<BTreeMap<(Tick, Address), Weak<Partition>>>,
-    /// When each follower last sent a fetch. That fetch also counts for the idle partitions of its fetch session, which it does not list.
+    /// When each follower last sent a fetch. That fetch also counts for the idle partitions of its
+    /// fetch session, which it does not list.
     replica_fetches: Mutex<BTreeMap<BrokerId, Tick>>,
     has_panicked: AtomicBool,
 }
@@ -40,21 +44,31 @@ pub(crate) enum PartitionSet {
 }
 
 impl PartitionSet {
-    const ALL: [PartitionSet; 4] = [PartitionSet::Active, PartitionSet::Changed, PartitionSet::NonEmpty, PartitionSet::Compacted];
+    const ALL: [PartitionSet; 4] = [
+        PartitionSet::Active,
+        PartitionSet::Changed,
+        PartitionSet::NonEmpty,
+        PartitionSet::Compacted,
+    ];
 }
 
 impl Activity {
     /// Returns the current members of a set.
     pub(crate) fn members(&self, set: PartitionSet) -> Vec<Arc<Partition>> {
         let mut members = Vec::new();
-        self.sets[set as usize].locked().retain(|_, member| member.upgrade().map(|member| members.push(member)).is_some());
+        self.sets[set as usize]
+            .locked()
+            .retain(|_, member| member.upgrade().map(|member| members.push(member)).is_some());
         members
     }
 
     /// Activates the partitions whose timers are due.
     pub(crate) fn fire_timers(&self, now: Tick) {
-        let due: Vec<_> = self.timers.locked().extract_if(..=(now, Address::MAX), |_, _| true).collect();
-        due.iter().filter_map(|(_, partition)| partition.upgrade()).for_each(|partition| partition.activate());
+        let due: Vec<_> =
+            self.timers.locked().extract_if(..=(now, Address::MAX), |_, _| true).collect();
+        due.iter()
+            .filter_map(|(_, partition)| partition.upgrade())
+            .for_each(|partition| partition.activate());
     }
 
     /// Records the arrival of a follower's fetch.
@@ -99,7 +113,14 @@ pub(super) struct Membership {
 
 impl Membership {
     pub(super) fn new(activity: Arc<Activity>, partition: Weak<Partition>) -> Membership {
-        Membership { activity, partition, is_member: Default::default(), timer: None, offsets: None, releases_count: 0 }
+        Membership {
+            activity,
+            partition,
+            is_member: Default::default(),
+            timer: None,
+            offsets: None,
+            releases_count: 0,
+        }
     }
 
     #[inline]
@@ -137,7 +158,8 @@ impl Partition {
         self.lock().observer.membership.set(PartitionSet::Active, true);
     }
 
-    /// Makes the periodic jobs skip this partition unless it has pending work. Call after a housekeeping that left nothing to retry.
+    /// Makes the periodic jobs skip this partition unless it has pending work. Call after a
+    /// housekeeping that left nothing to retry.
     pub(crate) fn deactivate_if_idle(&self, tick: Tick, now: WallMs) {
         let mut driver = self.lock();
         if !driver.has_pending_work() {
@@ -147,7 +169,8 @@ impl Partition {
         }
     }
 
-    /// Returns the offsets to checkpoint, or `None` if the partition is offline, and removes it from [`PartitionSet::Changed`].
+    /// Returns the offsets to checkpoint, or `None` if the partition is offline, and removes it
+    /// from [`PartitionSet::Changed`].
     pub(crate) fn take_offsets(&self) -> Option<ReplicaOffsets> {
         let mut driver = self.lock();
         driver.observer.membership.set(PartitionSet::Changed, false);
@@ -164,7 +187,9 @@ impl Partition {
 /// Updates a partition's membership. Call before its lock is released.
 pub(super) fn update(driver: &mut Driver<BrokerObserver>) {
     let offsets = offsets_of(driver);
-    let is_active = offsets.is_some() && (driver.observer.membership.is_member[PartitionSet::Active as usize] || driver.has_pending_work());
+    let is_active = offsets.is_some()
+        && (driver.observer.membership.is_member[PartitionSet::Active as usize]
+            || driver.has_pending_work());
     let non_empty = driver.log().filter(|log| log.start() < log.end());
     let is_non_empty = non_empty.is_some();
     let is_compacted = non_empty.is_some_and(|log| log.config().topic.compact);
@@ -181,8 +206,12 @@ pub(super) fn update(driver: &mut Driver<BrokerObserver>) {
     membership.set(PartitionSet::Changed, true);
     match (previous, offsets) {
         (_, None) => membership.set_timer(None),
-        // Retention or truncation. Fetch sessions do not read an idle partition unless it wakes them.
-        (Some(previous), Some(current)) if current.start != previous.start || current.high_watermark < previous.high_watermark => {
+        // Retention or truncation. Fetch sessions do not read an idle partition unless it wakes
+        // them.
+        (Some(previous), Some(current))
+            if current.start != previous.start
+                || current.high_watermark < previous.high_watermark =>
+        {
             driver.observer.wake_consumers();
             driver.observer.wake_followers();
         }
@@ -193,5 +222,10 @@ pub(super) fn update(driver: &mut Driver<BrokerObserver>) {
 fn offsets_of(driver: &Driver<BrokerObserver>) -> Option<ReplicaOffsets> {
     let log = driver.log()?;
     let high_watermark = driver.replica().high_watermark();
-    Some(ReplicaOffsets { recovery_point: log.sealed_end(), start: log.start(), high_watermark, cleaned_to: log.cleaned_to() })
+    Some(ReplicaOffsets {
+        recovery_point: log.sealed_end(),
+        start: log.start(),
+        high_watermark,
+        cleaned_to: log.cleaned_to(),
+    })
 }

@@ -1,4 +1,5 @@
-//! Runs a partition's flush, retention and compaction jobs. The lock is held to plan a job and to apply its result, never while it runs.
+//! Runs a partition's flush, retention and compaction jobs. The lock is held to plan a job and to
+//! apply its result, never while it runs.
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::log::{FlushJob, Housekeeping, Log, LogError, Removal};
@@ -25,7 +26,8 @@ impl Partition {
     pub fn housekeeping(&self, now: WallMs, retention: bool) -> Result<Housekeeping, LogError> {
         let mut driver = self.lock();
         if driver.log().is_some_and(Log::has_closed_unsynced) {
-            // Recovery, retention, or a flush that ran out of file descriptors can leave closed segments unflushed.
+            // Recovery, retention, or a flush that ran out of file descriptors can leave closed
+            // segments unflushed.
             self.rolled.notify_one();
         }
         driver.housekeeping(now, retention)
@@ -66,7 +68,8 @@ impl Partition {
         self.lock().removal_limit()
     }
 
-    /// On a leader, returns the followers that hold back the removal of expired tombstones and markers.
+    /// On a leader, returns the followers that hold back the removal of expired tombstones and
+    /// markers.
     pub(crate) fn holdbacks(&self) -> Vec<Holdback> {
         self.lock().holdbacks()
     }
@@ -79,7 +82,13 @@ impl Partition {
     /// Flushes the segments that are closed at the time of the call. Blocks.
     pub fn flush_closed(&self, now: WallMs) -> Result<(), LogError> {
         let mut end = None;
-        let mut next = |log: &Log| if log.sealed_end() < *end.get_or_insert(log.active_base()) { log.closed_flush_job() } else { Ok(None) };
+        let mut next = |log: &Log| {
+            if log.sealed_end() < *end.get_or_insert(log.active_base()) {
+                log.closed_flush_job()
+            } else {
+                Ok(None)
+            }
+        };
         while let Some(job) = self.with_log(&mut next).transpose()?.flatten() {
             self.flush(job, now)?;
         }
@@ -110,13 +119,19 @@ impl Partition {
         self.lock().apply_flush(flushed, now)
     }
 
-    /// Runs one compaction pass if one is due. Blocks. Returns whether the key map filled up, so that another pass is needed.
+    /// Runs one compaction pass if one is due. Blocks. Returns whether the key map filled up, so
+    /// that another pass is needed.
     pub fn compact(&self, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
         self.compact_for(CompactionTrigger::Schedule, now, keys_bytes_max)
     }
 
     /// Like [`Partition::compact`], with the reason for the pass.
-    pub(crate) fn compact_for(&self, trigger: CompactionTrigger, now: WallMs, keys_bytes_max: usize) -> Result<bool, LogError> {
+    pub(crate) fn compact_for(
+        &self,
+        trigger: CompactionTrigger,
+        now: WallMs,
+        keys_bytes_max: usize,
+    ) -> Result<bool, LogError> {
         let _only_pass = self.compacting.locked();
         let Some(job) = self.lock().plan_compaction_for(trigger, now)? else { return Ok(false) };
         if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
@@ -124,11 +139,13 @@ impl Partition {
         }
         let from = self.with_log(Log::cleaned_to);
         let to = Some(job.end());
-        job.within(keys_bytes_max).run(|segment| self.lock().apply_compaction(segment)).inspect_err(|error| {
-            if let (LogError::Io { source, .. }, Some(end)) = (error, to) {
-                self.suspect_after(source, end);
-            }
-        })?;
+        job.within(keys_bytes_max)
+            .run(|segment| self.lock().apply_compaction(segment))
+            .inspect_err(|error| {
+                if let (LogError::Io { source, .. }, Some(end)) = (error, to) {
+                    self.suspect_after(source, end);
+                }
+            })?;
         let reached = self.with_log(Log::cleaned_to);
         Ok(from < reached && reached < to)
     }

@@ -1,4 +1,5 @@
-//! Runs a partition's scrub and repair jobs. The lock is held to plan a job and to apply its result, never while it runs.
+//! Runs a partition's scrub and repair jobs. The lock is held to plan a job and to apply its
+//! result, never while it runs.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +13,8 @@ use crate::types::{BrokerId, Offset, WallMs};
 use super::{Partition, PartitionReadError};
 
 impl Partition {
-    /// Runs a step of scrubbing or repair under the lock. Returns `None` if the partition is offline.
+    /// Runs a step of scrubbing or repair under the lock. Returns `None` if the partition is
+    /// offline.
     pub(crate) fn with_log_for_repair<R>(&self, step: impl FnOnce(&mut Log) -> R) -> Option<R> {
         self.lock().log_for_repair().map(step)
     }
@@ -22,18 +24,31 @@ impl Partition {
         self.lock().resignation()
     }
 
-    /// Copies verified batches for another replica's repair; none if this replica lacks the offset. Blocks.
-    pub(crate) fn read_for_repair(&self, from: Offset, bytes_max: usize) -> Result<Bytes, PartitionReadError> {
-        let read = |log: &Log, source: ReadFrom| match log.read_for_repair(from, bytes_max, source) {
+    /// Copies verified batches for another replica's repair; none if this replica lacks the offset.
+    /// Blocks.
+    pub(crate) fn read_for_repair(
+        &self,
+        from: Offset,
+        bytes_max: usize,
+    ) -> Result<Bytes, PartitionReadError> {
+        let read = |log: &Log, source: ReadFrom| match log.read_for_repair(from, bytes_max, source)
+        {
             Err(ReadError::Damaged { .. } | ReadError::OutOfRange { .. }) => Ok(None),
             read => read,
         };
-        Ok(self.look_up(read)?.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?.unwrap_or_default().into())
+        Ok(self
+            .look_up(read)?
+            .map(|slice| slice.to_vec())
+            .transpose()
+            .map_err(ReadError::from)?
+            .unwrap_or_default()
+            .into())
     }
 
     /// Scrubs the suspect segments at full speed. Blocks.
     pub(crate) fn scrub_suspects(&self, now: WallMs) -> Result<(), LogError> {
-        // A segment may need two scrubs. The bound holds against reads that keep raising the suspicion.
+        // A segment may need two scrubs. The bound holds against reads that keep raising the
+        // suspicion.
         for _ in 0..2 * self.with_log(Log::segments_count).unwrap_or(0) {
             let Some(mut job) = self.with_log(Log::urgent_scrub_job).flatten() else { break };
             job.step(u64::MAX);
@@ -42,8 +57,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Tries once to repair each damaged segment, and returns the first failure. `checkpoint` writes the broker's
-    /// checkpoints. Blocks.
+    /// Tries once to repair each damaged segment, and returns the first failure. `checkpoint`
+    /// writes the broker's checkpoints. Blocks.
     pub(crate) fn repair(
         &self,
         me: BrokerId,
@@ -53,15 +68,24 @@ impl Partition {
     ) -> Result<(), RepairError> {
         let ids = self.lock().repair_peers(me);
         let isr = self.lock().replica().assignment().isr.clone();
-        let mut peers: Vec<RepairSource<'_>> =
-            ids.iter().map(|id| RepairSource::new(move |from| read(*id, from)).in_sync(isr.contains(id))).collect();
+        let mut peers: Vec<RepairSource<'_>> = ids
+            .iter()
+            .map(|id| RepairSource::new(move |from| read(*id, from)).in_sync(isr.contains(id)))
+            .collect();
         let mut from = Offset::ZERO;
         let mut outcome = Ok(());
-        while let Some(job) = self.with_log_for_repair(|log| log.repair_job(from, now)).transpose().map_err(io::Error::other)?.flatten() {
+        while let Some(job) = self
+            .with_log_for_repair(|log| log.repair_job(from, now))
+            .transpose()
+            .map_err(io::Error::other)?
+            .flatten()
+        {
             from = job.end();
             let repaired = job.run(&mut peers).and_then(|mut made| {
                 checkpoint()?;
-                self.with_log_for_repair(|log| log.repaired(&mut made, now)).transpose().map_err(io::Error::other)?;
+                self.with_log_for_repair(|log| log.repaired(&mut made, now))
+                    .transpose()
+                    .map_err(io::Error::other)?;
                 Ok(())
             });
             if let Err(RepairError::Io(error)) = &repaired {
@@ -69,14 +93,23 @@ impl Partition {
             }
             outcome = outcome.and(repaired);
         }
-        let unavailable: BTreeSet<BrokerId> = ids.iter().zip(&peers).filter(|(_, peer)| peer.is_unavailable()).map(|(id, _)| *id).collect();
+        let unavailable: BTreeSet<BrokerId> = ids
+            .iter()
+            .zip(&peers)
+            .filter(|(_, peer)| peer.is_unavailable())
+            .map(|(id, _)| *id)
+            .collect();
         self.lock().end_repair_attempt(outcome.as_ref().err(), &unavailable);
         outcome
     }
 
-    /// Requests a scrub of the segments below `end` if a job that read them failed in a way that points at their files.
+    /// Requests a scrub of the segments below `end` if a job that read them failed in a way that
+    /// points at their files.
     pub(super) fn suspect_after(&self, error: &io::Error, end: Offset) {
-        if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof) {
+        if matches!(
+            error.kind(),
+            io::ErrorKind::InvalidData | io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof
+        ) {
             self.with_log(|log| log.suspect(Offset::ZERO..end));
         }
     }

@@ -25,9 +25,22 @@ fn leader(dir: &Path) -> Arc<Partition> {
         eligible: [].into(),
     };
     let rules = ReplicaConfig { min_in_sync: 1, lag_ms_max: 30_000, elects_uncleanly: false };
-    let replica = Replica::new(ids[0], TICK, assignment, rules, LogOffsets { start: offset(0), high_watermark: offset(0), end: offset(0) });
+    let replica = Replica::new(
+        ids[0],
+        TICK,
+        assignment,
+        rules,
+        LogOffsets { start: offset(0), high_watermark: offset(0), end: offset(0) },
+    );
     let faults = Arc::new(StorageFaults::new(Arc::default()));
-    let partition = Partition::new(open(dir, &config(&[]), CLEAN), replica, Arc::default(), Arc::default(), faults, Arc::default());
+    let partition = Partition::new(
+        open(dir, &config(&[]), CLEAN),
+        replica,
+        Arc::default(),
+        Arc::default(),
+        faults,
+        Arc::default(),
+    );
     partition.append(&batch(&[b"a"], NOW.0), Acks::All, TICK, NOW).expect("append");
     partition
 }
@@ -60,14 +73,24 @@ async fn a_panic_under_the_lock_takes_the_partition_offline() {
     let partition = leader(dir.path());
     partition.gather(&batch(&[&[0; 8192]], NOW.0), Acks::Leader, TICK, NOW).expect("append");
     panic_under_lock(&partition);
-    assert!(matches!(partition.publish(), Err(AppendError::Poisoned)), "the buffered batch must not be acknowledged");
-    assert!(matches!(partition.append(&batch(&[b"b"], NOW.0), Acks::Leader, TICK, NOW), Err(WriteError::Gone)));
+    assert!(
+        matches!(partition.publish(), Err(AppendError::Poisoned)),
+        "the buffered batch must not be acknowledged"
+    );
+    assert!(matches!(
+        partition.append(&batch(&[b"b"], NOW.0), Acks::Leader, TICK, NOW),
+        Err(WriteError::Gone)
+    ));
     assert!(matches!(partition.read_copy(offset(0), 1), Err(PartitionReadError::Gone)));
     assert!(matches!(partition.marks(None), Err(PartitionReadError::Gone)));
     assert_eq!((partition.leader(), partition.ring(TICK)), (None, None));
     assert!(!partition.flush_all(NOW));
     assert!(partition.take_log().is_none(), "the log must not be closed as clean");
-    assert_eq!(open(dir.path(), &config(&[]), DIED).end(), offset(1), "recovery keeps what was written before the panic");
+    assert_eq!(
+        open(dir.path(), &config(&[]), DIED).end(),
+        offset(1),
+        "recovery keeps what was written before the panic"
+    );
 }
 
 /// A connection that panics writes its buffered appends while it unwinds.
@@ -92,7 +115,12 @@ async fn locking_during_an_unrelated_panic_keeps_the_partition_online() {
 /// Follower 2 reports that it has the first record.
 fn catch_up(partition: &Partition) {
     let follower = BrokerId::new(2).expect("valid id");
-    let by = Reader::Replica(FetchingFollower { id: follower, broker_epoch: None, log_start: None, look: ReadPhase::First { at: TICK } });
+    let by = Reader::Replica(FetchingFollower {
+        id: follower,
+        broker_epoch: None,
+        log_start: None,
+        look: ReadPhase::First { at: TICK },
+    });
     let isolation = Isolation::Uncommitted;
     let source = ReadFrom::Disk;
     let params = ReadParams {
@@ -113,7 +141,8 @@ fn activity_of(partition: &Partition) -> Arc<Activity> {
     Arc::clone(&partition.lock().observer.membership.activity)
 }
 
-/// Runs housekeeping until it has nothing left to do, and returns whether the partition is idle then.
+/// Runs housekeeping until it has nothing left to do, and returns whether the partition is idle
+/// then.
 fn becomes_idle(partition: &Partition) -> bool {
     for _ in 0..3 {
         partition.housekeeping(NOW, false).expect("housekeeping");
@@ -128,9 +157,17 @@ async fn the_lag_of_an_idle_follower_counts_from_the_last_fetch_of_its_broker() 
         let dir = tempfile::tempdir().expect("temp dir");
         let partition = leader(dir.path());
         catch_up(&partition);
-        activity_of(&partition).record_replica_fetch(BrokerId::new(2).expect("valid id"), Tick::from_ms(last_fetch_ms));
-        partition.append(&batch(&[b"b"], NOW.0), Acks::All, Tick::from_ms(100_000), NOW).expect("append");
-        assert_eq!(partition.lock().replica().next_deadline(), Some(Tick::from_ms(last_fetch_ms + 30_001)));
+        activity_of(&partition).record_replica_fetch(
+            BrokerId::new(2).expect("valid id"),
+            Tick::from_ms(last_fetch_ms),
+        );
+        partition
+            .append(&batch(&[b"b"], NOW.0), Acks::All, Tick::from_ms(100_000), NOW)
+            .expect("append");
+        assert_eq!(
+            partition.lock().replica().next_deadline(),
+            Some(Tick::from_ms(last_fetch_ms + 30_001))
+        );
     }
 }
 

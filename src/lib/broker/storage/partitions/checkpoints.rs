@@ -1,6 +1,8 @@
-//! Reads and writes Kafka's checkpoint files: recovery points, log start offsets, high watermarks and cleaner offsets.
+//! Reads and writes Kafka's checkpoint files: recovery points, log start offsets, high watermarks
+//! and cleaner offsets.
 //!
-//! The files identify a partition by name only. The entries of a deleted partition must therefore be removed before its name is reused.
+//! The files identify a partition by name only. The entries of a deleted partition must therefore
+//! be removed before its name is reused.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,7 +19,8 @@ use super::Table;
 use super::start_markers::StartMarkers;
 use super::startup::DirectoryScan;
 
-/// When more deleted topic names than this have accumulated, the files are rewritten and the names are forgotten.
+/// When more deleted topic names than this have accumulated, the files are rewritten and the names
+/// are forgotten.
 const DELETED_MAX: usize = 1_000;
 
 /// The checkpoints of the previous run, and how it ended.
@@ -33,10 +36,17 @@ impl CheckpointedOffsets {
     /// Returns empty checkpoints, for logs that are created after startup.
     pub(super) fn empty() -> CheckpointedOffsets {
         let none = Offsets::new;
-        CheckpointedOffsets { shutdown: Shutdown::Clean, recovery_points: none(), starts: none(), high_watermarks: none(), cleaned: none() }
+        CheckpointedOffsets {
+            shutdown: Shutdown::Clean,
+            recovery_points: none(),
+            starts: none(),
+            high_watermarks: none(),
+            cleaned: none(),
+        }
     }
 
-    /// Returns a log's checkpointed high watermark, unless a power failure may have lost records below it.
+    /// Returns a log's checkpointed high watermark, unless a power failure may have lost records
+    /// below it.
     pub(super) fn committed(&self, tp: &TopicPartition) -> Option<Offset> {
         self.high_watermarks.get(tp).copied().filter(|_| self.shutdown != Shutdown::PowerLost)
     }
@@ -53,16 +63,23 @@ pub(super) struct Checkpoints {
     activity: Arc<Activity>,
     /// Held while files are written.
     state: Mutex<State>,
-    /// Topics with removed logs that may still have entries. It has its own lock, so that deleting a topic does not wait for a long write.
+    /// Topics with removed logs that may still have entries. It has its own lock, so that deleting
+    /// a topic does not wait for a long write.
     deleted: Mutex<BTreeSet<TopicName>>,
 }
 
 /// The checkpoint files, in the order in which they are written.
-const FILES: [Checkpoint; 4] = [Checkpoint::RecoveryPoint, Checkpoint::LogStart, Checkpoint::HighWatermark, Checkpoint::Cleaned];
+const FILES: [Checkpoint; 4] = [
+    Checkpoint::RecoveryPoint,
+    Checkpoint::LogStart,
+    Checkpoint::HighWatermark,
+    Checkpoint::Cleaned,
+];
 
 #[derive(Default)]
 struct State {
-    /// Set at shutdown. Any later periodic write would omit the closed logs and overwrite the final checkpoint.
+    /// Set at shutdown. Any later periodic write would omit the closed logs and overwrite the final
+    /// checkpoint.
     is_closed: bool,
     /// The table that `files` describes.
     table: Weak<Table>,
@@ -70,7 +87,8 @@ struct State {
     files: [FileContents; FILES.len()],
     /// The last run's entries for logs that this run has not opened, in the order of [`FILES`].
     unopened: [Offsets; FILES.len()],
-    /// The log start offsets that the next start will find, in the checkpoint or in a marker of an earlier run.
+    /// The log start offsets that the next start will find, in the checkpoint or in a marker of an
+    /// earlier run.
     stored_starts: Offsets,
     start_markers: StartMarkers,
 }
@@ -101,7 +119,8 @@ impl Checkpoints {
         self.state.locked()
     }
 
-    /// Reads the previous run's checkpoints. A malformed file is logged and replaced by an empty one.
+    /// Reads the previous run's checkpoints. A malformed file is logged and replaced by an empty
+    /// one.
     pub(super) fn read(&self, notices: &Notices) -> Result<CheckpointedOffsets, FolderError> {
         let read = |which| match self.dir.read_checkpoint(which) {
             Err(error @ FolderError::Malformed { .. }) => {
@@ -119,9 +138,14 @@ impl Checkpoints {
         })
     }
 
-    /// Removes the entries of logs that are not present, in memory and on disk. A new log may take such a name, and this run may crash
-    /// before its first checkpoint. The high watermarks of missing logs are kept, because they are the only evidence of the loss.
-    pub(super) fn remove_absent(&self, checkpointed: &mut CheckpointedOffsets, scan: &DirectoryScan) -> Result<(), FolderError> {
+    /// Removes the entries of logs that are not present, in memory and on disk. A new log may take
+    /// such a name, and this run may crash before its first checkpoint. The high watermarks of
+    /// missing logs are kept, because they are the only evidence of the loss.
+    pub(super) fn remove_absent(
+        &self,
+        checkpointed: &mut CheckpointedOffsets,
+        scan: &DirectoryScan,
+    ) -> Result<(), FolderError> {
         for (which, offsets) in [
             (Checkpoint::RecoveryPoint, &mut checkpointed.recovery_points),
             (Checkpoint::LogStart, &mut checkpointed.starts),
@@ -129,7 +153,10 @@ impl Checkpoints {
             (Checkpoint::Cleaned, &mut checkpointed.cleaned),
         ] {
             let count = offsets.len();
-            offsets.retain(|tp, _| scan.present.contains(tp) || (which == Checkpoint::HighWatermark && scan.missing.contains(tp)));
+            offsets.retain(|tp, _| {
+                scan.present.contains(tp)
+                    || (which == Checkpoint::HighWatermark && scan.missing.contains(tp))
+            });
             if offsets.len() < count {
                 self.dir.write_checkpoint(which, offsets)?;
             }
@@ -137,14 +164,25 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Raises the log start offsets that the last run could not checkpoint because the disk was full.
-    pub(super) fn apply_start_markers(&self, checkpointed: &mut CheckpointedOffsets, scan: &DirectoryScan) -> Result<(), FolderError> {
+    /// Raises the log start offsets that the last run could not checkpoint because the disk was
+    /// full.
+    pub(super) fn apply_start_markers(
+        &self,
+        checkpointed: &mut CheckpointedOffsets,
+        scan: &DirectoryScan,
+    ) -> Result<(), FolderError> {
         let mut state = self.state();
         // A clean shutdown has written the checkpoint.
         for tp in scan.present.iter().filter(|_| checkpointed.shutdown != Shutdown::Clean) {
             let marker = state.start_markers.find(&self.dir, tp);
-            if let Some(start) = marker.map_err(|source| FolderError::Io { path: self.dir.partition(tp), source })? {
-                checkpointed.starts.entry(tp.clone()).and_modify(|checkpointed| *checkpointed = start.max(*checkpointed)).or_insert(start);
+            if let Some(start) =
+                marker.map_err(|source| FolderError::Io { path: self.dir.partition(tp), source })?
+            {
+                checkpointed
+                    .starts
+                    .entry(tp.clone())
+                    .and_modify(|checkpointed| *checkpointed = start.max(*checkpointed))
+                    .or_insert(start);
             }
         }
         state.stored_starts.clone_from(&checkpointed.starts);
@@ -179,15 +217,21 @@ impl Checkpoints {
         self.write_changed(table, &FILES)
     }
 
-    /// Writes the log start offsets and high watermarks. A replica that restarts with stale values would serve deleted records, or fewer
-    /// records than consumers have seen, until its leader or followers update it.
+    /// Writes the log start offsets and high watermarks. A replica that restarts with stale values
+    /// would serve deleted records, or fewer records than consumers have seen, until its leader or
+    /// followers update it.
     ///
-    /// If this fails because the disk is full, the log start offsets have still been stored, as marker files.
+    /// If this fails because the disk is full, the log start offsets have still been stored, as
+    /// marker files.
     pub(super) fn write_offsets(&self, table: &Arc<Table>) -> Result<(), FolderError> {
         self.write_changed(table, &[Checkpoint::LogStart, Checkpoint::HighWatermark])
     }
 
-    fn write_changed(&self, table: &Arc<Table>, selected: &[Checkpoint]) -> Result<(), FolderError> {
+    fn write_changed(
+        &self,
+        table: &Arc<Table>,
+        selected: &[Checkpoint],
+    ) -> Result<(), FolderError> {
         let state = &mut *self.state();
         if state.is_closed {
             return Ok(());
@@ -197,15 +241,26 @@ impl Checkpoints {
             // A checkpoint without that partition would lose its offsets.
             return Err(self.error("a partition is offline after a panic".to_owned()));
         }
-        for (which, file) in FILES.into_iter().zip(&mut state.files).filter(|(which, file)| selected.contains(which) && !file.is_written) {
+        for (which, file) in FILES
+            .into_iter()
+            .zip(&mut state.files)
+            .filter(|(which, file)| selected.contains(which) && !file.is_written)
+        {
             match (which, self.dir.write_checkpoint(which, &file.offsets)) {
                 (Checkpoint::LogStart, Ok(())) => {
                     state.stored_starts.clone_from(&file.offsets);
                     state.start_markers.clear(&self.dir);
                 }
-                (Checkpoint::LogStart, Err(FolderError::Io { path, source })) if is_disk_full(&source) => {
-                    let stored = state.start_markers.write(&self.dir, &file.offsets, &state.stored_starts);
-                    stored.map_err(|error| self.error(format!("cannot store a log start offset on the full disk: {error}")))?;
+                (Checkpoint::LogStart, Err(FolderError::Io { path, source }))
+                    if is_disk_full(&source) =>
+                {
+                    let stored =
+                        state.start_markers.write(&self.dir, &file.offsets, &state.stored_starts);
+                    stored.map_err(|error| {
+                        self.error(format!(
+                            "cannot store a log start offset on the full disk: {error}"
+                        ))
+                    })?;
                     return Err(FolderError::Io { path, source });
                 }
                 (_, written) => written?,
@@ -215,10 +270,13 @@ impl Checkpoints {
         Ok(())
     }
 
-    /// Updates the contents of the files from the partitions that have changed, or from all if the table has.
+    /// Updates the contents of the files from the partitions that have changed, or from all if the
+    /// table has.
     fn collect_offsets(&self, state: &mut State, table: &Arc<Table>) {
         let is_same_table = state.table.ptr_eq(&Arc::downgrade(table));
-        let replica = |tp: &TopicPartition| table.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition.get()));
+        let replica = |tp: &TopicPartition| {
+            table.topic(tp.topic.as_str()).and_then(|topic| topic.partition(tp.partition.get()))
+        };
         let mut changed = self.activity.members(PartitionSet::Changed);
         if !is_same_table {
             state.table = Arc::downgrade(table);
@@ -232,7 +290,8 @@ impl Checkpoints {
         }
         for partition in changed {
             let offsets = partition.take_offsets();
-            // Skip a partition that is not in this table. It has been deleted, or belongs to a later table.
+            // Skip a partition that is not in this table. It has been deleted, or belongs to a
+            // later table.
             if replica(partition.tp()).is_some_and(|current| Arc::ptr_eq(current, &partition)) {
                 for (which, file) in FILES.into_iter().zip(&mut state.files) {
                     file.set(partition.tp(), offsets.and_then(|offsets| entry(which, offsets)));
@@ -250,8 +309,9 @@ impl Checkpoints {
         self.deleted.locked().insert(topic.clone());
     }
 
-    /// Removes the entries of deleted logs with these topic names. Call it before creating the topics' logs. Otherwise the next start would
-    /// apply an old log start offset to a new log and delete the records below it.
+    /// Removes the entries of deleted logs with these topic names. Call it before creating the
+    /// topics' logs. Otherwise the next start would apply an old log start offset to a new log and
+    /// delete the records below it.
     pub(super) fn remove_stale_entries<'a>(
         &self,
         mut topics: impl Iterator<Item = &'a TopicName>,
@@ -270,13 +330,21 @@ impl Checkpoints {
         self.state().is_closed = true;
     }
 
-    /// Writes the final offsets of the closed logs. The caller must have synced everything below their recovery points.
-    pub(super) fn write_last(&self, closed: &[(TopicPartition, ReplicaOffsets)]) -> Result<(), FolderError> {
+    /// Writes the final offsets of the closed logs. The caller must have synced everything below
+    /// their recovery points.
+    pub(super) fn write_last(
+        &self,
+        closed: &[(TopicPartition, ReplicaOffsets)],
+    ) -> Result<(), FolderError> {
         let state = &mut *self.state();
         state.files = Default::default();
         for (which, unopened) in FILES.into_iter().zip(&state.unopened) {
             let mut offsets = unopened.clone();
-            offsets.extend(closed.iter().filter_map(|(tp, offsets)| Some((tp.clone(), entry(which, *offsets)?))));
+            offsets.extend(
+                closed
+                    .iter()
+                    .filter_map(|(tp, offsets)| Some((tp.clone(), entry(which, *offsets)?))),
+            );
             self.dir.write_checkpoint(which, &offsets)?;
         }
         state.start_markers.clear(&self.dir);
@@ -290,6 +358,8 @@ fn entry(which: Checkpoint, offsets: ReplicaOffsets) -> Option<Offset> {
         Checkpoint::HighWatermark => Some(offsets.high_watermark),
         Checkpoint::RecoveryPoint => Some(offsets.recovery_point),
         Checkpoint::LogStart => Some(offsets.start).filter(|start| *start > Offset::ZERO),
-        Checkpoint::Cleaned => Some(offsets.cleaned_to).filter(|cleaned_to| *cleaned_to > Offset::ZERO),
+        Checkpoint::Cleaned => {
+            Some(offsets.cleaned_to).filter(|cleaned_to| *cleaned_to > Offset::ZERO)
+        }
     }
 }

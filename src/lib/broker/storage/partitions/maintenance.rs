@@ -1,4 +1,5 @@
-//! The rounds of log maintenance, each on a blocking thread. A round skips the partitions that it does not concern.
+//! The rounds of log maintenance, each on a blocking thread. A round skips the partitions that it
+//! does not concern.
 
 use std::sync::Arc;
 
@@ -11,13 +12,23 @@ use crate::types::{Clock, Offset, TopicPartition};
 use super::{Partition, Partitions};
 
 impl Partitions {
-    /// Runs the housekeeping of the active partitions, or of all if it is time to check `retention`. Blocks. Returns the partitions
-    /// that need a flush, and up to which offset.
-    pub fn housekeeping(&self, clock: &dyn Clock, retention: bool) -> Vec<(Arc<Partition>, Offset)> {
+    /// Runs the housekeeping of the active partitions, or of all if it is time to check
+    /// `retention`. Blocks. Returns the partitions that need a flush, and up to which offset.
+    pub fn housekeeping(
+        &self,
+        clock: &dyn Clock,
+        retention: bool,
+    ) -> Vec<(Arc<Partition>, Offset)> {
         self.activity().fire_timers(clock.tick());
-        let partitions =
-            if retention { self.table().partitions().cloned().collect() } else { self.activity().members(PartitionSet::Active) };
-        partitions.into_iter().filter_map(|one| self.housekeeping_of(&one, clock, retention).map(|end| (one, end))).collect()
+        let partitions = if retention {
+            self.table().partitions().cloned().collect()
+        } else {
+            self.activity().members(PartitionSet::Active)
+        };
+        partitions
+            .into_iter()
+            .filter_map(|one| self.housekeeping_of(&one, clock, retention).map(|end| (one, end)))
+            .collect()
     }
 
     /// Waits until [`Partitions::flush_closed`] may have something to do.
@@ -33,11 +44,16 @@ impl Partitions {
     /// Runs one compaction pass on each compacted partition. Blocks.
     ///
     /// Returns whether any pass filled its key map and needs another round, and the first error.
-    pub fn compact(&self, clock: &dyn Clock, keys_bytes_max: usize) -> (bool, Result<(), LogError>) {
+    pub fn compact(
+        &self,
+        clock: &dyn Clock,
+        keys_bytes_max: usize,
+    ) -> (bool, Result<(), LogError>) {
         let mut has_more = false;
         let done = self.round(PartitionSet::Compacted, |partition| {
             let report = partition.compaction_report();
-            let result = partition.compact(clock.wall(), keys_bytes_max).map(|more| has_more |= more);
+            let result =
+                partition.compact(clock.wall(), keys_bytes_max).map(|more| has_more |= more);
             if partition.compaction_report() != report {
                 // A follower sends the new report with its next fetch.
                 self.replication().leaders.follow(partition);
@@ -47,27 +63,43 @@ impl Partitions {
         (has_more, done)
     }
 
-    /// Returns the followers that hold back the removal of expired tombstones and markers in the partitions that this node leads.
+    /// Returns the followers that hold back the removal of expired tombstones and markers in the
+    /// partitions that this node leads.
     pub(crate) fn holdbacks(&self) -> Vec<(TopicPartition, Holdback)> {
         let mut all = Vec::new();
         for partition in self.activity().members(PartitionSet::Compacted) {
-            all.extend(partition.holdbacks().into_iter().map(|holdback| (partition.tp().clone(), holdback)));
+            all.extend(
+                partition
+                    .holdbacks()
+                    .into_iter()
+                    .map(|holdback| (partition.tp().clone(), holdback)),
+            );
         }
         all
     }
 
     /// Runs `work` on every partition of a set, even if some fail, and returns the first error.
-    fn round(&self, set: PartitionSet, work: impl FnMut(&Arc<Partition>) -> Result<(), LogError>) -> Result<(), LogError> {
+    fn round(
+        &self,
+        set: PartitionSet,
+        work: impl FnMut(&Arc<Partition>) -> Result<(), LogError>,
+    ) -> Result<(), LogError> {
         self.activity().members(set).iter().map(work).fold(Ok(()), Result::and)
     }
 
-    fn housekeeping_of(&self, partition: &Partition, clock: &dyn Clock, retention: bool) -> Option<Offset> {
+    fn housekeeping_of(
+        &self,
+        partition: &Partition,
+        clock: &dyn Clock,
+        retention: bool,
+    ) -> Option<Offset> {
         let due = partition.housekeeping(clock.wall(), retention);
         if let Some(why) = partition.with_log(|log| log.poison().map(str::to_owned)).flatten() {
             self.shared.faults.poisoned(partition.tp(), why);
             self.shared.dir.distrust();
         }
-        let log_error = |error: &LogError| self.shared.faults.file_failed(FileOperation::Delete, error);
+        let log_error =
+            |error: &LogError| self.shared.faults.file_failed(FileOperation::Delete, error);
         if due.as_ref().is_ok_and(|due| due.removal.is_none()) {
             partition.deactivate_if_idle(clock.tick(), clock.wall());
         } else {
@@ -84,7 +116,9 @@ impl Partitions {
             if removal.run().inspect_err(log_error).is_err() {
                 self.remove_later([removal]);
             }
-            next = has_more.then(|| partition.retain(clock.wall(), retention).inspect_err(log_error).ok()?).flatten();
+            next = has_more
+                .then(|| partition.retain(clock.wall(), retention).inspect_err(log_error).ok()?)
+                .flatten();
         }
         due.flush_to
     }

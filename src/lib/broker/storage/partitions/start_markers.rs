@@ -1,7 +1,8 @@
-//! Stores log start offsets when the disk is too full for their checkpoint file, so that a restart does not undo DeleteRecords.
+//! Stores log start offsets when the disk is too full for their checkpoint file, so that a restart
+//! does not undo DeleteRecords.
 //!
-//! A marker is an empty file in the partition's directory, with the offset in its name. It needs an inode but no data block. Markers are
-//! removed as soon as the checkpoint has been written.
+//! A marker is an empty file in the partition's directory, with the offset in its name. It needs an
+//! inode but no data block. Markers are removed as soon as the checkpoint has been written.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,10 +20,16 @@ pub(super) struct StartMarkers(Offsets);
 
 impl StartMarkers {
     /// Returns the offset of the partition's marker, if an earlier run left one.
-    pub(super) fn find(&mut self, data: &DataFolder, tp: &TopicPartition) -> io::Result<Option<Offset>> {
+    pub(super) fn find(
+        &mut self,
+        data: &DataFolder,
+        tp: &TopicPartition,
+    ) -> io::Result<Option<Offset>> {
         for entry in fs::read_dir(data.partition(tp))? {
             let name = entry?.file_name();
-            if let Some(start) = name.to_str().and_then(|name| Offset::new(name.strip_prefix(PREFIX)?.parse().ok()?)) {
+            if let Some(start) =
+                name.to_str().and_then(|name| Offset::new(name.strip_prefix(PREFIX)?.parse().ok()?))
+            {
                 self.0.insert(tp.clone(), start);
                 return Ok(Some(start));
             }
@@ -30,12 +37,20 @@ impl StartMarkers {
         Ok(None)
     }
 
-    /// Durably stores every offset of `starts` that `checkpointed` does not cover. Tries all of them and returns the first error.
-    pub(super) fn write(&mut self, data: &DataFolder, starts: &Offsets, checkpointed: &Offsets) -> io::Result<()> {
+    /// Durably stores every offset of `starts` that `checkpointed` does not cover. Tries all of
+    /// them and returns the first error.
+    pub(super) fn write(
+        &mut self,
+        data: &DataFolder,
+        starts: &Offsets,
+        checkpointed: &Offsets,
+    ) -> io::Result<()> {
         let mut result = Ok(());
         for (tp, start) in starts {
             let previous = self.0.get(tp).copied();
-            if previous.map_or_else(|| checkpointed.get(tp) >= Some(start), |previous| previous == *start) {
+            if previous
+                .map_or_else(|| checkpointed.get(tp) >= Some(start), |previous| previous == *start)
+            {
                 continue;
             }
             let created = match previous {
@@ -52,7 +67,10 @@ impl StartMarkers {
 
     /// Removes the markers. One that cannot be removed is kept for the next call.
     pub(super) fn clear(&mut self, data: &DataFolder) {
-        self.0.retain(|tp, start| fs::remove_file(path(data, tp, *start)).is_err_and(|error| error.kind() != io::ErrorKind::NotFound));
+        self.0.retain(|tp, start| {
+            fs::remove_file(path(data, tp, *start))
+                .is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
+        });
     }
 }
 

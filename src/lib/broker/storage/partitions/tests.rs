@@ -22,14 +22,23 @@ fn id(incarnation: u8) -> TopicId {
 fn create_topic(image: &mut ClusterImage, incarnation: u8) {
     let name = TopicName::new("t").expect("a name");
     let index = PartitionIndex::new(0).expect("a number");
-    let partition = controller::Partition { replicas: vec![me()], isr: vec![me()], leader: Some(me()), ..controller::Partition::default() };
+    let partition = controller::Partition {
+        replicas: vec![me()],
+        isr: vec![me()],
+        leader: Some(me()),
+        ..controller::Partition::default()
+    };
     image.apply(&Record::Topic { name, id: id(incarnation) });
     image.apply(&Record::Partition { topic: id(incarnation), index, partition });
 }
 
 fn with_target<R>(image: &ClusterImage, then: impl FnOnce(&ReconcileTarget<'_>) -> R) -> R {
     let none = Settings::new();
-    then(&ReconcileTarget { image, layers: Layers { node: &none, cluster: &none, fixed: &none }, clock: &SystemClock::default() })
+    then(&ReconcileTarget {
+        image,
+        layers: Layers { node: &none, cluster: &none, fixed: &none },
+        clock: &SystemClock::default(),
+    })
 }
 
 /// Opens the partitions in `dir`, as a starting node does.
@@ -107,7 +116,8 @@ fn topic_recreated_during_downtime_starts_at_offset_zero() {
     assert_eq!(log_range(&partition(&start(dir.path(), &image))), (0, 0));
 }
 
-/// The deleted log's checkpoint must not apply to the new log, which would lose the records below the old start offset.
+/// The deleted log's checkpoint must not apply to the new log, which would lose the records below
+/// the old start offset.
 #[test]
 fn recreated_topic_keeps_its_records_after_a_crash() {
     for looks in 1..=2 {
@@ -159,7 +169,8 @@ fn late_checkpoint_does_not_overwrite_the_final_one() {
     assert_eq!(log_range(&partition(&start(dir.path(), &image))), (3, 5));
 }
 
-/// Otherwise metadata updates would wait for the deletion of a large topic. The next run deletes any files that are left.
+/// Otherwise metadata updates would wait for the deletion of a large topic. The next run deletes
+/// any files that are left.
 #[tokio::test]
 async fn files_of_a_deleted_topic_are_removed_in_the_background() {
     let (dir, mut image, partitions) = filled();
@@ -170,7 +181,10 @@ async fn files_of_a_deleted_topic_are_removed_in_the_background() {
     drop(partitions);
     let partitions = start(dir.path(), &image);
     let count = || {
-        std::fs::read_dir(dir.path()).expect("a directory").filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir())).count()
+        std::fs::read_dir(dir.path())
+            .expect("a directory")
+            .filter(|entry| entry.as_ref().is_ok_and(|entry| entry.path().is_dir()))
+            .count()
     };
     assert_eq!(count(), 1);
     partitions.removals().await.into_iter().for_each(|removal| removal.run().expect("removes"));
@@ -185,8 +199,17 @@ fn leadership_survives_isolation() {
     create_topic(&mut image, 1);
     let other = BrokerId::new(2).expect("not negative");
     let both = vec![me(), other];
-    let shared = controller::Partition { replicas: both.clone(), isr: both, leader: Some(me()), ..controller::Partition::default() };
-    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: shared });
+    let shared = controller::Partition {
+        replicas: both.clone(),
+        isr: both,
+        leader: Some(me()),
+        ..controller::Partition::default()
+    };
+    image.apply(&Record::Partition {
+        topic: id(1),
+        index: PartitionIndex::new(0).expect("a number"),
+        partition: shared,
+    });
     let partitions = start(dir.path(), &image);
     let log = CoordinatorLog::new(partition(&partitions), LeaderEpoch::ZERO);
     let looks = || (log.is_active(), log.is_current());
@@ -209,7 +232,13 @@ fn append_keyed(partition: &Arc<Partition>, clock: &SystemClock) -> [Offset; 3] 
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder.append(0, Some(b"k"), Some(b"v"), &[]).expect("fits");
     let batch = ValidBatch::trusted(builder.finish().into()).expect("a batch");
-    [(); 3].map(|()| partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect("appends").appended.first)
+    [(); 3].map(|()| {
+        partition
+            .append(&batch, Acks::All, clock.tick(), clock.wall())
+            .expect("appends")
+            .appended
+            .first
+    })
 }
 
 /// A transaction's values may replace older ones only because of its marker.
@@ -219,10 +248,22 @@ fn marker_in_the_active_segment_is_flushed_before_compaction() {
     let partition = partition(&partitions);
     let clock = SystemClock::default();
     append_keyed(&partition, &clock);
-    let end = EndTxn { producer_id: 5, producer_epoch: 0, commits: true, coordinator_epoch: 0, epoch_is_raised: false };
-    partition.append(&ValidBatch::marker(&end, clock.wall()), Acks::All, clock.tick(), clock.wall()).expect("appends");
+    let end = EndTxn {
+        producer_id: 5,
+        producer_epoch: 0,
+        commits: true,
+        coordinator_epoch: 0,
+        epoch_is_raised: false,
+    };
+    partition
+        .append(&ValidBatch::marker(&end, clock.wall()), Acks::All, clock.tick(), clock.wall())
+        .expect("appends");
     partitions.flush_closed(&clock).expect("syncs");
-    let is_synced = || partition.with_log(|log| log.flush_job().expect("is not poisoned").is_none()).expect("is open");
+    let is_synced = || {
+        partition
+            .with_log(|log| log.flush_job().expect("is not poisoned").is_none())
+            .expect("is open")
+    };
     assert!(!is_synced());
     partitions.compact(&clock, usize::MAX).1.expect("compacts");
     assert!(is_synced());
@@ -234,8 +275,14 @@ fn only_flushed_segments_are_compacted() {
     let partition = partition(&partitions);
     let clock = SystemClock::default();
     let offsets = append_keyed(&partition, &clock);
-    let compacted_to =
-        || partitions.compact(&clock, usize::MAX).1.ok().and_then(|()| partition.with_log(Log::cleaned_to)).expect("compacts");
+    let compacted_to = || {
+        partitions
+            .compact(&clock, usize::MAX)
+            .1
+            .ok()
+            .and_then(|()| partition.with_log(Log::cleaned_to))
+            .expect("compacts")
+    };
     assert!(compacted_to() <= offsets[0]);
     partitions.flush_closed(&clock).expect("syncs");
     assert_eq!(compacted_to(), offsets[2]);
@@ -275,13 +322,23 @@ fn flush_syncs_all_segments_in_bounded_jobs() {
     let clock = SystemClock::default();
     let append = || (0..25).flat_map(|_| append_keyed(&partition, &clock)).last().expect("some");
     let last = append();
-    let job = partition.with_log(Log::flush_job).expect("is open").expect("is not poisoned").expect("is due");
+    let job = partition
+        .with_log(Log::flush_job)
+        .expect("is open")
+        .expect("is not poisoned")
+        .expect("is due");
     assert!(job.upto() < last);
     partitions.flush_closed(&clock).expect("syncs");
-    assert_eq!(partition.with_log(|log| (log.sealed_end(), log.recovery_point())), Some((last, last)));
+    assert_eq!(
+        partition.with_log(|log| (log.sealed_end(), log.recovery_point())),
+        Some((last, last))
+    );
     let last = append();
     assert!(partition.flush_all(clock.wall()));
-    assert_eq!(partition.with_log(|log| (log.sealed_end(), log.recovery_point())), Some((last, last.next())));
+    assert_eq!(
+        partition.with_log(|log| (log.sealed_end(), log.recovery_point())),
+        Some((last, last.next()))
+    );
 }
 
 /// After a failed fsync, the kernel may drop the dirty pages and report success for the next one.
@@ -305,7 +362,9 @@ fn retried_batch_is_rejected_after_a_failed_flush() {
     assert!(!partition.flush_all(clock.wall()), "the symlink loop fails the flush");
     std::fs::remove_file(&broken).expect("removes");
     assert!(!partition.flush_all(clock.wall()), "a later flush must fail too");
-    partition.append(&batch, Acks::All, clock.tick(), clock.wall()).expect_err("is not on the disk");
+    partition
+        .append(&batch, Acks::All, clock.tick(), clock.wall())
+        .expect_err("is not on the disk");
 }
 
 /// The deletions that a start has read if the first topic was deleted.
@@ -323,13 +382,16 @@ fn directory_without_an_id_is_not_adopted_by_a_topic_created_during_downtime() {
         drop(partitions);
         std::fs::write(dir.path().join("t-0/partition.metadata"), "").expect("empties");
         recreate_topic(&mut image);
-        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
-        with_target(&image, |target| partitions.open(target, &first_topic_deleted(is_missed))).expect("opens");
+        let partitions =
+            Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+        with_target(&image, |target| partitions.open(target, &first_topic_deleted(is_missed)))
+            .expect("opens");
         assert_eq!(partition(&partitions).with_log(|log| log.end().get()), Some(end));
     }
 }
 
-/// The follower's next fetch reports its new log start offset, and the leader then confirms the deletion of earlier records.
+/// The follower's next fetch reports its new log start offset, and the leader then confirms the
+/// deletion of earlier records.
 #[test]
 fn follower_checkpoints_its_new_start_offset_before_fetching() {
     let (_folder, mut image, partitions) = filled();
@@ -337,21 +399,38 @@ fn follower_checkpoints_its_new_start_offset_before_fetching() {
     let clock = SystemClock::default();
     let replicas = vec![other, me()];
     let leader_epoch = LeaderEpoch::new(1).expect("not negative");
-    let led =
-        controller::Partition { replicas, isr: vec![other], leader: Some(other), leader_epoch, partition_epoch: 1, ..Default::default() };
-    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: led });
+    let led = controller::Partition {
+        replicas,
+        isr: vec![other],
+        leader: Some(other),
+        leader_epoch,
+        partition_epoch: 1,
+        ..Default::default()
+    };
+    image.apply(&Record::Partition {
+        topic: id(1),
+        index: PartitionIndex::new(0).expect("a number"),
+        partition: led,
+    });
     with_target(&image, |target| partitions.follow(target)).expect("follows");
     let follower = partition(&partitions);
     let offset = |at| Offset::new(at).expect("not negative");
     let (fetch, _) = follower.copy_ask().expect("it follows");
-    let copied = follower.copied(&fetch, LeaderFetchResult::Range { start: offset(15), end: offset(30) }, clock.tick(), clock.wall());
+    let copied = follower.copied(
+        &fetch,
+        LeaderFetchResult::Range { start: offset(15), end: offset(30) },
+        clock.tick(),
+        clock.wall(),
+    );
     assert_eq!(copied.expect("restarts the log"), FetcherAction::NoteStart);
 }
 
 /// If the last leader reported lost records, the partition would wait for an unclean election.
 #[test]
 fn unflushed_log_emptied_by_a_power_failure_is_not_reported_as_incomplete() {
-    for (is_power_failure, is_dir_left, short_count) in [(true, true, 0), (true, false, 1), (false, true, 1)] {
+    for (is_power_failure, is_dir_left, short_count) in
+        [(true, true, 0), (true, false, 1), (false, true, 1)]
+    {
         let (dir, image, partitions) = filled();
         partitions.checkpoint_marks().expect("checkpoints");
         drop(partitions);
@@ -362,12 +441,20 @@ fn unflushed_log_emptied_by_a_power_failure_is_not_reported_as_incomplete() {
         if is_dir_left {
             std::fs::create_dir(dir.path().join("t-0")).expect("creates");
         }
-        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
-        assert_eq!(with_target(&image, |wanted| partitions.open(wanted, &Deletions::default())).expect("opens").short.len(), short_count);
+        let partitions =
+            Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+        assert_eq!(
+            with_target(&image, |wanted| partitions.open(wanted, &Deletions::default()))
+                .expect("opens")
+                .short
+                .len(),
+            short_count
+        );
     }
 }
 
-/// Checkpoints identify a partition by name only, so they are no evidence of which topic owned the directory.
+/// Checkpoints identify a partition by name only, so they are no evidence of which topic owned the
+/// directory.
 #[test]
 fn directory_with_another_topic_id_is_deleted_only_if_that_topic_was_deleted() {
     for (removed, is_kept) in [(Deletions::default(), true), (first_topic_deleted(false), false)] {
@@ -375,9 +462,13 @@ fn directory_with_another_topic_id_is_deleted_only_if_that_topic_was_deleted() {
         partitions.close(&SystemClock::default()).expect("closes");
         drop(partitions);
         recreate_topic(&mut image);
-        let partitions = Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+        let partitions =
+            Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
         with_target(&image, |target| partitions.open(target, &removed)).expect("opens");
-        assert_eq!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")), is_kept);
+        assert_eq!(
+            partitions.notices().take().iter().any(|notice| notice.contains("-stray")),
+            is_kept
+        );
     }
 }
 
@@ -388,18 +479,30 @@ fn copy_under_another_name_survives_topic_deletion() {
     drop(partitions);
     std::fs::rename(dir.path().join("t-0"), dir.path().join("t-0.bak-20261231")).expect("renames");
     recreate_topic(&mut image);
-    let partitions = Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
-    with_target(&image, |target| partitions.open(target, &first_topic_deleted(false))).expect("opens");
+    let partitions =
+        Partitions::new(me(), Arc::new(DataFolder::open(dir.path()).expect("a directory")));
+    with_target(&image, |target| partitions.open(target, &first_topic_deleted(false)))
+        .expect("opens");
     assert!(partitions.notices().take().iter().any(|notice| notice.contains("-stray")));
 }
 
-/// A sole replica is reassigned only while its node runs, so this directory more likely belongs to the node that has the partition.
+/// A sole replica is reassigned only while its node runs, so this directory more likely belongs to
+/// the node that has the partition.
 #[test]
 fn directory_of_a_sole_replica_assigned_elsewhere_is_kept() {
     let (dir, mut image, partitions) = filled();
     partitions.close(&SystemClock::default()).expect("closes");
     drop(partitions);
-    let elsewhere = controller::Partition { replicas: vec![BrokerId::new(2).expect("not negative")], ..controller::Partition::default() };
-    image.apply(&Record::Partition { topic: id(1), index: PartitionIndex::new(0).expect("a number"), partition: elsewhere });
-    assert!(start(dir.path(), &image).notices().take().iter().any(|notice| notice.contains("-stray")));
+    let elsewhere = controller::Partition {
+        replicas: vec![BrokerId::new(2).expect("not negative")],
+        ..controller::Partition::default()
+    };
+    image.apply(&Record::Partition {
+        topic: id(1),
+        index: PartitionIndex::new(0).expect("a number"),
+        partition: elsewhere,
+    });
+    assert!(
+        start(dir.path(), &image).notices().take().iter().any(|notice| notice.contains("-stray"))
+    );
 }

@@ -1,4 +1,5 @@
-//! Tracks the replicas that are assigned to this node but are not open, and removes their directories when the assignment ends.
+//! Tracks the replicas that are assigned to this node but are not open, and removes their
+//! directories when the assignment ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,8 +24,8 @@ pub(super) enum Cause {
     Failed,
     /// It is new, and the node has no memory for it. It is opened as soon as there is.
     NoMemory,
-    /// It has a log from an earlier run, and the node had no memory for it at startup. It stays closed until a restart, because
-    /// recovery and the report of lost records are part of startup.
+    /// It has a log from an earlier run, and the node had no memory for it at startup. It stays
+    /// closed until a restart, because recovery and the report of lost records are part of startup.
     SkippedAtStartup,
 }
 
@@ -32,7 +33,8 @@ pub(super) enum Cause {
 pub(super) type Unopened = BTreeMap<ReplicaKey, (TopicName, Cause)>;
 
 impl Partitions {
-    /// Returns whether a replica that is assigned to this node is not open, for example because the disk is full.
+    /// Returns whether a replica that is assigned to this node is not open, for example because the
+    /// disk is full.
     pub fn lacks_some(&self) -> bool {
         self.unopened_count() > 0
     }
@@ -58,13 +60,19 @@ impl Partitions {
     /// Returns how many more replicas fit in memory.
     pub(super) fn free_capacity(&self, image: &ClusterImage) -> usize {
         let partitions_count = image.topics().map(|topic| topic.partitions.len()).sum();
-        open_replicas_max(self.shared.memory_bytes, partitions_count).saturating_sub(self.table().partitions().count())
+        open_replicas_max(self.shared.memory_bytes, partitions_count)
+            .saturating_sub(self.table().partitions().count())
     }
 
     pub(super) fn skipped_at_startup(&self) -> BTreeSet<TopicPartition> {
         let unopened = self.shared.unopened.locked();
         let skipped = unopened.iter().filter(|(_, (_, cause))| *cause == Cause::SkippedAtStartup);
-        skipped.map(|((_, partition), (topic, _))| TopicPartition { topic: topic.clone(), partition: *partition }).collect()
+        skipped
+            .map(|((_, partition), (topic, _))| TopicPartition {
+                topic: topic.clone(),
+                partition: *partition,
+            })
+            .collect()
     }
 
     /// Returns the indexes of the replicas that are worth another attempt, by topic.
@@ -76,13 +84,16 @@ impl Partitions {
             Cause::SkippedAtStartup => false,
         };
         let mut retriable: BTreeMap<TopicId, BTreeSet<usize>> = BTreeMap::new();
-        for ((topic, index), _) in self.shared.unopened.locked().iter().filter(|(_, (_, cause))| is_retriable(*cause)) {
+        for ((topic, index), _) in
+            self.shared.unopened.locked().iter().filter(|(_, (_, cause))| is_retriable(*cause))
+        {
             retriable.entry(*topic).or_default().extend(usize::try_from(index.get()));
         }
         retriable
     }
 
-    /// Removes from `missing` the replicas that do not fit in memory. Small topics are preferred, and internal topics always open.
+    /// Removes from `missing` the replicas that do not fit in memory. Small topics are preferred,
+    /// and internal topics always open.
     pub(super) fn defer_excess(
         &self,
         missing: &mut Vec<MissingReplica<'_>>,
@@ -93,18 +104,27 @@ impl Partitions {
         if missing.is_empty() {
             return;
         }
-        missing.order_by_key(|replica| (!replica.topic.name.is_internal(), replica.topic.partitions.len()));
+        missing.order_by_key(|replica| {
+            (!replica.topic.name.is_internal(), replica.topic.partitions.len())
+        });
         let internal_count = missing.partition_point(|replica| replica.topic.name.is_internal());
-        let excess = missing.split_off(self.free_capacity(image).clamp(internal_count, missing.len()));
+        let excess =
+            missing.split_off(self.free_capacity(image).clamp(internal_count, missing.len()));
         let mut is_new = false;
         for replica in &excess {
             let tp = replica.tp();
-            let has_log = found.is_some_and(|found| found.present.contains(&tp) || found.missing.contains(&tp));
+            let has_log = found
+                .is_some_and(|found| found.present.contains(&tp) || found.missing.contains(&tp));
             if has_log {
                 self.shared.checkpoints.keep_unopened(&tp, checkpointed);
             }
             let cause = if has_log { Cause::SkippedAtStartup } else { Cause::NoMemory };
-            is_new |= self.shared.unopened.locked().insert((replica.topic.id, replica.index), (tp.topic, cause)).is_none();
+            is_new |= self
+                .shared
+                .unopened
+                .locked()
+                .insert((replica.topic.id, replica.index), (tp.topic, cause))
+                .is_none();
         }
         if let Some(largest) = excess.last().filter(|_| is_new) {
             self.log_out_of_capacity(excess.len(), &largest.topic.name);
@@ -123,19 +143,26 @@ impl Partitions {
         }
     }
 
-    /// Forgets the unopened replicas that `image` no longer assigns to this node, and deletes their directories.
+    /// Forgets the unopened replicas that `image` no longer assigns to this node, and deletes their
+    /// directories.
     pub(super) fn remove_unassigned(&self, image: &ClusterImage) {
         let is_assigned = |(id, index): &ReplicaKey| {
-            image.topic_by_id(*id).and_then(|topic| topic.partition(*index)).is_some_and(|it| it.replicas.contains(&self.shared.me))
+            image
+                .topic_by_id(*id)
+                .and_then(|topic| topic.partition(*index))
+                .is_some_and(|it| it.replicas.contains(&self.shared.me))
         };
-        let removed: Vec<_> = self.shared.unopened.locked().extract_if(.., |key, _| !is_assigned(key)).collect();
+        let removed: Vec<_> =
+            self.shared.unopened.locked().extract_if(.., |key, _| !is_assigned(key)).collect();
         for ((id, partition), (topic, _)) in removed {
             self.shared.watchdog.step();
             let tp = TopicPartition { topic, partition };
             // A directory that stays is dealt with when its name is needed, or by the next start.
             if self.shared.dir.topic_id(&tp).is_ok_and(|found| found == Some(id)) {
                 let removal = Removal::of_partition(&self.shared.dir.partition(&tp));
-                self.remove_later(removal.inspect_err(|error| self.shared.faults.file_failed(FileOperation::Delete, error)));
+                self.remove_later(removal.inspect_err(|error| {
+                    self.shared.faults.file_failed(FileOperation::Delete, error)
+                }));
             }
             self.shared.checkpoints.forget_unopened(&tp);
         }
@@ -146,8 +173,9 @@ impl Partitions {
         let memory_mib = self.shared.memory_bytes >> 20;
         tracing::error!(
             target: "klog::broker", node, event = "too_many_replicas",
-            "{count} partition replicas are offline, because they do not fit in {memory_mib} MiB of memory: delete or reassign topics, \
-             such as '{largest}', or raise the memory limit; then restart the node if replicas are still offline"
+            "{count} partition replicas are offline, because they do not fit in {memory_mib} MiB \
+             of memory: delete or reassign topics, such as '{largest}', or raise the memory \
+             limit; then restart the node if replicas are still offline"
         );
     }
 }

@@ -1,8 +1,9 @@
 //! How followers and leaders exchange their compaction state in Fetch.
 //!
-//! It travels in two tagged fields that Kafka uses only for its metadata quorum, and that earlier releases ignore.
-//! The request's `replica_directory_id` has the two offsets of a [`CompactionReport`]. The response's `snapshot_id` has the removal
-//! offset in `end_offset` and flags in `epoch`.
+//! It travels in two tagged fields that Kafka uses only for its metadata quorum, and that earlier
+//! releases ignore. The request's `replica_directory_id` has the two offsets of a
+//! [`CompactionReport`]. The response's `snapshot_id` has the removal offset in `end_offset` and
+//! flags in `epoch`.
 
 use crate::partition::{CompactionReport, LeaderCompaction};
 use crate::types::{Offset, Uuid};
@@ -13,7 +14,8 @@ const MUST_COMPACT: i32 = 2;
 
 impl CompactionReport {
     pub(crate) fn encode(self) -> Uuid {
-        let bits = u128::from(self.cleaned_to.get().cast_unsigned()) << 64 | u128::from(self.blocked_to.get().cast_unsigned());
+        let bits = u128::from(self.cleaned_to.get().cast_unsigned()) << 64
+            | u128::from(self.blocked_to.get().cast_unsigned());
         Uuid::from_bytes(bits.to_be_bytes())
     }
 
@@ -27,13 +29,18 @@ impl CompactionReport {
 
 impl LeaderCompaction {
     pub(crate) fn encode(self) -> ResponseSnapshotId {
-        let flags = if self.is_clean { IS_CLEAN } else { 0 } | if self.must_compact { MUST_COMPACT } else { 0 };
+        let flags = if self.is_clean { IS_CLEAN } else { 0 }
+            | if self.must_compact { MUST_COMPACT } else { 0 };
         ResponseSnapshotId { end_offset: self.removal_offset.get(), epoch: flags }
     }
 
     pub(crate) fn decode(field: &ResponseSnapshotId) -> Option<LeaderCompaction> {
         let removal_offset = Offset::new(field.end_offset)?;
         let flags = field.epoch;
-        Some(LeaderCompaction { removal_offset, is_clean: flags & IS_CLEAN != 0, must_compact: flags & MUST_COMPACT != 0 })
+        Some(LeaderCompaction {
+            removal_offset,
+            is_clean: flags & IS_CLEAN != 0,
+            must_compact: flags & MUST_COMPACT != 0,
+        })
     }
 }

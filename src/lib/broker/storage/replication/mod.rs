@@ -42,7 +42,8 @@ pub struct Leaders {
 }
 
 impl Leaders {
-    /// Hands a partition to its leader's fetcher, if this replica is a follower. Call whenever the leader or its epoch may have changed.
+    /// Hands a partition to its leader's fetcher, if this replica is a follower. Call whenever the
+    /// leader or its epoch may have changed.
     pub fn follow(&self, partition: &Arc<Partition>) {
         let Some((fetch, _)) = partition.copy_ask() else { return };
         let inbox = {

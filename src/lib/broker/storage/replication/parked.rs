@@ -1,7 +1,8 @@
 //! Tracks delayed follower fetches by broker, so that they can be completed early.
 //!
-//! Requests on one connection are served in order, so a follower's fetch for a new partition would wait behind its own delayed fetch. The
-//! follower sends it over a second connection instead, and that request releases the delayed one.
+//! Requests on one connection are served in order, so a follower's fetch for a new partition would
+//! wait behind its own delayed fetch. The follower sends it over a second connection instead, and
+//! that request releases the delayed one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,7 +38,8 @@ impl ParkedFetches {
 
     /// Registers a follower's fetch. `waiter` is woken when the fetch is released.
     pub fn park(&self, follower: BrokerId, waiter: &Arc<Waiter>) -> ParkedFetch<'_> {
-        let waiting = Arc::new(Entry { waiter: Arc::clone(waiter), is_released: AtomicBool::new(false) });
+        let waiting =
+            Arc::new(Entry { waiter: Arc::clone(waiter), is_released: AtomicBool::new(false) });
         self.lock().entry(follower).or_default().push(Arc::clone(&waiting));
         ParkedFetch { fetches: self, follower, waiting }
     }

@@ -16,8 +16,8 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Returns until when replication must pause at `rate` bytes per second, or `None` if it may proceed. One response may overdraw the
-    /// bucket.
+    /// Returns until when replication must pause at `rate` bytes per second, or `None` if it may
+    /// proceed. One response may overdraw the bucket.
     pub fn pause(&self, now: Tick, rate: u64) -> Option<Tick> {
         let balance = self.take(now, rate, 0);
         let pause_ms = (-balance * 1000.0 / rate as f64).ceil();
@@ -29,8 +29,9 @@ impl Throttle {
     pub fn take(&self, now: Tick, rate: u64, bytes_len: usize) -> f64 {
         let capacity = rate as f64;
         let mut bucket = self.balance.locked();
-        let balance = bucket.map_or(capacity, |(at, balance)| (balance + capacity * now.ms_since(at) as f64 / 1000.0).min(capacity))
-            - bytes_len as f64;
+        let balance = bucket.map_or(capacity, |(at, balance)| {
+            (balance + capacity * now.ms_since(at) as f64 / 1000.0).min(capacity)
+        }) - bytes_len as f64;
         // Two tasks may read the clock in one order and take the lock in the other.
         let at = bucket.map_or(now, |(at, _)| at.max(now));
         *bucket = Some((at, balance));

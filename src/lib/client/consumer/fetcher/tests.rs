@@ -12,14 +12,26 @@ use crate::wire::records::{BatchBuilder, BatchMut, BatchOptions};
 fn setup() -> (Fetcher, BrokerId, BTreeMap<TopicPartition, PartitionFetch>) {
     let client = Client::new(ClientConfig::new("h:1"));
     let fetcher = Fetcher::new(client, Arc::new(Shared::new(ConsumerConfig::default())));
-    let tp = TopicPartition { topic: TopicName::new("t").expect("valid"), partition: PartitionIndex::new(0).expect("valid") };
+    let tp = TopicPartition {
+        topic: TopicName::new("t").expect("valid"),
+        partition: PartitionIndex::new(0).expect("valid"),
+    };
     fetcher.shared.state().add(&tp, Position::At(Offset::ZERO));
     let token = fetcher.shared.state().partitions[&tp].token;
-    let params = FetchParams { topic_id: Uuid::ZERO, offset: Offset::ZERO, leader_epoch: None, last_epoch: None, bytes_max: 1 };
+    let params = FetchParams {
+        topic_id: Uuid::ZERO,
+        offset: Offset::ZERO,
+        leader_epoch: None,
+        last_epoch: None,
+        bytes_max: 1,
+    };
     (
         fetcher,
         BrokerId::new(1).expect("valid"),
-        BTreeMap::from([(tp, PartitionFetch { token, params, is_first_since_pause: false, is_follower: false })]),
+        BTreeMap::from([(
+            tp,
+            PartitionFetch { token, params, is_first_since_pause: false, is_follower: false },
+        )]),
     )
 }
 
@@ -38,7 +50,12 @@ fn top_level_fetch_error_causes_a_backoff() {
             assert_eq!(fetcher.brokers[&broker].backoff_until.is_some(), may_wait, "{code}");
         }
         let mut state = fetcher.shared.state();
-        let (_, cause) = state.partitions.values_mut().next().and_then(|assigned| assigned.fetch_failure.take()).expect("the fetch failed");
+        let (_, cause) = state
+            .partitions
+            .values_mut()
+            .next()
+            .and_then(|assigned| assigned.fetch_failure.take())
+            .expect("the fetch failed");
         assert_eq!(cause.code(), Some(code));
     }
 }
@@ -47,17 +64,35 @@ fn top_level_fetch_error_causes_a_backoff() {
 #[test]
 fn partition_omitted_from_an_incremental_response_is_readable() {
     let (mut fetcher, broker, fetches) = setup();
-    fetcher.shared.state().partitions.values_mut().for_each(|assigned| assigned.record_failure(ClientError::Closed("broker")));
-    fetcher.on_fetched(broker, fetches, Ok(FetchResponse { session_id: 7, ..FetchResponse::default() }));
-    assert!(fetcher.shared.state().partitions.values().all(|assigned| assigned.fetch_failure.is_none()));
+    fetcher
+        .shared
+        .state()
+        .partitions
+        .values_mut()
+        .for_each(|assigned| assigned.record_failure(ClientError::Closed("broker")));
+    fetcher.on_fetched(
+        broker,
+        fetches,
+        Ok(FetchResponse { session_id: 7, ..FetchResponse::default() }),
+    );
+    assert!(
+        fetcher.shared.state().partitions.values().all(|assigned| assigned.fetch_failure.is_none())
+    );
 }
 
 #[test]
 fn authentication_failure_is_reported_without_a_retry_timeout() {
     let (mut fetcher, broker, fetches) = setup();
-    let rejected = ClientError::Login { address: "h:1".to_owned(), user: "u".to_owned(), reason: "no".to_owned() };
+    let rejected = ClientError::Login {
+        address: "h:1".to_owned(),
+        user: "u".to_owned(),
+        reason: "no".to_owned(),
+    };
     fetcher.on_fetched(broker, fetches, Err(rejected));
-    assert!(matches!(fetcher.shared.next_event(), Some(Event::Failed { error: ClientError::Login { .. }, .. })));
+    assert!(matches!(
+        fetcher.shared.next_event(),
+        Some(Event::Failed { error: ClientError::Login { .. }, .. })
+    ));
 }
 
 #[test]
@@ -70,7 +105,15 @@ fn paused_partition_does_not_time_out() {
         assigned.paused = paused;
         drop(state);
         fetcher.plan_fetches(Instant::now(), &mut Instant::now());
-        assert_eq!(fetcher.shared.state().partitions.values().all(|assigned| assigned.fetch_failure.is_none()), is_cleared);
+        assert_eq!(
+            fetcher
+                .shared
+                .state()
+                .partitions
+                .values()
+                .all(|assigned| assigned.fetch_failure.is_none()),
+            is_cleared
+        );
     }
 }
 
@@ -95,8 +138,15 @@ fn batch(at: i64) -> Vec<u8> {
 }
 
 fn with_records(records: Vec<u8>) -> FetchResponse {
-    let partition = ResponsePartition { records: Records::Here(records.into()), ..ResponsePartition::default() };
-    let topic = ResponseTopic { topic: "t".to_owned(), partitions: vec![partition], ..ResponseTopic::default() };
+    let partition = ResponsePartition {
+        records: Records::Here(records.into()),
+        ..ResponsePartition::default()
+    };
+    let topic = ResponseTopic {
+        topic: "t".to_owned(),
+        partitions: vec![partition],
+        ..ResponseTopic::default()
+    };
     FetchResponse { responses: vec![topic], ..FetchResponse::default() }
 }
 
@@ -107,7 +157,10 @@ fn rejected(code: ErrorCode) -> FetchResponse {
 }
 
 /// Seeks the partition to an unresolved position. Returns the partition and its new token.
-fn seek(fetcher: &Fetcher, fetches: &BTreeMap<TopicPartition, PartitionFetch>) -> (TopicPartition, u64) {
+fn seek(
+    fetcher: &Fetcher,
+    fetches: &BTreeMap<TopicPartition, PartitionFetch>,
+) -> (TopicPartition, u64) {
     let tp = fetches.keys().next().expect("exists").clone();
     fetcher.shared.state().add(&tp, Position::Earliest);
     let token = fetcher.shared.state().partitions[&tp].token;
@@ -119,7 +172,12 @@ fn retriable_error_is_recorded() {
     let (mut fetcher, broker, fetches) = setup();
     let cause = |fetcher: &Fetcher| {
         let mut state = fetcher.shared.state();
-        state.partitions.values_mut().next().and_then(|assigned| assigned.fetch_failure.take()).and_then(|(_, cause)| cause.code())
+        state
+            .partitions
+            .values_mut()
+            .next()
+            .and_then(|assigned| assigned.fetch_failure.take())
+            .and_then(|(_, cause)| cause.code())
     };
     for code in [ErrorCode::UnknownServerError, ErrorCode::KafkaStorageError] {
         fetcher.on_fetched(broker, fetches.clone(), Ok(rejected(code)));
@@ -127,7 +185,11 @@ fn retriable_error_is_recorded() {
         assert_eq!(cause(&fetcher), Some(code));
     }
     let (tp, token) = seek(&fetcher, &fetches);
-    fetcher.on_resolved(&tp, token, Err(ClientError::broker("t-0", ErrorCode::UnknownServerError, None)));
+    fetcher.on_resolved(
+        &tp,
+        token,
+        Err(ClientError::broker("t-0", ErrorCode::UnknownServerError, None)),
+    );
     assert!(fetcher.shared.next_event().is_none(), "the lookup is retried");
     assert_eq!(cause(&fetcher), Some(ErrorCode::UnknownServerError));
 }
@@ -136,7 +198,10 @@ fn retriable_error_is_recorded() {
 fn corrupt_log_is_reported_immediately() {
     let (mut fetcher, broker, fetches) = setup();
     fetcher.on_fetched(broker, fetches, Ok(rejected(ErrorCode::CorruptMessage)));
-    assert!(matches!(fetcher.shared.next_event(), Some(Event::Failed { error: ClientError::CorruptRecords { offset: 0, .. }, .. })));
+    assert!(matches!(
+        fetcher.shared.next_event(),
+        Some(Event::Failed { error: ClientError::CorruptRecords { offset: 0, .. }, .. })
+    ));
 }
 
 #[test]
@@ -146,7 +211,10 @@ fn unresolved_position_is_subject_to_the_retry_timeout() {
     fetcher.shared.state().retry_timeout = Some(Duration::ZERO);
     fetcher.on_resolved(&tp, token, Err(ClientError::NoLeader { tp: tp.clone() }));
     fetcher.plan_fetches(Instant::now(), &mut Instant::now());
-    assert!(matches!(fetcher.shared.next_event(), Some(Event::Failed { error: ClientError::NoLeader { .. }, .. })));
+    assert!(matches!(
+        fetcher.shared.next_event(),
+        Some(Event::Failed { error: ClientError::NoLeader { .. }, .. })
+    ));
 }
 
 #[tokio::test]
@@ -159,7 +227,8 @@ async fn position_is_resolved_despite_a_slow_leader() {
         while fetcher.shared.state().partitions[&tp].position.is_none() {
             // Skip the backoff between attempts.
             fetcher.resolve_positions(Instant::now() + Duration::from_secs(60));
-            let task_result = fetcher.tasks.join_next().await.expect("a lookup is running").expect("ends");
+            let task_result =
+                fetcher.tasks.join_next().await.expect("a lookup is running").expect("ends");
             fetcher.on_task_result(task_result);
         }
     };
@@ -171,8 +240,13 @@ async fn record_appended_during_a_time_lookup_is_not_skipped() {
     let client = FakeBroker::start(|_, _| Some(ErrorCode::None)).await.client(|_| ());
     let (_, _, fetches) = setup();
     let seeks = fetches.into_keys().map(|tp| (tp, 0, Position::AtTime(WallMs(1)))).collect();
-    let resolved = resolve(&client, &Shared::new(ConsumerConfig::default()), Duration::from_secs(60), seeks).await;
-    assert!(matches!(&resolved[..], [(_, _, Ok((offset, None)))] if offset.get() == 7), "{resolved:?}");
+    let resolved =
+        resolve(&client, &Shared::new(ConsumerConfig::default()), Duration::from_secs(60), seeks)
+            .await;
+    assert!(
+        matches!(&resolved[..], [(_, _, Ok((offset, None)))] if offset.get() == 7),
+        "{resolved:?}"
+    );
 }
 
 #[test]
@@ -181,7 +255,8 @@ fn offset_reset_is_delivered_after_prefetched_records() {
     fetcher.on_fetched(broker, fetches.clone(), Ok(with_records([batch(0), batch(1)].concat())));
     fetches.values_mut().for_each(|fetch| fetch.params.offset = Offset::new(2).expect("valid"));
     fetcher.on_fetched(broker, fetches.clone(), Ok(rejected(ErrorCode::OffsetOutOfRange)));
-    let (tp, token) = fetches.iter().map(|(tp, fetch)| (tp.clone(), fetch.token)).next().expect("exists");
+    let (tp, token) =
+        fetches.iter().map(|(tp, fetch)| (tp.clone(), fetch.token)).next().expect("exists");
     fetcher.on_resolved(&tp, token, Ok((Offset::new(10).expect("valid"), None)));
     let mut positions = Vec::new();
     while fetcher.shared.next_event().is_some() {
@@ -194,7 +269,12 @@ fn offset_reset_is_delivered_after_prefetched_records() {
 fn offset_reset_clears_the_last_epoch() {
     let (mut fetcher, _, fetches) = setup();
     let (tp, token) = seek(&fetcher, &fetches);
-    fetcher.shared.state().partitions.values_mut().for_each(|assigned| assigned.last_epoch = LeaderEpoch::new(3));
+    fetcher
+        .shared
+        .state()
+        .partitions
+        .values_mut()
+        .for_each(|assigned| assigned.last_epoch = LeaderEpoch::new(3));
     fetcher.on_resolved(&tp, token, Ok((Offset::ZERO, None)));
     assert_eq!(fetcher.shared.state().partitions[&tp].last_epoch, None);
 }
@@ -203,12 +283,18 @@ fn offset_reset_clears_the_last_epoch() {
 fn repeated_divergence_in_one_leader_epoch_rewinds_only_once() {
     let (mut fetcher, broker, mut fetches) = setup();
     let mut diverged = with_records(Vec::new());
-    (diverged.responses[0].partitions[0].diverging_epoch.epoch, diverged.responses[0].partitions[0].diverging_epoch.end_offset) = (0, 0);
+    (
+        diverged.responses[0].partitions[0].diverging_epoch.epoch,
+        diverged.responses[0].partitions[0].diverging_epoch.end_offset,
+    ) = (0, 0);
     for (leader_epoch, is_rewound) in [(1, true), (2, true), (2, false)] {
-        for (offset, response) in [(Offset::ZERO, with_records(batch(0))), (Offset::ZERO.next(), diverged.clone())] {
-            fetches
-                .values_mut()
-                .for_each(|fetch| (fetch.params.offset, fetch.params.leader_epoch) = (offset, LeaderEpoch::new(leader_epoch)));
+        for (offset, response) in
+            [(Offset::ZERO, with_records(batch(0))), (Offset::ZERO.next(), diverged.clone())]
+        {
+            fetches.values_mut().for_each(|fetch| {
+                (fetch.params.offset, fetch.params.leader_epoch) =
+                    (offset, LeaderEpoch::new(leader_epoch))
+            });
             fetcher.on_fetched(broker, fetches.clone(), Ok(response));
         }
         assert!(matches!(fetcher.shared.next_event(), Some(Event::Records(_))));
@@ -230,7 +316,10 @@ fn records_from_two_leaders_are_delivered_once() {
 fn overflowing_offset_is_reported_as_corruption() {
     let (mut fetcher, broker, fetches) = setup();
     fetcher.on_fetched(broker, fetches, Ok(with_records(batch(i64::MAX))));
-    assert!(matches!(fetcher.shared.next_event(), Some(Event::Failed { error: ClientError::CorruptRecords { .. }, .. })));
+    assert!(matches!(
+        fetcher.shared.next_event(),
+        Some(Event::Failed { error: ClientError::CorruptRecords { .. }, .. })
+    ));
 }
 
 #[test]
@@ -274,30 +363,53 @@ fn batches_before_a_corrupt_one_are_delivered() {
     let (mut fetcher, broker, mut fetches) = setup();
     let mut corrupt = batch(2);
     *corrupt.last_mut().expect("has bytes") ^= 1;
-    fetcher.on_fetched(broker, fetches.clone(), Ok(with_records([batch(0), batch(1), corrupt.clone(), batch(3)].concat())));
-    let Some(Event::Records(fetched)) = fetcher.shared.next_event() else { panic!("two batches are valid") };
-    assert_eq!((fetched.next_offset().get(), fetched.batches().filter(Result::is_ok).count()), (2, 2));
+    fetcher.on_fetched(
+        broker,
+        fetches.clone(),
+        Ok(with_records([batch(0), batch(1), corrupt.clone(), batch(3)].concat())),
+    );
+    let Some(Event::Records(fetched)) = fetcher.shared.next_event() else {
+        panic!("two batches are valid")
+    };
+    assert_eq!(
+        (fetched.next_offset().get(), fetched.batches().filter(Result::is_ok).count()),
+        (2, 2)
+    );
     assert!(fetcher.shared.next_event().is_none(), "the next fetch reports the corruption");
     fetches.values_mut().for_each(|fetch| fetch.params.offset = fetched.next_offset());
     fetcher.on_fetched(broker, fetches, Ok(with_records([corrupt, batch(3)].concat())));
-    assert!(matches!(fetcher.shared.next_event(), Some(Event::Failed { error: ClientError::CorruptRecords { offset: 2, .. }, .. })));
+    assert!(matches!(
+        fetcher.shared.next_event(),
+        Some(Event::Failed { error: ClientError::CorruptRecords { offset: 2, .. }, .. })
+    ));
 }
 
 /// A larger response would close the connection, and the retry would get the same response.
 #[test]
 fn fetch_size_is_below_the_response_limit() {
     let config = ConsumerConfig { fetch_bytes_max: i32::MAX, ..ConsumerConfig::default() };
-    let max_bytes = request(&config, FetchSession::default().next_request(std::iter::empty())).max_bytes;
+    let max_bytes =
+        request(&config, FetchSession::default().next_request(std::iter::empty())).max_bytes;
     assert!(usize::try_from(max_bytes).is_ok_and(|bytes| bytes < limits::ANSWER_BYTES_MAX));
 }
 
-/// Only the leader can tell whether a position is out of range or truncated, and it may accept credentials that a follower rejects.
+/// Only the leader can tell whether a position is out of range or truncated, and it may accept
+/// credentials that a follower rejects.
 #[test]
 fn follower_error_falls_back_to_the_leader() {
     let mut diverged = with_records(Vec::new());
     diverged.responses[0].partitions[0].diverging_epoch.epoch = 0;
-    let login = ClientError::Login { address: "h:1".to_owned(), user: "u".to_owned(), reason: "no".to_owned() };
-    for result in [Ok(rejected(ErrorCode::OffsetOutOfRange)), Ok(rejected(ErrorCode::CorruptMessage)), Ok(diverged), Err(login)] {
+    let login = ClientError::Login {
+        address: "h:1".to_owned(),
+        user: "u".to_owned(),
+        reason: "no".to_owned(),
+    };
+    for result in [
+        Ok(rejected(ErrorCode::OffsetOutOfRange)),
+        Ok(rejected(ErrorCode::CorruptMessage)),
+        Ok(diverged),
+        Err(login),
+    ] {
         let (mut fetcher, broker, mut fetches) = setup();
         fetches.values_mut().for_each(|fetch| fetch.is_follower = true);
         fetcher.on_fetched(broker, fetches, result);
@@ -327,13 +439,24 @@ fn unresponsive_follower_falls_back_to_the_leader() {
         offline: Vec::new(),
     };
     fetcher.client.update_cluster(|cluster| {
-        cluster.brokers.extend([leader, follower].map(|id| (id, BrokerInfo { id, address: "h:1".to_owned(), rack: None })));
-        cluster
-            .topics
-            .insert(tp.topic.clone(), TopicInfo { name: tp.topic.clone(), id: None, internal: false, partitions: vec![partition] });
+        cluster.brokers.extend(
+            [leader, follower]
+                .map(|id| (id, BrokerInfo { id, address: "h:1".to_owned(), rack: None })),
+        );
+        cluster.topics.insert(
+            tp.topic.clone(),
+            TopicInfo {
+                name: tp.topic.clone(),
+                id: None,
+                internal: false,
+                partitions: vec![partition],
+            },
+        );
     });
     fetcher.replicas.set(tp, follower, now);
-    let targets_at = |fetcher: &mut Fetcher, at: Instant| Vec::from_iter(fetcher.plan_fetches(at, &mut { at }).0.into_keys());
+    let targets_at = |fetcher: &mut Fetcher, at: Instant| {
+        Vec::from_iter(fetcher.plan_fetches(at, &mut { at }).0.into_keys())
+    };
     assert_eq!(targets_at(&mut fetcher, now), [follower]);
     fetcher.brokers.entry(follower).or_default().in_flight_since = Some(now);
     assert_eq!(targets_at(&mut fetcher, now + FOLLOWER_TIMEOUT), []);

@@ -1,4 +1,5 @@
-//! The assignors that the leader of a classic group runs: range, roundrobin, sticky and cooperative-sticky.
+//! The assignors that the leader of a classic group runs: range, roundrobin, sticky and
+//! cooperative-sticky.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,11 @@ pub(super) struct MemberSubscription {
 pub(super) type Assignment = BTreeMap<String, BTreeSet<TopicPartition>>;
 
 /// Encodes the assignor's user data for a subscription.
-pub(super) fn user_data(assignor: Assignor, owned: &BTreeSet<TopicPartition>, generation: Option<i32>) -> Option<Bytes> {
+pub(super) fn user_data(
+    assignor: Assignor,
+    owned: &BTreeSet<TopicPartition>,
+    generation: Option<i32>,
+) -> Option<Bytes> {
     let mut out = Writer::default();
     match assignor {
         Assignor::Range | Assignor::RoundRobin => return None,
@@ -36,15 +41,28 @@ pub(super) fn user_data(assignor: Assignor, owned: &BTreeSet<TopicPartition>, ge
 }
 
 /// Computes the assignment. `partitions_count` has the partition count of each topic.
-pub(super) fn assign(assignor: Assignor, members: &[MemberSubscription], partitions_count: &BTreeMap<TopicName, usize>) -> Assignment {
+pub(super) fn assign(
+    assignor: Assignor,
+    members: &[MemberSubscription],
+    partitions_count: &BTreeMap<TopicName, usize>,
+) -> Assignment {
     let mut members: Vec<&MemberSubscription> = members.iter().collect();
-    // Static members come first, ordered by instance id, so that they get the same partitions after a restart.
-    members.order_by_key(|member| (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone()));
-    let mut assignment: Assignment = members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_map();
+    // Static members come first, ordered by instance id, so that they get the same partitions after
+    // a restart.
+    members.order_by_key(|member| {
+        (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone())
+    });
+    let mut assignment: Assignment =
+        members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_map();
     match assignor {
         Assignor::Range => range(&members, partitions_count, &mut assignment),
         Assignor::RoundRobin => round_robin(&members, partitions_count, &mut assignment),
-        Assignor::Sticky => sticky(&members, partitions_count, &claims(&members, previous_from_user_data), &mut assignment),
+        Assignor::Sticky => sticky(
+            &members,
+            partitions_count,
+            &claims(&members, previous_from_user_data),
+            &mut assignment,
+        ),
         Assignor::CooperativeSticky => {
             let claims = claims(&members, previous_from_subscription);
             sticky(&members, partitions_count, &claims, &mut assignment);
@@ -63,10 +81,16 @@ fn partitions(topic: &TopicName, count: usize) -> impl Iterator<Item = TopicPart
     numbers.map(|partition| TopicPartition { topic: topic.clone(), partition })
 }
 
-/// Assigns consecutive partitions of each topic. The first members get one more if the division has a remainder.
-fn range(members: &[&MemberSubscription], topics: &BTreeMap<TopicName, usize>, assignment: &mut Assignment) {
+/// Assigns consecutive partitions of each topic. The first members get one more if the division has
+/// a remainder.
+fn range(
+    members: &[&MemberSubscription],
+    topics: &BTreeMap<TopicName, usize>,
+    assignment: &mut Assignment,
+) {
     for (topic, count) in topics {
-        let subscribers: Vec<&&MemberSubscription> = members.iter().filter(|member| subscribes(member, topic)).collect();
+        let subscribers: Vec<&&MemberSubscription> =
+            members.iter().filter(|member| subscribes(member, topic)).collect();
         if subscribers.is_empty() {
             continue;
         }
@@ -81,7 +105,11 @@ fn range(members: &[&MemberSubscription], topics: &BTreeMap<TopicName, usize>, a
 }
 
 /// Assigns all partitions in rotation, skipping members that do not subscribe to the topic.
-fn round_robin(members: &[&MemberSubscription], topics: &BTreeMap<TopicName, usize>, assignment: &mut Assignment) {
+fn round_robin(
+    members: &[&MemberSubscription],
+    topics: &BTreeMap<TopicName, usize>,
+    assignment: &mut Assignment,
+) {
     let mut next_index = 0;
     for (topic, count) in topics {
         if !members.iter().any(|member| subscribes(member, topic)) {
@@ -90,7 +118,10 @@ fn round_robin(members: &[&MemberSubscription], topics: &BTreeMap<TopicName, usi
         for tp in partitions(topic, *count) {
             let subscriber = (0..members.len()).find_map(|step| {
                 let at = (next_index + step) % members.len();
-                members.get(at).filter(|member| subscribes(member, topic)).map(|member| (at, member))
+                members
+                    .get(at)
+                    .filter(|member| subscribes(member, topic))
+                    .map(|member| (at, member))
             });
             let Some((at, subscriber)) = subscriber else { continue };
             next_index = at + 1;
@@ -115,10 +146,16 @@ fn previous_from_user_data(member: &MemberSubscription) -> PreviousAssignment {
         let generation = if input.left() < 4 { -1 } else { i32::get(V0, &mut input)? };
         Ok((owned, generation))
     };
-    member.subscription.user_data.as_ref().and_then(|data| read(data).ok()).unwrap_or_else(|| previous_from_subscription(member))
+    member
+        .subscription
+        .user_data
+        .as_ref()
+        .and_then(|data| read(data).ok())
+        .unwrap_or_else(|| previous_from_subscription(member))
 }
 
-/// Returns the previous owner of each partition. The newest generation wins, and two claims from the same generation cancel out.
+/// Returns the previous owner of each partition. The newest generation wins, and two claims from
+/// the same generation cancel out.
 fn claims(
     members: &[&MemberSubscription],
     previous: impl Fn(&MemberSubscription) -> PreviousAssignment,
@@ -129,7 +166,9 @@ fn claims(
         for tp in owned {
             match best.get_mut(&tp) {
                 None => drop(best.insert(tp, (generation, Some(member.id.clone())))),
-                Some((newest, owner)) if *newest < generation => (*newest, *owner) = (generation, Some(member.id.clone())),
+                Some((newest, owner)) if *newest < generation => {
+                    (*newest, *owner) = (generation, Some(member.id.clone()))
+                }
                 Some((newest, owner)) if *newest == generation => *owner = None,
                 Some(_) => (),
             }
@@ -147,11 +186,24 @@ fn sticky(
 ) {
     let subscribers: BTreeMap<&TopicName, Vec<&str>> = topics
         .keys()
-        .map(|topic| (topic, members.iter().filter(|member| subscribes(member, topic)).map(|member| member.id.as_str()).collect()))
+        .map(|topic| {
+            (
+                topic,
+                members
+                    .iter()
+                    .filter(|member| subscribes(member, topic))
+                    .map(|member| member.id.as_str())
+                    .collect(),
+            )
+        })
         .collect_map();
     let mut unassigned: Vec<TopicPartition> = Vec::new();
     for (topic, count) in topics {
-        let Some(subscribers) = subscribers.get(topic).filter(|subscribers| !subscribers.is_empty()) else { continue };
+        let Some(subscribers) =
+            subscribers.get(topic).filter(|subscribers| !subscribers.is_empty())
+        else {
+            continue;
+        };
         for tp in partitions(topic, *count) {
             match claims.get(&tp).filter(|owner| subscribers.contains(&owner.as_str())) {
                 Some(owner) => drop(assignment.entry(owner.clone()).or_default().insert(tp)),
@@ -162,7 +214,9 @@ fn sticky(
     // Partitions with the fewest subscribers are assigned first.
     unassigned.order_by_key(|tp| subscribers.get(&tp.topic).map_or(0, Vec::len));
     for tp in unassigned {
-        let Some(subscriber) = least_loaded(subscribers.get(&tp.topic), assignment) else { continue };
+        let Some(subscriber) = least_loaded(subscribers.get(&tp.topic), assignment) else {
+            continue;
+        };
         assignment.entry(subscriber).or_default().insert(tp);
     }
     balance(&subscribers, assignment);
@@ -173,20 +227,26 @@ fn least_loaded(subscribers: Option<&Vec<&str>>, assignment: &Assignment) -> Opt
     subscribers?.iter().min_by_key(load).map(|subscriber| (*subscriber).to_owned())
 }
 
-/// Moves partitions to members that have at least two fewer. Each move lowers the sum of the squared loads, so the loop terminates.
+/// Moves partitions to members that have at least two fewer. Each move lowers the sum of the
+/// squared loads, so the loop terminates.
 fn balance(subscribers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assignment) {
     loop {
         let mut by_load: Vec<String> = assignment.keys().cloned().collect();
-        by_load.order_by_key(|member| std::cmp::Reverse(assignment.get(member).map_or(0, BTreeSet::len)));
+        by_load.order_by_key(|member| {
+            std::cmp::Reverse(assignment.get(member).map_or(0, BTreeSet::len))
+        });
         let step = by_load.iter().find_map(|from| {
             let owned = assignment.get(from)?;
-            // The last partitions move first, so that a member keeps its lowest ones, as with the other assignors.
+            // The last partitions move first, so that a member keeps its lowest ones, as with the
+            // other assignors.
             let mut topic = None;
-            owned.iter().rev().filter(|tp| topic.replace(&tp.topic) != Some(&tp.topic)).find_map(|tp| {
-                let to = least_loaded(subscribers.get(&tp.topic), assignment)?;
-                let gain = assignment.get(&to).map_or(0, BTreeSet::len) + 1 < owned.len();
-                gain.then(|| (from.clone(), to, tp.clone()))
-            })
+            owned.iter().rev().filter(|tp| topic.replace(&tp.topic) != Some(&tp.topic)).find_map(
+                |tp| {
+                    let to = least_loaded(subscribers.get(&tp.topic), assignment)?;
+                    let gain = assignment.get(&to).map_or(0, BTreeSet::len) + 1 < owned.len();
+                    gain.then(|| (from.clone(), to, tp.clone()))
+                },
+            )
         });
         let Some((from, to, tp)) = step else { return };
         assignment.entry(from).or_default().remove(&tp);
@@ -194,13 +254,19 @@ fn balance(subscribers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assig
     }
 }
 
-/// Withholds the partitions that another member must revoke first. They are assigned in the next rebalance (KIP-429). A member with the
-/// winning claim keeps its partition.
-fn withhold_owned(members: &[&MemberSubscription], claims: &BTreeMap<TopicPartition, String>, assignment: &mut Assignment) {
+/// Withholds the partitions that another member must revoke first. They are assigned in the next
+/// rebalance (KIP-429). A member with the winning claim keeps its partition.
+fn withhold_owned(
+    members: &[&MemberSubscription],
+    claims: &BTreeMap<TopicPartition, String>,
+    assignment: &mut Assignment,
+) {
     for member in members {
         for (other, partitions) in assignment.iter_mut() {
             if *other != member.id {
-                partitions.retain(|tp| !member.subscription.owned.contains(tp) || claims.get(tp) == Some(other));
+                partitions.retain(|tp| {
+                    !member.subscription.owned.contains(tp) || claims.get(tp) == Some(other)
+                });
             }
         }
     }
@@ -216,7 +282,12 @@ mod tests {
         TopicName::new(&format!("t{nth}")).expect("valid")
     }
 
-    fn member(id: &str, topics: &[usize], owned: BTreeSet<TopicPartition>, assignor: Assignor) -> MemberSubscription {
+    fn member(
+        id: &str,
+        topics: &[usize],
+        owned: BTreeSet<TopicPartition>,
+        assignor: Assignor,
+    ) -> MemberSubscription {
         let subscription = Subscription {
             topics: topics.iter().map(|nth| topic(*nth).to_string()).collect(),
             user_data: user_data(assignor, &owned, Some(1)),
@@ -231,13 +302,25 @@ mod tests {
         counts.iter().enumerate().map(|(nth, count)| (topic(nth), *count)).collect()
     }
 
-    fn check(assignor: Assignor, members: &[(&str, &[usize])], topics: &[usize], expected: &[(&str, &[&str])]) {
-        let members: Vec<MemberSubscription> = members.iter().map(|(id, topics)| member(id, topics, BTreeSet::new(), assignor)).collect();
+    fn check(
+        assignor: Assignor,
+        members: &[(&str, &[usize])],
+        topics: &[usize],
+        expected: &[(&str, &[&str])],
+    ) {
+        let members: Vec<MemberSubscription> = members
+            .iter()
+            .map(|(id, topics)| member(id, topics, BTreeSet::new(), assignor))
+            .collect();
         let assigned = assign(assignor, &members, &counts(topics));
-        let seen: Vec<(String, Vec<String>)> =
-            assigned.into_iter().map(|(id, tps)| (id, tps.iter().map(ToString::to_string).collect())).collect();
-        let expected: Vec<(String, Vec<String>)> =
-            expected.iter().map(|(id, tps)| ((*id).to_owned(), tps.iter().map(|tp| (*tp).to_owned()).collect())).collect();
+        let seen: Vec<(String, Vec<String>)> = assigned
+            .into_iter()
+            .map(|(id, tps)| (id, tps.iter().map(ToString::to_string).collect()))
+            .collect();
+        let expected: Vec<(String, Vec<String>)> = expected
+            .iter()
+            .map(|(id, tps)| ((*id).to_owned(), tps.iter().map(|tp| (*tp).to_owned()).collect()))
+            .collect();
         assert_eq!(seen, expected, "{assignor:?}");
     }
 
@@ -272,7 +355,12 @@ mod tests {
     }
 
     fn all() -> impl Strategy<Value = Assignor> {
-        prop_oneof![Just(Assignor::Range), Just(Assignor::RoundRobin), Just(Assignor::Sticky), Just(Assignor::CooperativeSticky)]
+        prop_oneof![
+            Just(Assignor::Range),
+            Just(Assignor::RoundRobin),
+            Just(Assignor::Sticky),
+            Just(Assignor::CooperativeSticky)
+        ]
     }
 
     proptest! {
@@ -341,8 +429,10 @@ mod tests {
     #[test]
     fn partition_is_withheld_until_its_owner_revokes_it() {
         let owned: BTreeSet<TopicPartition> = partitions(&topic(0), 4).collect();
-        let members =
-            [member("a", &[0], owned, Assignor::CooperativeSticky), member("b", &[0], BTreeSet::new(), Assignor::CooperativeSticky)];
+        let members = [
+            member("a", &[0], owned, Assignor::CooperativeSticky),
+            member("b", &[0], BTreeSet::new(), Assignor::CooperativeSticky),
+        ];
         let assigned = assign(Assignor::CooperativeSticky, &members, &counts(&[4]));
         assert_eq!(assigned.get("a").map(BTreeSet::len), Some(2));
         assert_eq!(assigned.get("b").map(BTreeSet::len), Some(0));
@@ -351,7 +441,8 @@ mod tests {
     #[test]
     fn older_claim_does_not_displace_the_current_owner() {
         let owned = |count| partitions(&topic(0), count).collect::<BTreeSet<_>>();
-        let mut members = [("a", 3), ("b", 6)].map(|(id, count)| member(id, &[0], owned(count), Assignor::CooperativeSticky));
+        let mut members = [("a", 3), ("b", 6)]
+            .map(|(id, count)| member(id, &[0], owned(count), Assignor::CooperativeSticky));
         members[0].subscription.generation = Some(9);
         assert_eq!(assign(Assignor::CooperativeSticky, &members, &counts(&[6]))["a"], owned(3));
     }

@@ -1,8 +1,10 @@
-//! The classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. One member, the leader, computes the assignment.
+//! The classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. One member, the
+//! leader, computes the assignment.
 //!
-//! An eager member revokes all partitions before it rejoins. A cooperative member, whose assignors are all cooperative, keeps fetching,
-//! revokes only what the new assignment takes away, and then joins once more (KIP-429). The first assignment of a new cooperative member
-//! can therefore be empty although partitions will follow.
+//! An eager member revokes all partitions before it rejoins. A cooperative member, whose assignors
+//! are all cooperative, keeps fetching, revokes only what the new assignment takes away, and then
+//! joins once more (KIP-429). The first assignment of a new cooperative member can therefore be
+//! empty although partitions will follow.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -18,13 +20,16 @@ use crate::client::{Assignor, Client, ClientError, ConnectionSlot, Target, Topic
 use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
 use crate::wire::api::Request;
 use crate::wire::api::k03_metadata::MetadataRequest;
-use crate::wire::api::k11_join_group::{JoinGroupRequest, JoinGroupResponse, RequestProtocol, ResponseMember};
+use crate::wire::api::k11_join_group::{
+    JoinGroupRequest, JoinGroupResponse, RequestProtocol, ResponseMember,
+};
 use crate::wire::api::k12_heartbeat::HeartbeatRequest;
 use crate::wire::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
 use crate::wire::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
 use crate::wire::error::ErrorCode;
 
-/// After this many heartbeats without a rebalance, no other member is still revoking partitions for this one.
+/// After this many heartbeats without a rebalance, no other member is still revoking partitions for
+/// this one.
 const STABLE_HEARTBEATS: u32 = 2;
 /// How many times metadata is requested again before a previously known topic counts as deleted.
 const MISSING_TOPIC_RETRIES: u32 = 5;
@@ -33,13 +38,15 @@ type PartitionCounts = BTreeMap<TopicName, usize>;
 
 pub(super) struct ClassicProtocol {
     member: Member,
-    /// The previous generation's assignment, for the sticky assignor. Unlike `owned`, it survives an eager revocation.
+    /// The previous generation's assignment, for the sticky assignor. Unlike `owned`, it survives
+    /// an eager revocation.
     previous: BTreeSet<TopicPartition>,
     /// On the leader, the topics that the current assignment was computed for.
     leader_topics: Option<PartitionCounts>,
     /// The topics of the last JoinGroup request.
     topics: BTreeSet<TopicName>,
-    /// Carries the requests that the coordinator delays until all members have joined. Members that share a client must not share it.
+    /// Carries the requests that the coordinator delays until all members have joined. Members that
+    /// share a client must not share it.
     join_connection: ConnectionSlot,
     heartbeats: Heartbeats,
 }
@@ -55,7 +62,12 @@ struct Heartbeats {
 
 impl Heartbeats {
     fn new() -> Heartbeats {
-        Heartbeats { successes: 0, last_success: Instant::now(), failures: 0, last_topic_check: Instant::now() }
+        Heartbeats {
+            successes: 0,
+            last_success: Instant::now(),
+            failures: 0,
+            last_topic_check: Instant::now(),
+        }
     }
 }
 
@@ -84,7 +96,8 @@ impl Protocol for ClassicProtocol {
                     member.announce();
                 }
             }
-            // If the coordinator has moved, the member can find the new one within its session and need not rejoin.
+            // If the coordinator has moved, the member can find the new one within its session and
+            // need not rejoin.
             Err(Interrupt::Retriable(_)) if heartbeats.last_success.elapsed() < session_timeout => {
                 heartbeats.failures += 1;
                 member.client.forget_coordinator(&member.group);
@@ -94,12 +107,18 @@ impl Protocol for ClassicProtocol {
         if heartbeats.last_topic_check.elapsed() >= member.client.config().metadata_age_max {
             heartbeats.last_topic_check = Instant::now();
             // The check must be short, because it delays the next heartbeat.
-            if tokio::time::timeout(session_timeout / 3, self.have_topics_changed()).await == Ok(true) {
+            if tokio::time::timeout(session_timeout / 3, self.have_topics_changed()).await
+                == Ok(true)
+            {
                 return Err(Interrupt::Rebalance);
             }
         }
         // The first failure may have used up most of the session, so its retry comes early.
-        Ok(if self.heartbeats.failures == 1 { interval.min(self.member.client.config().retry_delay()) } else { interval })
+        Ok(if self.heartbeats.failures == 1 {
+            interval.min(self.member.client.config().retry_delay())
+        } else {
+            interval
+        })
     }
 
     async fn recover(&mut self, interrupt: Interrupt) -> ControlFlow<()> {
@@ -126,7 +145,12 @@ impl ClassicProtocol {
     }
 
     fn is_cooperative(&self) -> bool {
-        self.member.shared.config.assignors.iter().all(|assignor| *assignor == Assignor::CooperativeSticky)
+        self.member
+            .shared
+            .config
+            .assignors
+            .iter()
+            .all(|assignor| *assignor == Assignor::CooperativeSticky)
     }
 
     /// Joins the next generation and takes over its assignment.
@@ -141,7 +165,8 @@ impl ClassicProtocol {
         self.member.epoch = Some(joined.generation_id);
         self.member.publish();
         let protocol = joined.protocol_name.clone().unwrap_or_default();
-        // The assignor that the group chose decides this. It can be eager although this member prefers a cooperative one, or vice versa.
+        // The assignor that the group chose decides this. It can be eager although this member
+        // prefers a cooperative one, or vice versa.
         let is_complete = Assignor::parse(&protocol) != Some(Assignor::CooperativeSticky);
         let assignments = if joined.leader == joined.member_id {
             self.compute_assignments(&protocol, &joined).await.map_err(Interrupt::Retriable)?
@@ -161,32 +186,56 @@ impl ClassicProtocol {
         };
         let synced = self.send_delayed(&request).await?;
         self.check(synced.error_code)?;
-        let assigned = decode_assignment(synced.assignment)
-            .map_err(|source| Interrupt::Fatal(ClientError::Malformed { address: request.group_id, api: "SyncGroup", source }))?;
+        let assigned = decode_assignment(synced.assignment).map_err(|source| {
+            Interrupt::Fatal(ClientError::Malformed {
+                address: request.group_id,
+                api: "SyncGroup",
+                source,
+            })
+        })?;
         if may_be_stale && !self.is_current(&assigned).await {
-            // Rejoining causes a rebalance even on a follower, because its subscription now includes a generation and so has changed.
+            // Rejoining causes a rebalance even on a follower, because its subscription now
+            // includes a generation and so has changed.
             self.previous = assigned;
             return Err(Interrupt::Rebalance);
         }
         self.apply_assignment(assigned, is_complete).await
     }
 
-    /// Checks the assignment that a restarted static member got back (KIP-345). It must contain only subscribed topics, and each of their
-    /// partitions must have an owner. The coordinator checks neither. Returns `true` if the requests for the check fail.
+    /// Checks the assignment that a restarted static member got back (KIP-345). It must contain
+    /// only subscribed topics, and each of their partitions must have an owner. The coordinator
+    /// checks neither. Returns `true` if the requests for the check fail.
     async fn is_current(&self, assigned: &BTreeSet<TopicPartition>) -> bool {
         if !assigned.iter().all(|tp| self.topics.contains(&tp.topic)) {
             return false;
         }
         let admin = self.member.client.admin();
         // The leader checks the topics of all members.
-        let topics = self.leader_topics.iter().flat_map(BTreeMap::keys).chain(&self.topics).cloned().collect();
-        let requests = async { tokio::try_join!(admin.describe_group(&self.member.group), self.partition_counts(topics)) };
+        let topics = self
+            .leader_topics
+            .iter()
+            .flat_map(BTreeMap::keys)
+            .chain(&self.topics)
+            .cloned()
+            .collect();
+        let requests = async {
+            tokio::try_join!(
+                admin.describe_group(&self.member.group),
+                self.partition_counts(topics)
+            )
+        };
         // The check must be short, because it delays the first heartbeat.
-        let Ok(Ok((group, counts))) = tokio::time::timeout(self.member.shared.config.session_timeout / 3, requests).await else {
+        let Ok(Ok((group, counts))) =
+            tokio::time::timeout(self.member.shared.config.session_timeout / 3, requests).await
+        else {
             return true;
         };
         let mut owned_counts: BTreeMap<&TopicName, usize> = BTreeMap::new();
-        group.members.iter().flat_map(|member| &member.assigned).for_each(|tp| *owned_counts.entry(&tp.topic).or_default() += 1);
+        group
+            .members
+            .iter()
+            .flat_map(|member| &member.assigned)
+            .for_each(|tp| *owned_counts.entry(&tp.topic).or_default() += 1);
         counts.iter().all(|(topic, count)| owned_counts.get(topic).unwrap_or(&0) >= count)
     }
 
@@ -198,11 +247,18 @@ impl ClassicProtocol {
                 let subscription = Subscription {
                     topics: self.topics.iter().map(ToString::to_string).collect(),
                     user_data: user_data(*assignor, &self.previous, member.epoch),
-                    owned: if self.is_cooperative() { member.owned.clone() } else { BTreeSet::new() },
+                    owned: if self.is_cooperative() {
+                        member.owned.clone()
+                    } else {
+                        BTreeSet::new()
+                    },
                     generation: member.epoch,
                     rack: member.rack(),
                 };
-                RequestProtocol { name: assignor.name().to_owned(), metadata: subscription.encode() }
+                RequestProtocol {
+                    name: assignor.name().to_owned(),
+                    metadata: subscription.encode(),
+                }
             };
             let request = JoinGroupRequest {
                 group_id: member.group.clone(),
@@ -218,21 +274,26 @@ impl ClassicProtocol {
             if ErrorCode::from(response.error_code) != ErrorCode::MemberIdRequired {
                 return self.check(response.error_code).map(|()| response);
             }
-            // The coordinator issues an id before it admits a new member (KIP-394). From now on, closing the consumer must leave the group.
+            // The coordinator issues an id before it admits a new member (KIP-394). From now on,
+            // closing the consumer must leave the group.
             self.member.id = response.member_id;
             self.member.publish();
         }
         Err(Interrupt::Rebalance)
     }
 
-    /// Sends a request that the coordinator delays until all members have joined. That can take minutes, so the member waits only while
-    /// the coordinator responds to other requests.
+    /// Sends a request that the coordinator delays until all members have joined. That can take
+    /// minutes, so the member waits only while the coordinator responds to other requests.
     async fn send_delayed<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         let Member { client, shared, group, .. } = &self.member;
         let coordinator = client.coordinator(group).await?;
         let connection = client.dedicated_connection(&self.join_connection, coordinator).await?;
         let timeout = shared.config.poll_interval_max + client.config().request_timeout;
-        let response = async { connection.receive(connection.submit(i16::MAX, request, Vec::new()).await?.timeout(timeout)).await };
+        let response = async {
+            connection
+                .receive(connection.submit(i16::MAX, request, Vec::new()).await?.timeout(timeout))
+                .await
+        };
         tokio::select! {
             response = response => response,
             error = self.probe(coordinator) => {
@@ -245,7 +306,11 @@ impl ClassicProtocol {
     /// Sends small requests to the coordinator on another connection, until one fails.
     async fn probe(&self, coordinator: BrokerId) -> ClientError {
         let Member { client, shared, .. } = &self.member;
-        let request = MetadataRequest { topics: Some(Vec::new()), allow_auto_topic_creation: false, ..MetadataRequest::default() };
+        let request = MetadataRequest {
+            topics: Some(Vec::new()),
+            allow_auto_topic_creation: false,
+            ..MetadataRequest::default()
+        };
         let started = Instant::now();
         let config = client.config();
         loop {
@@ -254,7 +319,8 @@ impl ClassicProtocol {
                 client.mark_unresponsive(coordinator);
                 return error;
             }
-            // An error response would have arrived by now. The coordinator is waiting for other members, so earlier errors are obsolete.
+            // An error response would have arrived by now. The coordinator is waiting for other
+            // members, so earlier errors are obsolete.
             if started.elapsed() >= config.request_timeout.min(config.api_timeout / 2) {
                 shared.state().coordinator_failure = None;
             }
@@ -273,7 +339,11 @@ impl ClassicProtocol {
         let coordinator = client.coordinator(group).await?;
         // If the coordinator stalls, the member needs the rest of its session to find the next one.
         let timeout = shared.config.session_timeout * 2 / 3;
-        let response = client.request(Target::Broker(coordinator), &request).timeout(timeout, "session.timeout.ms").send().await?;
+        let response = client
+            .request(Target::Broker(coordinator), &request)
+            .timeout(timeout, "session.timeout.ms")
+            .send()
+            .await?;
         self.check(response.error_code)
     }
 
@@ -286,18 +356,27 @@ impl ClassicProtocol {
         }
     }
 
-    /// Returns the subscribed topics. A pattern selects from the existing topics that are not internal.
+    /// Returns the subscribed topics. A pattern selects from the existing topics that are not
+    /// internal.
     async fn subscribed_topics(&self) -> Result<BTreeSet<TopicName>, ClientError> {
         if let Subscribed::Topics(topics) = &self.member.subscribed {
             return Ok(topics.clone());
         }
         let cluster = self.member.refresh_metadata().await?;
-        let matching = cluster.topics.values().filter(|topic| !topic.internal && self.member.subscribed.contains(&topic.name));
+        let matching = cluster
+            .topics
+            .values()
+            .filter(|topic| !topic.internal && self.member.subscribed.contains(&topic.name));
         Ok(matching.map(|topic| topic.name.clone()).collect())
     }
 
-    /// Runs the assignor on the leader. A restarted static leader keeps the existing assignment (KIP-814), but still watches the topics.
-    async fn compute_assignments(&mut self, protocol: &str, joined: &JoinGroupResponse) -> Result<Vec<RequestAssignment>, ClientError> {
+    /// Runs the assignor on the leader. A restarted static leader keeps the existing assignment
+    /// (KIP-814), but still watches the topics.
+    async fn compute_assignments(
+        &mut self,
+        protocol: &str,
+        joined: &JoinGroupResponse,
+    ) -> Result<Vec<RequestAssignment>, ClientError> {
         let decode = |member: &ResponseMember| MemberSubscription {
             id: member.member_id.clone(),
             instance_id: member.group_instance_id.clone(),
@@ -305,21 +384,41 @@ impl ClassicProtocol {
             subscription: Subscription::decode(member.metadata.clone()).unwrap_or_default(),
         };
         let members: Vec<_> = joined.members.iter().map(decode).collect();
-        let topics = members.iter().flat_map(|member| &member.subscription.topics).filter_map(|name| TopicName::new(name).ok()).collect();
+        let topics = members
+            .iter()
+            .flat_map(|member| &member.subscription.topics)
+            .filter_map(|name| TopicName::new(name).ok())
+            .collect();
         let counts = self.partition_counts(topics).await?;
         let assignor = Assignor::parse(protocol).unwrap_or(Assignor::Range);
-        let assignment = if joined.skip_assignment { BTreeMap::new() } else { assign(assignor, &members, &counts) };
+        let assignment = if joined.skip_assignment {
+            BTreeMap::new()
+        } else {
+            assign(assignor, &members, &counts)
+        };
         self.leader_topics = Some(counts);
-        Ok(assignment.into_iter().map(|(member_id, tps)| RequestAssignment { member_id, assignment: encode_assignment(&tps) }).collect())
+        Ok(assignment
+            .into_iter()
+            .map(|(member_id, tps)| RequestAssignment {
+                member_id,
+                assignment: encode_assignment(&tps),
+            })
+            .collect())
     }
 
-    /// Fetches the partition counts. A missing topic counts as 0, so that its creation is detected as a change.
-    async fn partition_counts(&self, topics: BTreeSet<TopicName>) -> Result<PartitionCounts, ClientError> {
+    /// Fetches the partition counts. A missing topic counts as 0, so that its creation is detected
+    /// as a change.
+    async fn partition_counts(
+        &self,
+        topics: BTreeSet<TopicName>,
+    ) -> Result<PartitionCounts, ClientError> {
         let client = &self.member.client;
         let names = Vec::from_iter(topics);
-        let known: Vec<&TopicName> = names.iter().filter(|name| client.cluster().topics.contains_key(*name)).collect();
+        let known: Vec<&TopicName> =
+            names.iter().filter(|name| client.cluster().topics.contains_key(*name)).collect();
         let mut cluster = client.metadata(Topics::Named(&names)).await?;
-        // A lagging broker reports a new topic as unknown, like a deleted one. It would then stay unassigned until the next check.
+        // A lagging broker reports a new topic as unknown, like a deleted one. It would then stay
+        // unassigned until the next check.
         for _ in 0..MISSING_TOPIC_RETRIES {
             if known.iter().all(|name| cluster.topics.contains_key(*name)) {
                 break;
@@ -328,25 +427,44 @@ impl ClassicProtocol {
             tokio::time::sleep(client.config().retry_delay()).await;
             cluster = client.metadata(Topics::Named(&names)).await?;
         }
-        Ok(names.iter().map(|name| (name.clone(), cluster.topics.get(name).map_or(0, |topic| topic.partitions.len()))).collect_map())
+        Ok(names
+            .iter()
+            .map(|name| {
+                (name.clone(), cluster.topics.get(name).map_or(0, |topic| topic.partitions.len()))
+            })
+            .collect_map())
     }
 
-    /// Returns whether the subscribed topics have changed or, on the leader, the partition count of any member's topic.
+    /// Returns whether the subscribed topics have changed or, on the leader, the partition count of
+    /// any member's topic.
     async fn have_topics_changed(&self) -> bool {
         let has_changed = self.subscribed_topics().await.is_ok_and(|topics| topics != self.topics);
         let Some(before) = &self.leader_topics else { return has_changed };
-        self.partition_counts(before.keys().cloned().collect()).await.is_ok_and(|counts| counts != *before) || has_changed
+        self.partition_counts(before.keys().cloned().collect())
+            .await
+            .is_ok_and(|counts| counts != *before)
+            || has_changed
     }
 
-    /// Revokes and adds partitions. Unless the assignment `is_complete`, more may follow once other members have revoked them.
-    async fn apply_assignment(&mut self, assigned: BTreeSet<TopicPartition>, is_complete: bool) -> Result<(), Interrupt> {
+    /// Revokes and adds partitions. Unless the assignment `is_complete`, more may follow once other
+    /// members have revoked them.
+    async fn apply_assignment(
+        &mut self,
+        assigned: BTreeSet<TopicPartition>,
+        is_complete: bool,
+    ) -> Result<(), Interrupt> {
         let revoked = &self.member.owned - &assigned;
         let added = &assigned - &self.member.owned;
         let mut topics: Vec<TopicName> = added.iter().map(|tp| tp.topic.clone()).collect();
         topics.dedup();
-        // Cached topics are refreshed too, because the committed offsets may belong to a recreated topic.
+        // Cached topics are refreshed too, because the committed offsets may belong to a recreated
+        // topic.
         if !topics.is_empty() {
-            self.member.client.metadata(Topics::Named(&topics)).await.map_err(Interrupt::Retriable)?;
+            self.member
+                .client
+                .metadata(Topics::Named(&topics))
+                .await
+                .map_err(Interrupt::Retriable)?;
         }
         let must_rejoin = !revoked.is_empty();
         self.revoke(revoked).await?;
@@ -366,7 +484,11 @@ impl ClassicProtocol {
             return Ok(());
         }
         let deadline = self.member.begin_revocation(revoked.clone());
-        while self.member.needs_heartbeat(self.member.shared.config.heartbeat_interval, deadline).await? {
+        while self
+            .member
+            .needs_heartbeat(self.member.shared.config.heartbeat_interval, deadline)
+            .await?
+        {
             if let Err(Interrupt::Retriable(_)) = self.send_heartbeat().await {
                 self.member.client.forget_coordinator(&self.member.group);
             }
@@ -379,10 +501,20 @@ impl ClassicProtocol {
 }
 
 /// Sends LeaveGroup. A static member does not, so that it keeps its partitions across a restart.
-pub(super) async fn leave(client: &Client, group: &str, membership: Membership, reason: &str) -> Result<(), ClientError> {
+pub(super) async fn leave(
+    client: &Client,
+    group: &str,
+    membership: Membership,
+    reason: &str,
+) -> Result<(), ClientError> {
     let Membership { member_id, instance_id: None, .. } = membership else { return Ok(()) };
-    let member = RequestMember { member_id: member_id.clone(), group_instance_id: None, reason: Some(reason.to_owned()) };
-    let request = LeaveGroupRequest { group_id: group.to_owned(), member_id, members: vec![member] };
+    let member = RequestMember {
+        member_id: member_id.clone(),
+        group_instance_id: None,
+        reason: Some(reason.to_owned()),
+    };
+    let request =
+        LeaveGroupRequest { group_id: group.to_owned(), member_id, members: vec![member] };
     client.leave_group(group, &request, |response| response.error_code).await
 }
 
@@ -407,7 +539,10 @@ mod tests {
         tokio::time::timeout(LONG, protocol(client).join_group()).await.expect("completes")
     }
 
-    async fn join_with_probes(script: Script, request_timeout: Duration) -> Result<JoinGroupResponse, Interrupt> {
+    async fn join_with_probes(
+        script: Script,
+        request_timeout: Duration,
+    ) -> Result<JoinGroupResponse, Interrupt> {
         let client = FakeBroker::start(script).await.client(|config| {
             (config.request_timeout, config.connect_timeout) = (request_timeout, request_timeout);
             config.consumer.heartbeat_interval = Duration::from_millis(1);
@@ -422,8 +557,14 @@ mod tests {
 
     #[tokio::test]
     async fn rejected_joins_are_rate_limited() {
-        let broker =
-            FakeBroker::start(|api, _| Some(if api == ApiKey::JoinGroup { ErrorCode::UnknownMemberId } else { ErrorCode::None })).await;
+        let broker = FakeBroker::start(|api, _| {
+            Some(if api == ApiKey::JoinGroup {
+                ErrorCode::UnknownMemberId
+            } else {
+                ErrorCode::None
+            })
+        })
+        .await;
         let started = Instant::now();
         tokio::spawn(group::run(protocol(broker.client(|_| ()))));
         broker.wait_for(ApiKey::JoinGroup, 30).await;
@@ -432,9 +573,13 @@ mod tests {
 
     #[tokio::test]
     async fn restarted_leader_keeps_watching_topics() {
-        let mut protocol = protocol(FakeBroker::start(|_, _| Some(ErrorCode::None)).await.client(|_| ()));
+        let mut protocol =
+            protocol(FakeBroker::start(|_, _| Some(ErrorCode::None)).await.client(|_| ()));
         assert!(tokio::time::timeout(LONG, protocol.join()).await.expect("completes").is_ok());
-        assert_eq!(protocol.leader_topics, Some(BTreeMap::from([(TopicName::new("t").expect("valid"), 1)])));
+        assert_eq!(
+            protocol.leader_topics,
+            Some(BTreeMap::from([(TopicName::new("t").expect("valid"), 1)]))
+        );
     }
 
     /// The member has owned the partition all along, so no rebalance reports it.
@@ -445,26 +590,36 @@ mod tests {
         let mut protocol = protocol(client);
         let tp = protocol.member.shared.add_missing_partition();
         assert!(protocol.heartbeat().await.is_ok());
-        assert!(matches!(protocol.member.shared.next_event(), Some(Event::Assigned(tps)) if tps.contains(&tp)));
+        assert!(
+            matches!(protocol.member.shared.next_event(), Some(Event::Assigned(tps)) if tps.contains(&tp))
+        );
     }
 
     #[tokio::test]
     async fn join_waits_while_probes_succeed() {
-        let script: Script = |api, received| (api != ApiKey::JoinGroup || since_join(received) > 5).then_some(ErrorCode::None);
+        let script: Script = |api, received| {
+            (api != ApiKey::JoinGroup || since_join(received) > 5).then_some(ErrorCode::None)
+        };
         assert!(join_with_probes(script, LONG).await.is_ok());
     }
 
     #[tokio::test]
     async fn join_fails_when_a_probe_times_out() {
         let script: Script = |_, received| (since_join(received) == 0).then_some(ErrorCode::None);
-        assert!(matches!(join_with_probes(script, Duration::from_millis(500)).await, Err(Interrupt::Retriable(_))));
+        assert!(matches!(
+            join_with_probes(script, Duration::from_millis(500)).await,
+            Err(Interrupt::Retriable(_))
+        ));
     }
 
     #[tokio::test]
     async fn delayed_join_clears_the_coordinator_error() {
-        let broker = FakeBroker::start(|api, _| (api != ApiKey::JoinGroup).then_some(ErrorCode::None)).await;
-        let client =
-            broker.client(|config| (config.api_timeout, config.consumer.heartbeat_interval) = (Duration::ZERO, Duration::from_millis(1)));
+        let broker =
+            FakeBroker::start(|api, _| (api != ApiKey::JoinGroup).then_some(ErrorCode::None)).await;
+        let client = broker.client(|config| {
+            (config.api_timeout, config.consumer.heartbeat_interval) =
+                (Duration::ZERO, Duration::from_millis(1))
+        });
         let mut protocol = protocol(client);
         let shared = Arc::clone(&protocol.member.shared);
         shared.state().coordinator_failure = Some((Instant::now(), ClientError::Usage("obsolete")));

@@ -1,7 +1,9 @@
-//! The consumer group protocol (KIP-848). The coordinator computes the assignment, and each member reconciles its part independently.
+//! The consumer group protocol (KIP-848). The coordinator computes the assignment, and each member
+//! reconciles its part independently.
 //!
-//! A member first revokes the partitions that it loses, then adds the new ones, and then acknowledges the result in a heartbeat. The
-//! coordinator reassigns a revoked partition only after that, so the caller has time to commit. Other partitions are fetched throughout.
+//! A member first revokes the partitions that it loses, then adds the new ones, and then
+//! acknowledges the result in a heartbeat. The coordinator reassigns a revoked partition only after
+//! that, so the caller has time to commit. Other partitions are fetched throughout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -14,17 +16,19 @@ use crate::client::consumer::millis;
 use crate::client::{Client, ClientError, ConnectionClass, Target, exponential};
 use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
 use crate::wire::api::k68_consumer_group_heartbeat::{
-    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition, ResponseTopicPartition,
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
+    ResponseTopicPartition,
 };
 use crate::wire::error::ErrorCode;
 
 /// The feature that [`ClientError::Unsupported`] names if a broker supports only classic groups.
 pub const CONSUMER_PROTOCOL: &str = "the consumer group protocol (KIP-848)";
 
-/// The heartbeat interval of a new member. The coordinator computes an assignment shortly after the join, and sends it in the next
-/// response.
+/// The heartbeat interval of a new member. The coordinator computes an assignment shortly after the
+/// join, and sends it in the next response.
 const INITIAL_INTERVAL: Duration = Duration::from_millis(100);
-/// A coordinator responds within five seconds, even if it cannot write to its log (`offsets.commit.timeout.ms`).
+/// A coordinator responds within five seconds, even if it cannot write to its log
+/// (`offsets.commit.timeout.ms`).
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
 
 const JOIN_EPOCH: i32 = 0;
@@ -68,10 +72,17 @@ impl Protocol for ConsumerProtocol {
         }
         self.member.shared.reassign_recovered(&self.member.client.cluster());
         let is_new = self.joined.elapsed() <= 2 * self.interval;
-        if !self.member.is_announced && (!is_new || !self.member.owned.is_empty()) && self.is_settled().await {
+        if !self.member.is_announced
+            && (!is_new || !self.member.owned.is_empty())
+            && self.is_settled().await
+        {
             self.member.announce();
         }
-        Ok(if is_new && !self.member.is_announced { self.interval.min(INITIAL_INTERVAL) } else { self.interval })
+        Ok(if is_new && !self.member.is_announced {
+            self.interval.min(INITIAL_INTERVAL)
+        } else {
+            self.interval
+        })
     }
 
     async fn recover(&mut self, interrupt: Interrupt) -> ControlFlow<()> {
@@ -90,18 +101,33 @@ impl ConsumerProtocol {
         member.shared.state().is_assigned_by_id = true;
         let interval = Duration::ZERO;
         let joined = Instant::now();
-        ConsumerProtocol { member, interval, topic_ids: TopicIds::new(), target: None, joined, needs_full_heartbeat: true }
+        ConsumerProtocol {
+            member,
+            interval,
+            topic_ids: TopicIds::new(),
+            target: None,
+            joined,
+            needs_full_heartbeat: true,
+        }
     }
 
-    /// Returns whether no other member still has to revoke a partition for this one. A live member does so after its next heartbeat, and
-    /// a crashed one keeps its partitions until its session expires. Also returns `true` if the coordinator will never describe the group.
+    /// Returns whether no other member still has to revoke a partition for this one. A live member
+    /// does so after its next heartbeat, and a crashed one keeps its partitions until its session
+    /// expires. Also returns `true` if the coordinator will never describe the group.
     async fn is_settled(&self) -> bool {
         let Member { client, group, subscribed, owned, .. } = &self.member;
         // The request must be short, because it delays the next heartbeat.
-        match tokio::time::timeout(RESPONSE_TIMEOUT + client.latency_allowance(), client.admin().describe_group(group)).await {
+        match tokio::time::timeout(
+            RESPONSE_TIMEOUT + client.latency_allowance(),
+            client.admin().describe_group(group),
+        )
+        .await
+        {
             // Members that reconcile other topics do not matter.
             Ok(Ok(group)) if group.state == "Reconciling" => {
-                let mut all = group.members.iter().flat_map(|member| member.assigned.iter().chain(member.target.iter().flatten()));
+                let mut all = group.members.iter().flat_map(|member| {
+                    member.assigned.iter().chain(member.target.iter().flatten())
+                });
                 all.all(|tp| owned.contains(tp) || !subscribed.contains(&tp.topic))
             }
             Ok(Ok(group)) => group.state != "Assigning",
@@ -110,12 +136,20 @@ impl ConsumerProtocol {
         }
     }
 
-    /// Makes `target` the owned assignment and acknowledges it. Returns the delay before the next heartbeat.
-    async fn reconcile(&mut self, target: Vec<ResponseTopicPartition>) -> Result<Duration, Interrupt> {
-        let (assigned, topic_ids) = self.resolve_names(&target).await.map_err(Interrupt::Retriable)?;
+    /// Makes `target` the owned assignment and acknowledges it. Returns the delay before the next
+    /// heartbeat.
+    async fn reconcile(
+        &mut self,
+        target: Vec<ResponseTopicPartition>,
+    ) -> Result<Duration, Interrupt> {
+        let (assigned, topic_ids) =
+            self.resolve_names(&target).await.map_err(Interrupt::Retriable)?;
         let has_unresolved = topic_ids.len() < target.len();
-        let is_kept = |tp: &TopicPartition| assigned.contains(tp) && topic_ids.get(&tp.topic) == self.topic_ids.get(&tp.topic);
-        let revoked: BTreeSet<TopicPartition> = self.member.owned.iter().filter(|tp| !is_kept(tp)).cloned().collect();
+        let is_kept = |tp: &TopicPartition| {
+            assigned.contains(tp) && topic_ids.get(&tp.topic) == self.topic_ids.get(&tp.topic)
+        };
+        let revoked: BTreeSet<TopicPartition> =
+            self.member.owned.iter().filter(|tp| !is_kept(tp)).cloned().collect();
         if !revoked.is_empty() {
             self.revoke(&revoked).await?;
         }
@@ -123,7 +157,8 @@ impl ConsumerProtocol {
         self.member.owned = assigned;
         self.topic_ids = topic_ids;
         if !added.is_empty() {
-            // More may follow: the partitions of a crashed member, or those that a static member did not own before its restart.
+            // More may follow: the partitions of a crashed member, or those that a static member
+            // did not own before its restart.
             self.member.is_announced = false;
             self.member.shared.assign(added, &self.topic_ids);
         }
@@ -152,19 +187,32 @@ impl ConsumerProtocol {
             }
         }
         self.member.end_revocation(revoked);
-        // A caller with no partitions left gets an empty assignment once the group has settled, like a new member.
+        // A caller with no partitions left gets an empty assignment once the group has settled,
+        // like a new member.
         self.member.is_announced &= !self.member.visible(&self.member.owned).is_empty();
         Ok(())
     }
 
-    /// Translates the assignment's topic ids to names. Omits topics that are not in the metadata yet.
-    async fn resolve_names(&self, target: &[ResponseTopicPartition]) -> Result<(BTreeSet<TopicPartition>, TopicIds), ClientError> {
+    /// Translates the assignment's topic ids to names. Omits topics that are not in the metadata
+    /// yet.
+    async fn resolve_names(
+        &self,
+        target: &[ResponseTopicPartition],
+    ) -> Result<(BTreeSet<TopicPartition>, TopicIds), ClientError> {
         let cached_names = || -> BTreeMap<TopicId, TopicName> {
-            self.member.client.cluster().topics.values().filter_map(|topic| Some((topic.id?, topic.name.clone()))).collect_map()
+            self.member
+                .client
+                .cluster()
+                .topics
+                .values()
+                .filter_map(|topic| Some((topic.id?, topic.name.clone())))
+                .collect_map()
         };
         let mut names = cached_names();
-        // A topic that is revoked entirely may have been recreated. If commits go by name, the caller's next commit must detect that.
-        let loses_topic = self.topic_ids.values().any(|id| target.iter().all(|topic| topic.topic_id != *id));
+        // A topic that is revoked entirely may have been recreated. If commits go by name, the
+        // caller's next commit must detect that.
+        let loses_topic =
+            self.topic_ids.values().any(|id| target.iter().all(|topic| topic.topic_id != *id));
         if loses_topic || !target.iter().all(|topic| names.contains_key(&topic.topic_id)) {
             self.member.refresh_metadata().await?;
             names = cached_names();
@@ -175,7 +223,9 @@ impl ConsumerProtocol {
             let Some(name) = names.get(&topic.topic_id) else { continue };
             topic_ids.insert(name.clone(), topic.topic_id);
             let partitions = topic.partitions.iter().copied().filter_map(PartitionIndex::new);
-            assigned.extend(partitions.map(|partition| TopicPartition { topic: name.clone(), partition }));
+            assigned.extend(
+                partitions.map(|partition| TopicPartition { topic: name.clone(), partition }),
+            );
         }
         Ok((assigned, topic_ids))
     }
@@ -191,23 +241,32 @@ impl ConsumerProtocol {
             // From now on, closing the consumer must leave the group.
             self.member.publish();
         }
-        let call = client.request(Target::Broker(coordinator), &request).timeout(self.timeout(), "group.consumer.heartbeat.interval.ms");
+        let call = client
+            .request(Target::Broker(coordinator), &request)
+            .timeout(self.timeout(), "group.consumer.heartbeat.interval.ms");
         let response = call.send().await?;
         match ErrorCode::from(response.error_code) {
             ErrorCode::None => {}
             // The broker has the protocol, but `group.version` disables it.
             ErrorCode::UnsupportedVersion => return Err(unsupported().into()),
-            code if is_fenced(code) && self.member.epoch.is_some() => return Err(Interrupt::Fenced),
+            code if is_fenced(code) && self.member.epoch.is_some() => {
+                return Err(Interrupt::Fenced);
+            }
             code => return Err(self.member.error(code, response.error_message).into()),
         }
         self.on_response(response);
         Ok(())
     }
 
-    /// Returns the heartbeat timeout. If the coordinator stalls, the member must find the next one within its session. Brokers do not
-    /// report the session timeout, so this is derived from the interval. It doubles after each failure, in case the network is slow.
+    /// Returns the heartbeat timeout. If the coordinator stalls, the member must find the next one
+    /// within its session. Brokers do not report the session timeout, so this is derived from the
+    /// interval. It doubles after each failure, in case the network is slow.
     fn timeout(&self) -> Duration {
-        let first = if self.member.epoch.is_some() { RESPONSE_TIMEOUT.max(2 * self.interval) } else { Duration::MAX };
+        let first = if self.member.epoch.is_some() {
+            RESPONSE_TIMEOUT.max(2 * self.interval)
+        } else {
+            Duration::MAX
+        };
         exponential(first, Duration::MAX, self.member.failures)
     }
 
@@ -225,11 +284,15 @@ impl ConsumerProtocol {
             request.rack_id = member.rack();
             request.rebalance_timeout_ms = millis(member.shared.config.poll_interval_max);
             request.server_assignor.clone_from(&member.shared.config.remote_assignor);
-            (request.subscribed_topic_names, request.subscribed_topic_regex) = match &member.subscribed {
-                Subscribed::Topics(topics) => (Some(topics.iter().map(ToString::to_string).collect()), None),
-                // The coordinator matches the pattern, also against topics that are created later.
-                Subscribed::Pattern(pattern) => (Some(Vec::new()), Some(pattern.to_string())),
-            };
+            (request.subscribed_topic_names, request.subscribed_topic_regex) =
+                match &member.subscribed {
+                    Subscribed::Topics(topics) => {
+                        (Some(topics.iter().map(ToString::to_string).collect()), None)
+                    }
+                    // The coordinator matches the pattern, also against topics that are created
+                    // later.
+                    Subscribed::Pattern(pattern) => (Some(Vec::new()), Some(pattern.to_string())),
+                };
         }
         if self.needs_full_heartbeat || kind == HeartbeatKind::Acknowledge {
             request.topic_partitions = Some(self.owned_by_id());
@@ -243,12 +306,17 @@ impl ConsumerProtocol {
             let Some(id) = self.topic_ids.get(&tp.topic) else { continue };
             topics.entry(*id).or_default().push(tp.partition.get());
         }
-        topics.into_iter().map(|(topic_id, partitions)| RequestTopicPartition { topic_id, partitions }).collect()
+        topics
+            .into_iter()
+            .map(|(topic_id, partitions)| RequestTopicPartition { topic_id, partitions })
+            .collect()
     }
 
     fn on_response(&mut self, response: ConsumerGroupHeartbeatResponse) {
         self.needs_full_heartbeat = false;
-        self.interval = Duration::from_millis(u64::try_from(response.heartbeat_interval_ms).unwrap_or_default());
+        self.interval = Duration::from_millis(
+            u64::try_from(response.heartbeat_interval_ms).unwrap_or_default(),
+        );
         if let Some(id) = response.member_id {
             self.member.id = id;
         }
@@ -264,11 +332,22 @@ impl ConsumerProtocol {
     }
 }
 
-/// Sends the final heartbeat. A static member stays in the group, which reserves its partitions until the session expires.
-pub(super) async fn leave(client: &Client, group: &str, membership: Membership) -> Result<(), ClientError> {
+/// Sends the final heartbeat. A static member stays in the group, which reserves its partitions
+/// until the session expires.
+pub(super) async fn leave(
+    client: &Client,
+    group: &str,
+    membership: Membership,
+) -> Result<(), ClientError> {
     let Membership { member_id, instance_id, .. } = membership;
     let member_epoch = if instance_id.is_some() { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH };
-    let request = ConsumerGroupHeartbeatRequest { group_id: group.to_owned(), member_id, member_epoch, instance_id, ..Default::default() };
+    let request = ConsumerGroupHeartbeatRequest {
+        group_id: group.to_owned(),
+        member_id,
+        member_epoch,
+        instance_id,
+        ..Default::default()
+    };
     client.leave_group(group, &request, |response| response.error_code).await
 }
 
@@ -284,7 +363,8 @@ mod tests {
 
     async fn protocol(script: Script) -> (ConsumerProtocol, Arc<FakeBroker>) {
         let broker = FakeBroker::start(script).await;
-        let client = broker.client(|config| config.consumer.group_protocol = GroupProtocol::Consumer);
+        let client =
+            broker.client(|config| config.consumer.group_protocol = GroupProtocol::Consumer);
         (ConsumerProtocol::new(Member::of(client)), broker)
     }
 
@@ -300,34 +380,46 @@ mod tests {
         // Skip describing the group, which the fake broker does not support.
         protocol.member.is_announced = true;
         assert!(protocol.heartbeat().await.is_ok());
-        assert!(matches!(protocol.member.shared.next_event(), Some(Event::Assigned(tps)) if tps.contains(&tp)));
+        assert!(
+            matches!(protocol.member.shared.next_event(), Some(Event::Assigned(tps)) if tps.contains(&tp))
+        );
     }
 
     #[tokio::test]
     async fn heartbeat_to_a_stalled_coordinator_times_out_within_a_short_session() {
-        let (mut protocol, _) = protocol(|_, received| (heartbeats(received) < 2).then_some(ErrorCode::None)).await;
+        let (mut protocol, _) =
+            protocol(|_, received| (heartbeats(received) < 2).then_some(ErrorCode::None)).await;
         assert!(protocol.send_heartbeat(HeartbeatKind::KeepAlive).await.is_ok());
         let result = protocol.send_heartbeat(HeartbeatKind::KeepAlive).await;
-        assert!(matches!(result, Err(Interrupt::Retriable(ClientError::Timeout { after: RESPONSE_TIMEOUT, .. }))));
+        assert!(matches!(
+            result,
+            Err(Interrupt::Retriable(ClientError::Timeout { after: RESPONSE_TIMEOUT, .. }))
+        ));
     }
 
     #[tokio::test]
     async fn member_closed_during_its_first_heartbeat_leaves() {
-        let script: Script =
-            |api, received| (heartbeats(received) != 1 || api != ApiKey::ConsumerGroupHeartbeat).then_some(ErrorCode::None);
+        let script: Script = |api, received| {
+            (heartbeats(received) != 1 || api != ApiKey::ConsumerGroupHeartbeat)
+                .then_some(ErrorCode::None)
+        };
         let (mut protocol, broker) = protocol(script).await;
         tokio::select! {
             _ = protocol.send_heartbeat(HeartbeatKind::KeepAlive) => panic!("the broker does not respond"),
             () = broker.wait_for(ApiKey::ConsumerGroupHeartbeat, 1) => (),
         }
-        group::leave(&broker.client(|_| ()), &protocol.member.shared, "g", "").await.expect("leaves");
+        group::leave(&broker.client(|_| ()), &protocol.member.shared, "g", "")
+            .await
+            .expect("leaves");
         assert_eq!(broker.received(ApiKey::ConsumerGroupHeartbeat), 2);
     }
 
     /// A driver that looped without yielding would hang this test.
     #[tokio::test]
     async fn driver_waits_for_a_caller_that_does_not_poll() {
-        let client = FakeBroker::start(|_, _| None).await.client(|config| config.consumer.poll_interval_max = Duration::ZERO);
+        let client = FakeBroker::start(|_, _| None)
+            .await
+            .client(|config| config.consumer.poll_interval_max = Duration::ZERO);
         let driver = group::run(ConsumerProtocol::new(Member::of(client)));
         assert!(tokio::time::timeout(Duration::from_millis(1), driver).await.is_err());
     }

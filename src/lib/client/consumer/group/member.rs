@@ -1,4 +1,5 @@
-//! The part of a group member that the classic and the consumer protocol share: its identity, and the rebalance events for the caller.
+//! The part of a group member that the classic and the consumer protocol share: its identity, and
+//! the rebalance events for the caller.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -41,7 +42,12 @@ pub(in crate::client::consumer) enum Subscribed {
 }
 
 /// Starts the heartbeat driver with the protocol that `group.protocol` selects.
-pub(in crate::client::consumer) fn spawn(client: Client, shared: Arc<Shared>, group: String, subscribed: Subscribed) -> AbortHandle {
+pub(in crate::client::consumer) fn spawn(
+    client: Client,
+    shared: Arc<Shared>,
+    group: String,
+    subscribed: Subscribed,
+) -> AbortHandle {
     let member = Member::new(client, shared, group, subscribed);
     let driver = match member.shared.config.group_protocol {
         GroupProtocol::Classic => run(ClassicProtocol::new(member)).boxed(),
@@ -50,8 +56,14 @@ pub(in crate::client::consumer) fn spawn(client: Client, shared: Arc<Shared>, gr
     tokio::spawn(driver).abort_handle()
 }
 
-/// Leaves the group under the last published identity, if there is one. Only the classic protocol sends `reason`.
-pub(in crate::client::consumer) async fn leave(client: &Client, shared: &Shared, group: &str, reason: &str) -> Result<(), ClientError> {
+/// Leaves the group under the last published identity, if there is one. Only the classic protocol
+/// sends `reason`.
+pub(in crate::client::consumer) async fn leave(
+    client: &Client,
+    shared: &Shared,
+    group: &str,
+    reason: &str,
+) -> Result<(), ClientError> {
     let membership = shared.membership();
     if membership.member_id.is_empty() {
         return Ok(());
@@ -63,15 +75,34 @@ pub(in crate::client::consumer) async fn leave(client: &Client, shared: &Shared,
 }
 
 impl Member {
-    pub fn new(client: Client, shared: Arc<Shared>, group: String, subscribed: Subscribed) -> Member {
+    pub fn new(
+        client: Client,
+        shared: Arc<Shared>,
+        group: String,
+        subscribed: Subscribed,
+    ) -> Member {
         let id = String::new();
         let owned = BTreeSet::new();
-        Member { client, shared, group, subscribed, id, epoch: None, owned, is_announced: false, failures: 0 }
+        Member {
+            client,
+            shared,
+            group,
+            subscribed,
+            id,
+            epoch: None,
+            owned,
+            is_announced: false,
+            failures: 0,
+        }
     }
 
     /// Makes the member id and epoch available to offset commits and to [`leave`].
     pub fn publish(&self) {
-        self.shared.state().membership = Membership { generation: self.epoch, member_id: self.id.clone(), instance_id: self.instance_id() };
+        self.shared.state().membership = Membership {
+            generation: self.epoch,
+            member_id: self.id.clone(),
+            instance_id: self.instance_id(),
+        };
         self.shared.epoch_changed.notify_waiters();
     }
 
@@ -90,17 +121,22 @@ impl Member {
     /// Fetches metadata for the subscribed topics, or for all topics with a pattern.
     pub async fn refresh_metadata(&self) -> Result<Arc<Cluster>, ClientError> {
         match &self.subscribed {
-            Subscribed::Topics(topics) => self.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned()))).await,
+            Subscribed::Topics(topics) => {
+                self.client.metadata(Topics::Named(&Vec::from_iter(topics.iter().cloned()))).await
+            }
             Subscribed::Pattern(_) => self.client.metadata(Topics::All).await,
         }
     }
 
-    /// Returns the partitions that the caller gets to read. A KIP-848 coordinator also matches a pattern against internal topics. These
-    /// are hidden, because a consumer that read its own offset commits would never reach the end.
+    /// Returns the partitions that the caller gets to read. A KIP-848 coordinator also matches a
+    /// pattern against internal topics. These are hidden, because a consumer that read its own
+    /// offset commits would never reach the end.
     pub fn visible(&self, partitions: &BTreeSet<TopicPartition>) -> BTreeSet<TopicPartition> {
         let cluster = self.client.cluster();
-        let hides = self.shared.config.group_protocol == GroupProtocol::Consumer && matches!(self.subscribed, Subscribed::Pattern(_));
-        let is_internal = |tp: &TopicPartition| cluster.topics.get(&tp.topic).is_some_and(|topic| topic.internal);
+        let hides = self.shared.config.group_protocol == GroupProtocol::Consumer
+            && matches!(self.subscribed, Subscribed::Pattern(_));
+        let is_internal =
+            |tp: &TopicPartition| cluster.topics.get(&tp.topic).is_some_and(|topic| topic.internal);
         partitions.iter().filter(|tp| !(hides && is_internal(tp))).cloned().collect()
     }
 
@@ -110,15 +146,21 @@ impl Member {
         self.shared.emit(Event::Assigned(BTreeSet::new()));
     }
 
-    /// Tells the caller that partitions are being revoked. Returns the deadline for [`Self::needs_heartbeat`].
+    /// Tells the caller that partitions are being revoked. Returns the deadline for
+    /// [`Self::needs_heartbeat`].
     pub fn begin_revocation(&self, revoked: BTreeSet<TopicPartition>) -> Instant {
         self.shared.emit(Event::Revoked(revoked));
         Instant::now() + self.shared.config.poll_interval_max
     }
 
-    /// Waits for the caller to poll past the revocation. Returns `true` if `interval` elapses first, so that the member must send a
-    /// heartbeat and wait again. Leaves the group after `deadline`, when the group no longer waits for this member.
-    pub async fn needs_heartbeat(&self, interval: Duration, deadline: Instant) -> Result<bool, Interrupt> {
+    /// Waits for the caller to poll past the revocation. Returns `true` if `interval` elapses
+    /// first, so that the member must send a heartbeat and wait again. Leaves the group after
+    /// `deadline`, when the group no longer waits for this member.
+    pub async fn needs_heartbeat(
+        &self,
+        interval: Duration,
+        deadline: Instant,
+    ) -> Result<bool, Interrupt> {
         if Instant::now() >= deadline {
             return Err(self.leave_unpolled().await);
         }
@@ -139,7 +181,13 @@ impl Member {
     /// Lets other members take over the partitions until the caller polls again.
     async fn leave_unpolled(&self) -> Interrupt {
         // If this fails, or the member is static, the session timeout has the same effect later.
-        let _ = leave(&self.client, &self.shared, &self.group, "the consumer did not poll within max.poll.interval.ms").await;
+        let _ = leave(
+            &self.client,
+            &self.shared,
+            &self.group,
+            "the consumer did not poll within max.poll.interval.ms",
+        )
+        .await;
         Interrupt::Fenced
     }
 
@@ -176,8 +224,8 @@ impl Member {
         }
         self.shared.state().remove(&lost);
         self.shared.emit(Event::Lost(lost));
-        // This wait has no limit. If the member got the partitions back before the caller saw the loss, the caller could commit its
-        // old positions.
+        // This wait has no limit. If the member got the partitions back before the caller saw the
+        // loss, the caller could commit its old positions.
         self.shared.rebalance_handled().await;
     }
 
@@ -190,20 +238,29 @@ impl Member {
             *failure = Some((failure.take().map_or_else(Instant::now, |(since, _)| since), error));
         }
         if had_no_response {
-            // The coordinator may have left the cluster. The refresh must be short, because the session timeout is running.
-            let _ = tokio::time::timeout(self.shared.config.session_timeout / 3, self.client.fetch_metadata(Topics::None, false)).await;
+            // The coordinator may have left the cluster. The refresh must be short, because the
+            // session timeout is running.
+            let _ = tokio::time::timeout(
+                self.shared.config.session_timeout / 3,
+                self.client.fetch_metadata(Topics::None, false),
+            )
+            .await;
         }
         let config = self.client.config();
-        tokio::time::sleep(backoff(config.retry_backoff, config.retry_backoff_max, self.failures)).await;
+        tokio::time::sleep(backoff(config.retry_backoff, config.retry_backoff_max, self.failures))
+            .await;
         self.failures = self.failures.saturating_add(1);
     }
 }
 
 impl Subscribed {
-    /// Anchors `pattern`, so that it matches whole topic names whichever of its alternatives a search would find first.
+    /// Anchors `pattern`, so that it matches whole topic names whichever of its alternatives a
+    /// search would find first.
     pub fn anchored(pattern: &regex::Regex) -> Result<Subscribed, ClientError> {
         let anchored = regex::Regex::new(&format!("^(?:{pattern})$")).map(Subscribed::Pattern);
-        anchored.map_err(|_| ClientError::Usage("invalid pattern: it cannot be anchored to match whole topic names"))
+        anchored.map_err(|_| {
+            ClientError::Usage("invalid pattern: it cannot be anchored to match whole topic names")
+        })
     }
 
     pub fn contains(&self, topic: &TopicName) -> bool {
@@ -230,8 +287,10 @@ mod tests {
 
     #[test]
     fn pattern_matches_whole_names() {
-        let subscribed = Subscribed::anchored(&regex::Regex::new("a|ab|c.*").expect("valid")).expect("valid");
-        let matches = ["a", "ab", "abc", "ba", "cd", "bcd"].map(|name| subscribed.contains(&TopicName::new(name).expect("valid")));
+        let subscribed =
+            Subscribed::anchored(&regex::Regex::new("a|ab|c.*").expect("valid")).expect("valid");
+        let matches = ["a", "ab", "abc", "ba", "cd", "bcd"]
+            .map(|name| subscribed.contains(&TopicName::new(name).expect("valid")));
         assert_eq!(matches, [true, true, false, false, true, false]);
     }
 
@@ -244,11 +303,16 @@ mod tests {
         })
         .await;
         for protocol in [GroupProtocol::Classic, GroupProtocol::Consumer] {
-            let client = broker.client(|config| (config.retry_backoff, config.consumer.group_protocol) = (Duration::ZERO, protocol));
+            let client = broker.client(|config| {
+                (config.retry_backoff, config.consumer.group_protocol) = (Duration::ZERO, protocol)
+            });
             let member = Member { id: "m".to_owned(), epoch: Some(1), ..Member::of(client) };
             member.publish();
             leave(&member.client, &member.shared, "g", "").await.expect("leaves");
         }
-        assert_eq!([ApiKey::LeaveGroup, ApiKey::ConsumerGroupHeartbeat].map(|api| broker.received(api)), [2, 2]);
+        assert_eq!(
+            [ApiKey::LeaveGroup, ApiKey::ConsumerGroupHeartbeat].map(|api| broker.received(api)),
+            [2, 2]
+        );
     }
 }

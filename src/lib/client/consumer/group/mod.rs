@@ -6,8 +6,9 @@
 //!  +------- recover <--- Interrupt
 //! ```
 //!
-//! [`run`] owns this loop. A [`Protocol`] supplies the requests: `classic.rs` for classic groups, `consumer.rs` for KIP-848 and
-//! `share/member.rs` for share groups. The first two hand partitions to the caller through [`member::Member`].
+//! [`run`] owns this loop. A [`Protocol`] supplies the requests: `classic.rs` for classic groups,
+//! `consumer.rs` for KIP-848 and `share/member.rs` for share groups. The first two hand partitions
+//! to the caller through [`member::Member`].
 
 mod assignor;
 mod classic;
@@ -27,7 +28,8 @@ use crate::types::Uuid;
 
 /// The requests and rules of one group protocol.
 pub(super) trait Protocol {
-    /// Whether heartbeats are rate-limited like joins, because the coordinator can make them follow each other without delay.
+    /// Whether heartbeats are rate-limited like joins, because the coordinator can make them follow
+    /// each other without delay.
     const LIMITS_HEARTBEATS: bool = false;
 
     /// Joins the group, or resumes after an interrupt. Returns the delay before the next heartbeat.
@@ -69,7 +71,10 @@ pub(super) async fn run(mut protocol: impl Protocol) {
     }
 }
 
-async fn join_and_heartbeat<P: Protocol>(protocol: &mut P, limiter: &mut RateLimiter) -> Result<Infallible, Interrupt> {
+async fn join_and_heartbeat<P: Protocol>(
+    protocol: &mut P,
+    limiter: &mut RateLimiter,
+) -> Result<Infallible, Interrupt> {
     let mut delay = protocol.join().await?;
     loop {
         if !delay.is_zero() {
@@ -89,7 +94,11 @@ pub(super) fn random_member_id() -> String {
     Uuid::from_bytes(random).to_string()
 }
 
-/// Returns whether a ConsumerGroupHeartbeat or ShareGroupHeartbeat error means that a member that had joined was removed.
+/// Returns whether a ConsumerGroupHeartbeat or ShareGroupHeartbeat error means that a member that
+/// had joined was removed.
 pub(super) fn is_fenced(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::GroupIdNotFound)
+    matches!(
+        code,
+        ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::GroupIdNotFound
+    )
 }

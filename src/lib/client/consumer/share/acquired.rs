@@ -10,7 +10,8 @@ use crate::types::{BrokerId, Offset, TopicPartition};
 use crate::wire::api::k78_share_fetch::AcquiredRecords;
 use crate::wire::records::split_batches;
 
-/// One delivery of a record, to pass to [`ShareConsumer::acknowledge`](super::ShareConsumer::acknowledge).
+/// One delivery of a record, to pass to
+/// [`ShareConsumer::acknowledge`](super::ShareConsumer::acknowledge).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShareDelivery {
     pub(super) origin: Origin,
@@ -18,7 +19,8 @@ pub struct ShareDelivery {
     count: i16,
 }
 
-/// The fetch that acquired a record. It keeps a late acknowledgement from applying to a later delivery.
+/// The fetch that acquired a record. It keeps a late acknowledgement from applying to a later
+/// delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Origin {
     pub broker: BrokerId,
@@ -51,7 +53,8 @@ impl ShareRecords {
         &self.deliveries
     }
 
-    /// Returns the partition and its raw batches, which can also contain records that were not acquired.
+    /// Returns the partition and its raw batches, which can also contain records that were not
+    /// acquired.
     pub fn fetched(&self) -> &Fetched {
         &self.fetched
     }
@@ -62,10 +65,12 @@ impl ShareRecords {
         mut visit: impl FnMut(&ConsumerRecord<'_>, ShareDelivery) -> ControlFlow<B>,
     ) -> Result<ControlFlow<B>, ClientError> {
         let mut deliveries = self.deliveries.iter().peekable();
-        let flow = self.fetched.for_each(|record| match deliveries.next_if(|delivery| delivery.offset == record.offset) {
-            Some(delivery) => visit(record, *delivery).map_break(Some),
-            None if deliveries.peek().is_none() => ControlFlow::Break(None),
-            None => ControlFlow::Continue(()),
+        let flow = self.fetched.for_each(|record| {
+            match deliveries.next_if(|delivery| delivery.offset == record.offset) {
+                Some(delivery) => visit(record, *delivery).map_break(Some),
+                None if deliveries.peek().is_none() => ControlFlow::Break(None),
+                None => ControlFlow::Continue(()),
+            }
         })?;
         Ok(flow.break_value().flatten().map_or(ControlFlow::Continue(()), ControlFlow::Break))
     }
@@ -79,7 +84,8 @@ impl ShareRecords {
         check_crcs: bool,
     ) -> Result<ShareRecords, ClientError> {
         let offset = acquired.first().map_or(0, |range| range.first_offset);
-        let corrupt = |reason: String| ClientError::CorruptRecords { tp: tp.clone(), offset, reason };
+        let corrupt =
+            |reason: String| ClientError::CorruptRecords { tp: tp.clone(), offset, reason };
         let are_valid = acquired.iter().all(|range| range.first_offset <= range.last_offset)
             && acquired.is_sorted_by(|a, b| a.last_offset < b.first_offset);
         let end = acquired.last().and_then(|range| Offset::new(range.last_offset.checked_add(1)?));
@@ -103,14 +109,21 @@ impl ShareRecords {
         if !is_complete && bytes_len < records.len() {
             return Err(corrupt("an acquired batch is truncated".to_owned()));
         }
-        let fetched = Fetched { records: records.slice(..bytes_len), ..Fetched::jump(tp.clone(), start, end) };
+        let fetched = Fetched {
+            records: records.slice(..bytes_len),
+            ..Fetched::jump(tp.clone(), start, end)
+        };
         let mut deliveries = Vec::new();
         let mut ranges = acquired.iter().peekable();
         let _ = fetched.for_each(|record| {
             while ranges.next_if(|range| range.last_offset < record.offset.get()).is_some() {}
             let Some(range) = ranges.peek() else { return ControlFlow::Break(()) };
             if range.first_offset <= record.offset.get() {
-                deliveries.push(ShareDelivery { origin, offset: record.offset, count: range.delivery_count });
+                deliveries.push(ShareDelivery {
+                    origin,
+                    offset: record.offset,
+                    count: range.delivery_count,
+                });
             }
             ControlFlow::Continue(())
         })?;
@@ -120,14 +133,17 @@ impl ShareRecords {
         Ok(ShareRecords { fetched, deliveries })
     }
 
-    /// Returns the first and last offset of each acquired range without records: transaction markers and compacted offsets.
+    /// Returns the first and last offset of each acquired range without records: transaction
+    /// markers and compacted offsets.
     pub(super) fn gaps(&self, acquired: &[AcquiredRecords]) -> Vec<(i64, i64)> {
         let mut gaps = Vec::new();
         let mut offsets = self.deliveries.iter().map(|delivery| delivery.offset.get()).peekable();
         for range in acquired {
             let mut first = range.first_offset;
             while first <= range.last_offset {
-                let end = offsets.next_if(|offset| *offset <= range.last_offset).unwrap_or(range.last_offset + 1);
+                let end = offsets
+                    .next_if(|offset| *offset <= range.last_offset)
+                    .unwrap_or(range.last_offset + 1);
                 gaps.extend((first < end).then_some((first, end - 1)));
                 first = end.saturating_add(1);
             }

@@ -20,7 +20,8 @@ const TICK: Duration = Duration::from_millis(100);
 const SLOW_RESPONSE: Duration = Duration::from_secs(1);
 const METADATA_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs until all sessions are closed. Each session has its own connection, because a broker ends a session when that closes.
+/// Runs until all sessions are closed. Each session has its own connection, because a broker ends a
+/// session when that closes.
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut connections: BTreeMap<BrokerId, Connection> = BTreeMap::new();
     let mut in_flight = FuturesUnordered::new();
@@ -58,7 +59,11 @@ pub(super) async fn run(shared: Arc<Shared>) {
 pub(super) async fn track_leaders(shared: Arc<Shared>) {
     let client = &shared.client;
     loop {
-        let _ = tokio::time::timeout(client.config().metadata_age_max, shared.refresh_metadata.notified()).await;
+        let _ = tokio::time::timeout(
+            client.config().metadata_age_max,
+            shared.refresh_metadata.notified(),
+        )
+        .await;
         // After a failure, the cached leaders stay in use, and requests to them report the cause.
         let refresh = client.refresh_metadata(Topics::Named(&shared.topics), false);
         let _ = tokio::time::timeout(METADATA_TIMEOUT + client.latency_allowance(), refresh).await;
@@ -70,7 +75,8 @@ pub(super) async fn track_leaders(shared: Arc<Shared>) {
     }
 }
 
-/// Sends one request. Gives up early on a fenced broker, whose fetch would otherwise tie up its part of the record limit.
+/// Sends one request. Gives up early on a fenced broker, whose fetch would otherwise tie up its
+/// part of the record limit.
 async fn exchange(
     shared: &Shared,
     broker: BrokerId,
@@ -83,7 +89,14 @@ async fn exchange(
             return (broker, result);
         }
         if !shared.client.cluster().brokers.contains_key(&broker) {
-            return (broker, Err(ClientError::broker(format!("broker {broker}"), ErrorCode::BrokerNotAvailable, None)));
+            return (
+                broker,
+                Err(ClientError::broker(
+                    format!("broker {broker}"),
+                    ErrorCode::BrokerNotAvailable,
+                    None,
+                )),
+            );
         }
         shared.refresh_metadata.notify_one();
     }
@@ -100,7 +113,9 @@ async fn send(
         None => client.open_connection(broker).await?,
     };
     if connection.version::<ShareFetchRequest>(i16::MAX)? < VERSION_MIN {
-        return Err(connection.unsupported("record limits and lock renewal for share groups (Kafka 4.2)".to_owned()));
+        return Err(connection.unsupported(
+            "record limits and lock renewal for share groups (Kafka 4.2)".to_owned(),
+        ));
     }
     let response = match request {
         Request::Fetch(request) => Response::Fetch(connection.call(&request).await?),

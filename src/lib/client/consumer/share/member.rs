@@ -1,4 +1,5 @@
-//! The share group protocol (KIP-932) for the heartbeat driver. Assignments are not exclusive, so nothing has to be revoked.
+//! The share group protocol (KIP-932) for the heartbeat driver. Assignments are not exclusive, so
+//! nothing has to be revoked.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::wire::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
-/// After this time the coordinator is looked up again, well within the default session timeout of 45 s.
+/// After this time the coordinator is looked up again, well within the default session timeout of
+/// 45 s.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(10);
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
@@ -33,7 +35,9 @@ impl Protocol for ShareProtocol {
 
     async fn heartbeat(&mut self) -> Result<Duration, Interrupt> {
         let result = tokio::time::timeout(HEARTBEAT_TIMEOUT, self.send_heartbeat()).await;
-        result.unwrap_or_else(|_| Err(ClientError::broker(self.subject(), ErrorCode::CoordinatorNotAvailable, None)))?;
+        result.unwrap_or_else(|_| {
+            Err(ClientError::broker(self.subject(), ErrorCode::CoordinatorNotAvailable, None))
+        })?;
         self.shared.update(|state| state.on_heartbeat(Ok(())));
         Ok(self.next_delay())
     }
@@ -50,26 +54,43 @@ impl Protocol for ShareProtocol {
 
 impl ShareProtocol {
     pub fn new(shared: Arc<Shared>) -> ShareProtocol {
-        ShareProtocol { shared, epoch: JOIN_EPOCH, interval: INTERVAL_MIN, has_all_topics: false, early_heartbeats: 0 }
+        ShareProtocol {
+            shared,
+            epoch: JOIN_EPOCH,
+            interval: INTERVAL_MIN,
+            has_all_topics: false,
+            early_heartbeats: 0,
+        }
     }
 
     fn next_delay(&mut self) -> Duration {
-        // The coordinator assigns a topic only after initializing its state, which takes much less than a heartbeat interval.
-        let delay = if self.has_all_topics { self.interval } else { backoff(INTERVAL_MIN, self.interval, self.early_heartbeats / 2) };
-        self.early_heartbeats = if self.has_all_topics { 0 } else { self.early_heartbeats.saturating_add(1) };
+        // The coordinator assigns a topic only after initializing its state, which takes much less
+        // than a heartbeat interval.
+        let delay = if self.has_all_topics {
+            self.interval
+        } else {
+            backoff(INTERVAL_MIN, self.interval, self.early_heartbeats / 2)
+        };
+        self.early_heartbeats =
+            if self.has_all_topics { 0 } else { self.early_heartbeats.saturating_add(1) };
         delay
     }
 
     pub async fn send_heartbeat(&mut self) -> Result<(), ClientError> {
         let Shared { client, group, topics, .. } = &*self.shared;
-        // A request with the subscription always gets the assignment, so a lost response does no harm.
+        // A request with the subscription always gets the assignment, so a lost response does no
+        // harm.
         let request = ShareGroupHeartbeatRequest {
             rack_id: Some(client.config().rack.clone()).filter(|rack| !rack.is_empty()),
             subscribed_topic_names: Some(topics.iter().map(ToString::to_string).collect()),
             ..request(&self.shared, self.epoch)
         };
         let key = CoordinatorKey::group(group);
-        let response = client.request(Target::Coordinator(&key), &request).retry(|response| response.error_code).send().await?;
+        let response = client
+            .request(Target::Coordinator(&key), &request)
+            .retry(|response| response.error_code)
+            .send()
+            .await?;
         if self.epoch != JOIN_EPOCH && is_fenced(response.error_code.into()) {
             self.epoch = JOIN_EPOCH;
             self.has_all_topics = false;
@@ -77,11 +98,16 @@ impl ShareProtocol {
         }
         ClientError::check(|| self.subject(), response.error_code, response.error_message)?;
         self.epoch = response.member_epoch;
-        self.interval = Duration::from_millis(response.heartbeat_interval_ms.try_into().unwrap_or(0)).max(INTERVAL_MIN);
+        self.interval =
+            Duration::from_millis(response.heartbeat_interval_ms.try_into().unwrap_or(0))
+                .max(INTERVAL_MIN);
         if let Some(assignment) = response.assignment {
             let assigned = assignment.topic_partitions;
             self.has_all_topics = assigned.len() >= topics.len();
-            let keys = assigned.iter().flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index))).collect();
+            let keys = assigned
+                .iter()
+                .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)))
+                .collect();
             self.shared.update(|state| state.assign(keys));
         }
         Ok(())
@@ -94,11 +120,20 @@ impl ShareProtocol {
 
 /// Leaves the group. If that fails, the coordinator removes the member after its session timeout.
 pub(super) async fn leave(shared: &Shared) {
-    let _ = shared.client.leave_group(&shared.group, &request(shared, LEAVE_EPOCH), |response| response.error_code).await;
+    let _ = shared
+        .client
+        .leave_group(&shared.group, &request(shared, LEAVE_EPOCH), |response| response.error_code)
+        .await;
 }
 
 fn request(shared: &Shared, member_epoch: i32) -> ShareGroupHeartbeatRequest {
     let group_id = shared.group.clone();
     let member_id = shared.member_id.clone();
-    ShareGroupHeartbeatRequest { group_id, member_id, member_epoch, rack_id: None, subscribed_topic_names: None }
+    ShareGroupHeartbeatRequest {
+        group_id,
+        member_id,
+        member_epoch,
+        rack_id: None,
+        subscribed_topic_names: None,
+    }
 }

@@ -44,7 +44,8 @@ pub enum AcknowledgeType {
 pub enum ShareEvent {
     /// Records that are locked for this consumer until it acknowledges them.
     Records(ShareRecords),
-    /// An acknowledgement or lock renewal failed, for example in a leader change. The records may be delivered again.
+    /// An acknowledgement or lock renewal failed, for example in a leader change. The records may
+    /// be delivered again.
     Unconfirmed {
         /// The records' partition.
         tp: TopicPartition,
@@ -57,8 +58,9 @@ pub enum ShareEvent {
 
 /// A member of a share group. Requires klog, or Apache Kafka 4.2 or later.
 ///
-/// Every delivery counts towards a record's delivery limit, so the consumer does not prefetch. Background tasks send heartbeats and
-/// acknowledgements, and renew the locks of unacknowledged records. The group's configs set the start offset and the isolation level.
+/// Every delivery counts towards a record's delivery limit, so the consumer does not prefetch.
+/// Background tasks send heartbeats and acknowledgements, and renew the locks of unacknowledged
+/// records. The group's configs set the start offset and the isolation level.
 ///
 /// # Examples
 ///
@@ -106,8 +108,13 @@ impl ShareConsumer {
     ///
     /// # Errors
     ///
-    /// Fails if the first heartbeat fails, for example because the cluster does not support share groups or denies access to the group.
-    pub async fn join(client: &Client, group: &str, topics: &[TopicName]) -> Result<ShareConsumer, ClientError> {
+    /// Fails if the first heartbeat fails, for example because the cluster does not support share
+    /// groups or denies access to the group.
+    pub async fn join(
+        client: &Client,
+        group: &str,
+        topics: &[TopicName],
+    ) -> Result<ShareConsumer, ClientError> {
         let member_id = random_member_id();
         let shared = Arc::new(Shared {
             state: Mutex::new(State::new(group, &member_id, client.config())),
@@ -132,19 +139,25 @@ impl ShareConsumer {
         ShareConsumer { shared, tasks }
     }
 
-    /// Requests up to `records_max` more records and returns the next event, or `None` after `timeout`.
+    /// Requests up to `records_max` more records and returns the next event, or `None` after
+    /// `timeout`.
     ///
-    /// The request stays in effect until the next call, so a call with a lower limit can return records that an earlier one requested.
+    /// The request stays in effect until the next call, so a call with a lower limit can return
+    /// records that an earlier one requested.
     ///
     /// # Errors
     ///
-    /// Fails after a heartbeat or fetch error that is not retriable. The consumer then acquires no more records, but it can still
-    /// acknowledge and close.
+    /// Fails after a heartbeat or fetch error that is not retriable. The consumer then acquires no
+    /// more records, but it can still acknowledge and close.
     ///
     /// # Cancel safety
     ///
     /// This method is cancel safe. If it is cancelled, no event is lost.
-    pub async fn poll(&mut self, records_max: usize, timeout: Duration) -> Result<Option<ShareEvent>, ClientError> {
+    pub async fn poll(
+        &mut self,
+        records_max: usize,
+        timeout: Duration,
+    ) -> Result<Option<ShareEvent>, ClientError> {
         self.shared.update(|state| state.request(records_max));
         let next = async {
             loop {
@@ -157,19 +170,24 @@ impl ShareConsumer {
         tokio::time::timeout(timeout, next).await.ok().transpose()
     }
 
-    /// Queues acknowledgements, which are sent as soon as possible. Only the first one for a delivery counts.
+    /// Queues acknowledgements, which are sent as soon as possible. Only the first one for a
+    /// delivery counts.
     ///
     /// A failure is reported as [`ShareEvent::Unconfirmed`], or by [`Self::close`].
     pub fn acknowledge(&self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
-        self.shared.update(|state| deliveries.iter().for_each(|delivery| state.acknowledge(delivery, outcome)));
+        self.shared.update(|state| {
+            deliveries.iter().for_each(|delivery| state.acknowledge(delivery, outcome))
+        });
     }
 
-    /// Returns whether the consumer has an assignment, holds no records, and got none in its last fetch from each leader.
+    /// Returns whether the consumer has an assignment, holds no records, and got none in its last
+    /// fetch from each leader.
     pub fn is_idle(&self) -> bool {
         lock(&self.shared.state).is_idle()
     }
 
-    /// Returns an error that currently prevents heartbeats or fetches. The consumer retries indefinitely.
+    /// Returns an error that currently prevents heartbeats or fetches. The consumer retries
+    /// indefinitely.
     pub fn retriable_error(&self) -> Option<ClientError> {
         lock(&self.shared.state).retriable_error().map(ClientError::duplicate)
     }
@@ -182,7 +200,8 @@ impl ShareConsumer {
     ///
     /// # Cancel safety
     ///
-    /// If the call is cancelled, pending acknowledgements may be lost, and their records are then delivered again.
+    /// If the call is cancelled, pending acknowledgements may be lost, and their records are then
+    /// delivered again.
     pub async fn close(mut self) -> Result<(), ClientError> {
         self.shared.update(State::close);
         // Only the driver ever returns.

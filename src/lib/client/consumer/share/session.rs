@@ -8,7 +8,8 @@ use super::{AcknowledgeType, PartitionKey, ShareDelivery, ShareEvent, ShareRecor
 use crate::client::{ClientError, ErrorCode};
 use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicPartition};
 use crate::wire::api::k78_share_fetch::{
-    AcknowledgementBatch, RequestForgottenTopic, RequestPartition, RequestTopic, ResponsePartition, ShareFetchRequest, ShareFetchResponse,
+    AcknowledgementBatch, RequestForgottenTopic, RequestPartition, RequestTopic, ResponsePartition,
+    ShareFetchRequest, ShareFetchResponse,
 };
 use crate::wire::api::k79_share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
@@ -69,7 +70,8 @@ struct Locks {
     renewable: BTreeSet<i64>,
     /// Unsent acknowledgements: the last offset and the type, by first offset.
     pending: BTreeMap<i64, (i64, i8)>,
-    /// If the request in flight names this partition, the number of records that it accepts or rejects.
+    /// If the request in flight names this partition, the number of records that it accepts or
+    /// rejects.
     sent: Option<usize>,
 }
 
@@ -83,25 +85,34 @@ impl Session {
     }
 
     pub fn acknowledge(&mut self, delivery: &ShareDelivery, outcome: AcknowledgeType) {
-        let (Origin { partition, fetch_id, .. }, offset) = (delivery.origin, delivery.offset().get());
-        if let Some(locks) = self.locks.get_mut(&partition).filter(|locks| locks.held.get(&offset) == Some(&fetch_id)) {
+        let (Origin { partition, fetch_id, .. }, offset) =
+            (delivery.origin, delivery.offset().get());
+        if let Some(locks) = self
+            .locks
+            .get_mut(&partition)
+            .filter(|locks| locks.held.get(&offset) == Some(&fetch_id))
+        {
             locks.held.remove(&offset);
             locks.renewable.remove(&offset);
             locks.pending.insert(offset, (offset, outcome as i8));
         }
     }
 
-    /// Stops fetching and releases all unacknowledged records. The session closes once that is confirmed.
+    /// Stops fetching and releases all unacknowledged records. The session closes once that is
+    /// confirmed.
     pub fn release_all(&mut self) {
         self.assigned.clear();
         for locks in self.locks.values_mut() {
             locks.renewable.clear();
             let held = std::mem::take(&mut locks.held);
-            locks.pending.extend(held.into_keys().map(|offset| (offset, (offset, AcknowledgeType::Release as i8))));
+            locks.pending.extend(
+                held.into_keys().map(|offset| (offset, (offset, AcknowledgeType::Release as i8))),
+            );
         }
     }
 
-    /// Returns the renewal, acknowledgement or close request that is due, without group and member id.
+    /// Returns the renewal, acknowledgement or close request that is due, without group and member
+    /// id.
     pub fn acknowledge_request(&mut self, now: Instant) -> Option<ShareAcknowledgeRequest> {
         if self.in_flight.is_some() || self.epoch == OPEN_EPOCH {
             return None;
@@ -109,7 +120,8 @@ impl Session {
         if self.locks.values().all(|locks| locks.renewable.is_empty()) {
             self.renew_at = None;
         }
-        // Renewals go separately, because one expired lock fails all acknowledgements for its partition.
+        // Renewals go separately, because one expired lock fails all acknowledgements for its
+        // partition.
         let kind = if self.renew_at.take_if(|at| *at <= now).is_some() {
             InFlight::Renew
         } else if self.locks.values().any(|locks| !locks.pending.is_empty()) {
@@ -124,12 +136,21 @@ impl Session {
         Some(ShareAcknowledgeRequest {
             share_session_epoch: if kind == InFlight::Close { CLOSE_EPOCH } else { self.epoch },
             is_renew_ack,
-            topics: by_topic(self.locks.iter_mut().filter_map(|(key, locks)| Some((*key, locks.send(is_renew_ack)?)))),
+            topics: by_topic(
+                self.locks
+                    .iter_mut()
+                    .filter_map(|(key, locks)| Some((*key, locks.send(is_renew_ack)?))),
+            ),
             ..ShareAcknowledgeRequest::default()
         })
     }
 
-    pub fn fetch_request(&mut self, fetch_id: u64, records_max: usize, template: ShareFetchRequest) -> ShareFetchRequest {
+    pub fn fetch_request(
+        &mut self,
+        fetch_id: u64,
+        records_max: usize,
+        template: ShareFetchRequest,
+    ) -> ShareFetchRequest {
         self.fetch_id = fetch_id;
         self.in_flight = Some(InFlight::Fetch { records_max });
         self.locks.retain(|key, locks| self.assigned.contains_key(key) || !locks.is_empty());
@@ -142,8 +163,12 @@ impl Session {
                 sent: None,
             });
         }
-        let previous = std::mem::replace(&mut self.fetched, self.assigned.keys().copied().collect());
-        let forget = |&(topic_id, index): &PartitionKey| RequestForgottenTopic { topic_id, partitions: vec![index] };
+        let previous =
+            std::mem::replace(&mut self.fetched, self.assigned.keys().copied().collect());
+        let forget = |&(topic_id, index): &PartitionKey| RequestForgottenTopic {
+            topic_id,
+            partitions: vec![index],
+        };
         let max_records = i32::try_from(records_max).unwrap_or(i32::MAX);
         ShareFetchRequest {
             share_session_epoch: self.epoch,
@@ -165,28 +190,54 @@ impl Session {
     ) -> Vec<Result<ShareRecords, ClientError>> {
         let mut results = Vec::new();
         for topic in response.responses {
-            for data in topic.partitions.into_iter().filter(|data| data.error_code != 0 || !data.acquired_records.is_empty()) {
-                let origin = Origin { broker, partition: (topic.topic_id, data.partition_index), fetch_id: self.fetch_id };
-                results.extend(self.locks.get_mut(&origin.partition).map(|locks| locks.acquire(origin, data, check_crcs)));
+            for data in topic
+                .partitions
+                .into_iter()
+                .filter(|data| data.error_code != 0 || !data.acquired_records.is_empty())
+            {
+                let origin = Origin {
+                    broker,
+                    partition: (topic.topic_id, data.partition_index),
+                    fetch_id: self.fetch_id,
+                };
+                results.extend(
+                    self.locks
+                        .get_mut(&origin.partition)
+                        .map(|locks| locks.acquire(origin, data, check_crcs)),
+                );
             }
         }
-        (self.error, self.is_drained) = (None, results.is_empty() && self.assigned.keys().eq(&self.fetched));
+        (self.error, self.is_drained) =
+            (None, results.is_empty() && self.assigned.keys().eq(&self.fetched));
         self.complete(now, response.acquisition_lock_timeout_ms);
         results
     }
 
     /// Returns an event for each partition whose acknowledgements or renewals failed.
-    pub fn on_acknowledged(&mut self, now: Instant, response: &ShareAcknowledgeResponse) -> Vec<ShareEvent> {
+    pub fn on_acknowledged(
+        &mut self,
+        now: Instant,
+        response: &ShareAcknowledgeResponse,
+    ) -> Vec<ShareEvent> {
         let mut events = Vec::new();
         for ((topic_id, index), locks) in &mut self.locks {
             let Some(mut count) = locks.sent.take() else { continue };
-            let mut results = response.responses.iter().filter(|topic| topic.topic_id == *topic_id).flat_map(|topic| &topic.partitions);
+            let mut results = response
+                .responses
+                .iter()
+                .filter(|topic| topic.topic_id == *topic_id)
+                .flat_map(|topic| &topic.partitions);
             let (code, message) = results
                 .find(|result| result.partition_index == *index)
-                .map_or((ErrorCode::UnknownServerError.code(), None), |result| (result.error_code, result.error_message.clone()));
+                .map_or((ErrorCode::UnknownServerError.code(), None), |result| {
+                    (result.error_code, result.error_message.clone())
+                });
             if let Err(error) = ClientError::check(|| locks.tp.to_string(), code, message) {
-                if self.in_flight == Some(InFlight::Renew) && error.code() != Some(ErrorCode::RequestTimedOut) {
-                    // The locks may still be valid, for example if the group disables renewal, so they can still be acknowledged.
+                if self.in_flight == Some(InFlight::Renew)
+                    && error.code() != Some(ErrorCode::RequestTimedOut)
+                {
+                    // The locks may still be valid, for example if the group disables renewal, so
+                    // they can still be acknowledged.
                     count = std::mem::take(&mut locks.renewable).len();
                 }
                 events.extend(locks.unconfirmed(count, &error));
@@ -198,7 +249,12 @@ impl Session {
 
     /// Starts over after a failed request. The broker releases the locks of a lost session.
     pub fn on_lost(&mut self, error: &ClientError) -> Vec<ShareEvent> {
-        let lost = |locks: &Locks| locks.unconfirmed(locks.held.len() + locks.pending_count() + locks.sent.unwrap_or(0), error);
+        let lost = |locks: &Locks| {
+            locks.unconfirmed(
+                locks.held.len() + locks.pending_count() + locks.sent.unwrap_or(0),
+                error,
+            )
+        };
         let events = self.locks.values().filter_map(lost).collect();
         self.reset();
         events
@@ -217,7 +273,11 @@ impl Session {
     }
 
     fn reset(&mut self) {
-        *self = Session { assigned: std::mem::take(&mut self.assigned), fetch_id: self.fetch_id, ..Session::default() };
+        *self = Session {
+            assigned: std::mem::take(&mut self.assigned),
+            fetch_id: self.fetch_id,
+            ..Session::default()
+        };
     }
 }
 
@@ -226,41 +286,69 @@ impl Locks {
         self.held.is_empty() && self.pending.is_empty() && self.sent.is_none()
     }
 
-    /// Counts the pending accepts and rejects. Losing a release or a gap changes nothing for the caller.
+    /// Counts the pending accepts and rejects. Losing a release or a gap changes nothing for the
+    /// caller.
     fn pending_count(&self) -> usize {
-        self.pending.values().filter(|(_, kind)| ![GAP, AcknowledgeType::Release as i8].contains(kind)).count()
+        self.pending
+            .values()
+            .filter(|(_, kind)| ![GAP, AcknowledgeType::Release as i8].contains(kind))
+            .count()
     }
 
     fn unconfirmed(&self, count: usize, error: &ClientError) -> Option<ShareEvent> {
-        (count > 0).then(|| ShareEvent::Unconfirmed { tp: self.tp.clone(), count, error: error.duplicate() })
+        (count > 0).then(|| ShareEvent::Unconfirmed {
+            tp: self.tp.clone(),
+            count,
+            error: error.duplicate(),
+        })
     }
 
-    fn acquire(&mut self, origin: Origin, mut data: ResponsePartition, check_crcs: bool) -> Result<ShareRecords, ClientError> {
+    fn acquire(
+        &mut self,
+        origin: Origin,
+        mut data: ResponsePartition,
+        check_crcs: bool,
+    ) -> Result<ShareRecords, ClientError> {
         ClientError::check(|| self.tp.to_string(), data.error_code, data.error_message)?;
         data.acquired_records.order_by_key(|range| range.first_offset);
         let batches = data.records.bytes().cloned().unwrap_or_default();
-        let records = ShareRecords::decode(&self.tp, origin, batches, &data.acquired_records, check_crcs)?;
+        let records =
+            ShareRecords::decode(&self.tp, origin, batches, &data.acquired_records, check_crcs)?;
         for delivery in records.deliveries() {
             // If the lock of an earlier delivery has expired, this one replaces it.
             self.pending.remove(&delivery.offset().get());
             self.held.insert(delivery.offset().get(), origin.fetch_id);
             self.renewable.insert(delivery.offset().get());
         }
-        self.pending.extend(records.gaps(&data.acquired_records).into_iter().map(|(first, last)| (first, (last, GAP))));
+        self.pending.extend(
+            records
+                .gaps(&data.acquired_records)
+                .into_iter()
+                .map(|(first, last)| (first, (last, GAP))),
+        );
         Ok(records)
     }
 
-    /// Returns the renewals or the pending acknowledgements, if there are any, with adjacent ones merged.
+    /// Returns the renewals or the pending acknowledgements, if there are any, with adjacent ones
+    /// merged.
     fn send(&mut self, is_renewal: bool) -> Option<Vec<AcknowledgementBatch>> {
         let (count, ranges) = match is_renewal {
-            true => (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect_map()),
+            true => {
+                (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect_map())
+            }
             false => (self.pending_count(), std::mem::take(&mut self.pending)),
         };
         let mut batches: Vec<AcknowledgementBatch> = Vec::new();
         for (first_offset, (last_offset, kind)) in ranges {
-            match batches.last_mut().filter(|batch| batch.last_offset + 1 == first_offset && batch.acknowledge_types == [kind]) {
+            match batches.last_mut().filter(|batch| {
+                batch.last_offset + 1 == first_offset && batch.acknowledge_types == [kind]
+            }) {
                 Some(batch) => batch.last_offset = last_offset,
-                None => batches.push(AcknowledgementBatch { first_offset, last_offset, acknowledge_types: vec![kind] }),
+                None => batches.push(AcknowledgementBatch {
+                    first_offset,
+                    last_offset,
+                    acknowledge_types: vec![kind],
+                }),
             }
         }
         self.sent = (!batches.is_empty()).then_some(count);
@@ -269,7 +357,9 @@ impl Locks {
 }
 
 /// Groups sorted partitions by topic.
-fn by_topic(partitions: impl Iterator<Item = (PartitionKey, Vec<AcknowledgementBatch>)>) -> Vec<RequestTopic> {
+fn by_topic(
+    partitions: impl Iterator<Item = (PartitionKey, Vec<AcknowledgementBatch>)>,
+) -> Vec<RequestTopic> {
     let mut topics: Vec<RequestTopic> = Vec::new();
     for ((topic_id, partition_index), acknowledgement_batches) in partitions {
         let partition = RequestPartition { partition_index, acknowledgement_batches };

@@ -1,4 +1,5 @@
-//! Decides which request a share consumer sends to each broker, and divides its record limit between them. Does no I/O.
+//! Decides which request a share consumer sends to each broker, and divides its record limit
+//! between them. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -10,7 +11,8 @@ use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicName};
 use crate::wire::api::k78_share_fetch::ShareFetchRequest;
 use crate::wire::api::k79_share_acknowledge::ShareAcknowledgeRequest;
 
-/// A waiting fetch delays its session's acknowledgements and reserves part of the record limit, so it must be short.
+/// A waiting fetch delays its session's acknowledgements and reserves part of the record limit, so
+/// it must be short.
 const FETCH_WAIT_MAX: Duration = Duration::from_millis(100);
 /// The acquire mode in which the broker never exceeds `max_records` (KIP-1206).
 const RECORD_LIMIT_MODE: i8 = 1;
@@ -62,7 +64,9 @@ impl State {
     }
 
     pub fn request(&mut self, records_max: usize) {
-        let queued = self.events.iter().map(|event| if let ShareEvent::Records(records) = event { records.deliveries().len() } else { 0 });
+        let queued = self.events.iter().map(|event| {
+            if let ShareEvent::Records(records) = event { records.deliveries().len() } else { 0 }
+        });
         self.credit = records_max.saturating_sub(queued.sum());
     }
 
@@ -88,7 +92,11 @@ impl State {
     }
 
     pub fn is_idle(&self) -> bool {
-        let drained = self.sessions.values().filter(|session| session.is_drained).flat_map(|session| session.assigned.keys().copied());
+        let drained = self
+            .sessions
+            .values()
+            .filter(|session| session.is_drained)
+            .flat_map(|session| session.assigned.keys().copied());
         let is_busy = !self.events.is_empty() || self.sessions.values().any(Session::has_locks);
         !is_busy && !self.assignment.is_empty() && BTreeSet::from_iter(drained) == self.assignment
     }
@@ -103,7 +111,9 @@ impl State {
     }
 
     pub fn take_unconfirmed(&mut self) -> Option<ClientError> {
-        self.events.drain(..).find_map(|event| if let ShareEvent::Unconfirmed { error, .. } = event { Some(error) } else { None })
+        self.events.drain(..).find_map(|event| {
+            if let ShareEvent::Unconfirmed { error, .. } = event { Some(error) } else { None }
+        })
     }
 
     pub fn take_stale_metadata(&mut self) -> bool {
@@ -122,9 +132,11 @@ impl State {
         self.assignment = assignment;
     }
 
-    /// Gives each assigned partition to the session with its leader. Returns whether all leaders are known.
+    /// Gives each assigned partition to the session with its leader. Returns whether all leaders
+    /// are known.
     pub fn route(&mut self, cluster: &Cluster, topics: &[TopicName]) -> bool {
-        let mut leaders: BTreeMap<BrokerId, BTreeMap<_, _>> = self.sessions.keys().map(|broker| (*broker, BTreeMap::new())).collect_map();
+        let mut leaders: BTreeMap<BrokerId, BTreeMap<_, _>> =
+            self.sessions.keys().map(|broker| (*broker, BTreeMap::new())).collect_map();
         self.routing_error = None;
         for name in topics {
             let Some(topic) = cluster.topics.get(name) else {
@@ -132,12 +144,20 @@ impl State {
                 continue;
             };
             for partition in &topic.partitions {
-                let Some(key) = topic.id.map(|id| (id, partition.index.get())).filter(|key| self.assignment.contains(key)) else {
+                let Some(key) = topic
+                    .id
+                    .map(|id| (id, partition.index.get()))
+                    .filter(|key| self.assignment.contains(key))
+                else {
                     continue;
                 };
                 match partition.leader {
-                    Some(leader) => _ = leaders.entry(leader).or_default().insert(key, topic.tp(partition)),
-                    None => self.routing_error = Some(ClientError::NoLeader { tp: topic.tp(partition) }),
+                    Some(leader) => {
+                        _ = leaders.entry(leader).or_default().insert(key, topic.tp(partition))
+                    }
+                    None => {
+                        self.routing_error = Some(ClientError::NoLeader { tp: topic.tp(partition) })
+                    }
                 }
             }
         }
@@ -159,7 +179,14 @@ impl State {
             }
             if let Some(request) = session.acknowledge_request(now) {
                 let ShareFetchRequest { group_id, member_id, .. } = self.fetch_template.clone();
-                requests.push((*broker, Request::Acknowledge(ShareAcknowledgeRequest { group_id, member_id, ..request })));
+                requests.push((
+                    *broker,
+                    Request::Acknowledge(ShareAcknowledgeRequest {
+                        group_id,
+                        member_id,
+                        ..request
+                    }),
+                ));
             }
         }
         self.sessions.retain(|_, session| session.is_open() || !session.assigned.is_empty());
@@ -169,7 +196,8 @@ impl State {
         requests
     }
 
-    /// Divides the unreserved credit between the sessions. If there is too little for all, they take turns.
+    /// Divides the unreserved credit between the sessions. If there is too little for all, they
+    /// take turns.
     fn add_fetches(&mut self, now: Instant, requests: &mut Vec<(BrokerId, Request)>) {
         let mut free = self.credit;
         let mut waiting = Vec::new();
@@ -183,7 +211,8 @@ impl State {
         waiting.order_by_key(|(_, session)| session.fetch_id);
         for (sessions_left, (broker, session)) in (1..=waiting.len()).rev().zip(waiting) {
             let records_max = free.div_ceil(sessions_left);
-            // A session that is still acknowledging keeps its part, because it is the most likely to have more records.
+            // A session that is still acknowledging keeps its part, because it is the most likely
+            // to have more records.
             free -= records_max;
             if records_max == 0 || session.in_flight.is_some() {
                 continue;
@@ -194,15 +223,30 @@ impl State {
                 template.max_wait_ms = 0;
             }
             self.last_fetch_id += 1;
-            requests.push((broker, Request::Fetch(session.fetch_request(self.last_fetch_id, records_max, template))));
+            requests.push((
+                broker,
+                Request::Fetch(session.fetch_request(self.last_fetch_id, records_max, template)),
+            ));
         }
     }
 
-    pub fn on_response(&mut self, now: Instant, broker: BrokerId, response: Result<Response, ClientError>) {
-        let session = self.sessions.get_mut(&broker).expect("a session with a request in flight is never removed");
+    pub fn on_response(
+        &mut self,
+        now: Instant,
+        broker: BrokerId,
+        response: Result<Response, ClientError>,
+    ) {
+        let session = self
+            .sessions
+            .get_mut(&broker)
+            .expect("a session with a request in flight is never removed");
         let results = match response {
-            Ok(Response::Acknowledge(response)) => return self.events.extend(session.on_acknowledged(now, &response)),
-            Ok(Response::Fetch(response)) => session.on_fetched(now, broker, response, self.config.consumer.check_crcs),
+            Ok(Response::Acknowledge(response)) => {
+                return self.events.extend(session.on_acknowledged(now, &response));
+            }
+            Ok(Response::Fetch(response)) => {
+                session.on_fetched(now, broker, response, self.config.consumer.check_crcs)
+            }
             Err(error) => {
                 self.events.extend(session.on_lost(&error));
                 vec![Err(error)]
@@ -219,7 +263,9 @@ impl State {
                     self.busy_fetch_id = Some(self.last_fetch_id);
                     self.events.push_back(ShareEvent::Records(records));
                 }
-                Err(error) if is_retriable(&error) => (session.error, self.has_stale_metadata) = (Some(error), true),
+                Err(error) if is_retriable(&error) => {
+                    (session.error, self.has_stale_metadata) = (Some(error), true)
+                }
                 Err(error) => self.fatal_error = Some(error),
             }
         }
@@ -228,7 +274,16 @@ impl State {
 
 /// Apache Kafka reports some failures of its share coordinator as UNKNOWN_SERVER_ERROR.
 fn is_retriable(error: &ClientError) -> bool {
-    use ErrorCode::{FencedStateEpoch, InvalidShareSessionEpoch, ShareSessionLimitReached, ShareSessionNotFound, UnknownServerError};
-    let codes = [ShareSessionNotFound, InvalidShareSessionEpoch, ShareSessionLimitReached, FencedStateEpoch, UnknownServerError];
+    use ErrorCode::{
+        FencedStateEpoch, InvalidShareSessionEpoch, ShareSessionLimitReached, ShareSessionNotFound,
+        UnknownServerError,
+    };
+    let codes = [
+        ShareSessionNotFound,
+        InvalidShareSessionEpoch,
+        ShareSessionLimitReached,
+        FencedStateEpoch,
+        UnknownServerError,
+    ];
     error.is_retriable() || error.code().is_some_and(|code| codes.contains(&code))
 }

@@ -9,7 +9,9 @@ use super::state::State;
 use super::{ShareDelivery, ShareEvent};
 use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
 use crate::types::{BrokerId, TopicName, Uuid};
-use crate::wire::api::{k03_metadata as metadata, k78_share_fetch as fetch, k79_share_acknowledge as acknowledge};
+use crate::wire::api::{
+    k03_metadata as metadata, k78_share_fetch as fetch, k79_share_acknowledge as acknowledge,
+};
 use crate::wire::codec::Records;
 use crate::wire::records::{BatchBuilder, BatchOptions};
 
@@ -25,36 +27,65 @@ fn topic_id() -> Uuid {
 
 fn batch(offsets: &[i32]) -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchOptions::default());
-    offsets.iter().for_each(|offset| builder.append_at(*offset, 0, None, Some(b"value"), &[]).unwrap());
+    offsets
+        .iter()
+        .for_each(|offset| builder.append_at(*offset, 0, None, Some(b"value"), &[]).unwrap());
     builder.finish()
 }
 
 impl Script {
     fn new(brokers: i32, records_max: usize) -> Script {
-        let partitions =
-            (0..brokers).map(|id| metadata::ResponsePartition { partition_index: id, leader_id: id, ..Default::default() }).collect();
-        let topics = vec![metadata::ResponseTopic { name: Some("t".to_owned()), topic_id: topic_id(), partitions, ..Default::default() }];
+        let partitions = (0..brokers)
+            .map(|id| metadata::ResponsePartition {
+                partition_index: id,
+                leader_id: id,
+                ..Default::default()
+            })
+            .collect();
+        let topics = vec![metadata::ResponseTopic {
+            name: Some("t".to_owned()),
+            topic_id: topic_id(),
+            partitions,
+            ..Default::default()
+        }];
         let mut state = State::new("g", "m", &ClientConfig::default());
         state.assign((0..brokers).map(|index| (topic_id(), index)).collect());
-        assert!(
-            state.route(&Cluster::from_wire(metadata::MetadataResponse { topics, ..Default::default() }), &[TopicName::new("t").unwrap()])
-        );
+        assert!(state.route(
+            &Cluster::from_wire(metadata::MetadataResponse { topics, ..Default::default() }),
+            &[TopicName::new("t").unwrap()]
+        ));
         state.request(records_max);
         Script { state, now: Instant::now() }
     }
 
-    /// Checks the next requests, written as `BROKER@EPOCH fetch RECORDS` or `BROKER@EPOCH ack FIRST-LAST[TYPE]…`.
+    /// Checks the next requests, written as `BROKER@EPOCH fetch RECORDS` or
+    /// `BROKER@EPOCH ack FIRST-LAST[TYPE]…`.
     #[track_caller]
     fn expect(&mut self, expected: &[&str]) {
         let describe = |(broker, request)| match request {
-            Request::Fetch(request) => format!("{broker}@{} fetch {}", request.share_session_epoch, request.max_records),
+            Request::Fetch(request) => {
+                format!("{broker}@{} fetch {}", request.share_session_epoch, request.max_records)
+            }
             Request::Acknowledge(request) => {
-                let batches = request.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|p| &p.acknowledgement_batches);
-                let batches = String::from_iter(batches.map(|b| format!(" {}-{}{:?}", b.first_offset, b.last_offset, b.acknowledge_types)));
-                format!("{broker}@{} {}{batches}", request.share_session_epoch, if request.is_renew_ack { "renew" } else { "ack" })
+                let batches = request
+                    .topics
+                    .iter()
+                    .flat_map(|topic| &topic.partitions)
+                    .flat_map(|p| &p.acknowledgement_batches);
+                let batches = String::from_iter(batches.map(|b| {
+                    format!(" {}-{}{:?}", b.first_offset, b.last_offset, b.acknowledge_types)
+                }));
+                format!(
+                    "{broker}@{} {}{batches}",
+                    request.share_session_epoch,
+                    if request.is_renew_ack { "renew" } else { "ack" }
+                )
             }
         };
-        assert_eq!(Vec::from_iter(self.state.requests(self.now).into_iter().map(describe)), expected);
+        assert_eq!(
+            Vec::from_iter(self.state.requests(self.now).into_iter().map(describe)),
+            expected
+        );
     }
 
     fn respond(&mut self, broker: i32, response: Result<Response, ClientError>) {
@@ -62,23 +93,45 @@ impl Script {
     }
 
     fn fetched(&mut self, broker: i32, batch: Vec<u8>, acquired: &[(i64, i64)]) {
-        let range = |&(first_offset, last_offset): &(i64, i64)| fetch::AcquiredRecords { first_offset, last_offset, delivery_count: 1 };
+        let range = |&(first_offset, last_offset): &(i64, i64)| fetch::AcquiredRecords {
+            first_offset,
+            last_offset,
+            delivery_count: 1,
+        };
         let records = Records::Here(batch.into());
         let acquired_records = acquired.iter().map(range).collect();
-        let partitions = vec![fetch::ResponsePartition { partition_index: broker, records, acquired_records, ..Default::default() }];
+        let partitions = vec![fetch::ResponsePartition {
+            partition_index: broker,
+            records,
+            acquired_records,
+            ..Default::default()
+        }];
         let responses = vec![fetch::ResponseTopic { topic_id: topic_id(), partitions }];
-        let response = fetch::ShareFetchResponse { acquisition_lock_timeout_ms: 30_000, responses, ..Default::default() };
+        let response = fetch::ShareFetchResponse {
+            acquisition_lock_timeout_ms: 30_000,
+            responses,
+            ..Default::default()
+        };
         self.respond(broker, Ok(Response::Fetch(response)));
     }
 
     fn acknowledged(&mut self, code: ErrorCode) {
-        let partitions = vec![acknowledge::ResponsePartition { error_code: code.code(), ..Default::default() }];
+        let partitions =
+            vec![acknowledge::ResponsePartition { error_code: code.code(), ..Default::default() }];
         let responses = vec![acknowledge::ResponseTopic { topic_id: topic_id(), partitions }];
-        self.respond(0, Ok(Response::Acknowledge(acknowledge::ShareAcknowledgeResponse { responses, ..Default::default() })));
+        self.respond(
+            0,
+            Ok(Response::Acknowledge(acknowledge::ShareAcknowledgeResponse {
+                responses,
+                ..Default::default()
+            })),
+        );
     }
 
     fn deliveries(&mut self) -> Vec<ShareDelivery> {
-        let Ok(Some(ShareEvent::Records(records))) = self.state.next_event() else { panic!("no records") };
+        let Ok(Some(ShareEvent::Records(records))) = self.state.next_event() else {
+            panic!("no records")
+        };
         records.deliveries().to_vec()
     }
 
@@ -124,13 +177,20 @@ fn corrupt_responses_are_errors_and_never_gaps() {
     let mut truncated = batch(&[0]);
     *flipped.iter_mut().nth_back(1).unwrap() ^= 1;
     truncated.pop();
-    for (batch, range) in
-        [(flipped, (0, 0)), (truncated, (0, 0)), (batch(&[0]), (0, i64::MAX)), (batch(&[0]), (-1, 0)), (batch(&[0]), (1, 0))]
-    {
+    for (batch, range) in [
+        (flipped, (0, 0)),
+        (truncated, (0, 0)),
+        (batch(&[0]), (0, i64::MAX)),
+        (batch(&[0]), (-1, 0)),
+        (batch(&[0]), (1, 0)),
+    ] {
         let mut script = Script::new(1, 1);
         script.expect(&["0@0 fetch 1"]);
         script.fetched(0, batch, &[range]);
-        assert!(matches!(script.state.next_event(), Err(ClientError::CorruptRecords { .. })), "{range:?}");
+        assert!(
+            matches!(script.state.next_event(), Err(ClientError::CorruptRecords { .. })),
+            "{range:?}"
+        );
         script.expect(&[]);
     }
 }
@@ -150,7 +210,10 @@ fn locks_are_renewed_until_that_fails() {
         script.expect(&[request]);
         script.acknowledged(code);
     }
-    assert!(matches!(script.state.next_event(), Ok(Some(ShareEvent::Unconfirmed { count: 2, .. }))));
+    assert!(matches!(
+        script.state.next_event(),
+        Ok(Some(ShareEvent::Unconfirmed { count: 2, .. }))
+    ));
     script.now += Duration::from_secs(10);
     script.expect(&[]);
     script.state.acknowledge(&deliveries[0], Accept);
@@ -164,7 +227,10 @@ fn deliveries_of_a_lost_session_are_reported_and_cannot_be_acknowledged() {
     script.state.acknowledge(&old[0], Accept);
     script.expect(&["0@1 ack 0-0[1]"]);
     script.respond(0, Err(ClientError::broker("session", ErrorCode::ShareSessionNotFound, None)));
-    assert!(matches!(script.state.next_event(), Ok(Some(ShareEvent::Unconfirmed { count: 2, .. }))));
+    assert!(matches!(
+        script.state.next_event(),
+        Ok(Some(ShareEvent::Unconfirmed { count: 2, .. }))
+    ));
     script.now += Duration::from_secs(1);
     script.acquire_two();
     script.state.acknowledge(&old[1], Accept);
@@ -184,5 +250,8 @@ fn closing_releases_the_rest_and_reports_a_failed_accept() {
     script.acknowledged(ErrorCode::None);
     script.expect(&[]);
     assert!(script.state.is_closed());
-    assert_eq!(script.state.take_unconfirmed().unwrap().code(), Some(ErrorCode::NotLeaderOrFollower));
+    assert_eq!(
+        script.state.take_unconfirmed().unwrap().code(),
+        Some(ErrorCode::NotLeaderOrFollower)
+    );
 }

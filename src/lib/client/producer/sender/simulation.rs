@@ -1,6 +1,8 @@
-//! A seeded simulation of an idempotent sender and one partition leader, with rejections and lost responses.
+//! A seeded simulation of an idempotent sender and one partition leader, with rejections and lost
+//! responses.
 //!
-//! It checks that no record is duplicated or reordered in the log, and that every delivery report is true.
+//! It checks that no record is duplicated or reordered in the log, and that every delivery report
+//! is true.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -12,17 +14,20 @@ use crate::wire::api::k00_produce::ResponseRecordError;
 use crate::wire::error::ErrorCode;
 use crate::wire::records::BatchView;
 
-/// The number of batches in which a broker detects duplicates (Kafka's `ProducerStateEntry`), and the in-flight limit.
+/// The number of batches in which a broker detects duplicates (Kafka's `ProducerStateEntry`), and
+/// the in-flight limit.
 const WINDOW: usize = 5;
 const INVALID_EVERY: u64 = 23;
 
-/// A leader that validates in the order of Kafka's `UnifiedLog`: size, then records, then sequences.
+/// A leader that validates in the order of Kafka's `UnifiedLog`: size, then records, then
+/// sequences.
 struct Leader {
     log: Vec<u64>,
     /// The sequence ranges of each producer id's last batches.
     producers: BTreeMap<i64, VecDeque<(i32, i32)>>,
     records_max: usize,
-    /// Which of every [`INVALID_EVERY`] records is rejected. It can change, as configs do and as timestamps age.
+    /// Which of every [`INVALID_EVERY`] records is rejected. It can change, as configs do and as
+    /// timestamps age.
     invalid: u64,
     faults: Faults,
 }
@@ -36,7 +41,8 @@ enum Faults {
     InvalidRecords,
     /// Both of the above, which together can leave valid records in doubt.
     Both,
-    /// Adds faults that fail valid records: config changes, unknown server errors and delivery timeouts.
+    /// Adds faults that fail valid records: config changes, unknown server errors and delivery
+    /// timeouts.
     All,
 }
 
@@ -48,11 +54,17 @@ impl Leader {
     /// Returns the error code and the indexes of the rejected records.
     fn append(&mut self, batch: &Batch) -> (ErrorCode, Vec<i32>) {
         let mut numbers = Vec::new();
-        visit(&batch.bytes, |_, _, record| numbers.push(record.value.map_or(0, <[u8]>::len) as u64 - 1));
+        visit(&batch.bytes, |_, _, record| {
+            numbers.push(record.value.map_or(0, <[u8]>::len) as u64 - 1)
+        });
         if numbers.len() > self.records_max {
             return (ErrorCode::MessageTooLarge, Vec::new());
         }
-        let invalid: Vec<i32> = (0..).zip(&numbers).filter(|(_, number)| self.rejects(**number)).map(|(nth, _)| nth).collect();
+        let invalid: Vec<i32> = (0..)
+            .zip(&numbers)
+            .filter(|(_, number)| self.rejects(**number))
+            .map(|(nth, _)| nth)
+            .collect();
         if !invalid.is_empty() {
             return (ErrorCode::InvalidRecord, invalid);
         }
@@ -100,7 +112,11 @@ impl World {
 
     fn send(&mut self) {
         if self.sender.needs_identity() {
-            self.sender.adopt_identity(Identity { id: self.ids.next().expect("unbounded"), epoch: 0, transactional: false });
+            self.sender.adopt_identity(Identity {
+                id: self.ids.next().expect("unbounded"),
+                epoch: 0,
+                transactional: false,
+            });
         }
         if self.sender.requests_in_flight < WINDOW
             && self.sender.admit(&self.tp, &mut BTreeSet::new())
@@ -111,25 +127,38 @@ impl World {
         }
     }
 
-    /// Lets the leader handle a request. It can fail `before` the append, or `after` a successful one.
+    /// Lets the leader handle a request. It can fail `before` the append, or `after` a successful
+    /// one.
     fn serve(&mut self, before: Option<ErrorCode>, after: Option<ErrorCode>) {
         let Some(batch) = self.unread.pop_front() else { return };
-        let (code, named) = before.map_or_else(|| self.leader.append(&batch), |code| (code, Vec::new()));
-        self.responses.push_back((batch, after.filter(|_| code == ErrorCode::None).unwrap_or(code), named));
+        let (code, named) =
+            before.map_or_else(|| self.leader.append(&batch), |code| (code, Vec::new()));
+        self.responses.push_back((
+            batch,
+            after.filter(|_| code == ErrorCode::None).unwrap_or(code),
+            named,
+        ));
     }
 
     fn receive(&mut self) {
         let Some((batch, code, named)) = self.responses.pop_front() else { return };
         let mut response = response_with(code).expect("succeeds").expect("exists");
-        response.responses[0].partition_responses[0].record_errors =
-            named.into_iter().map(|batch_index| ResponseRecordError { batch_index, batch_index_error_message: None }).collect();
+        response.responses[0].partition_responses[0].record_errors = named
+            .into_iter()
+            .map(|batch_index| ResponseRecordError { batch_index, batch_index_error_message: None })
+            .collect();
         self.sender.requests_in_flight -= 1;
         self.sender.on_response(Ok(Some(response)), vec![(self.tp.clone(), batch)]);
     }
 
     fn disconnect(&mut self) {
-        for batch in self.responses.drain(..).map(|(batch, ..)| batch).chain(self.unread.drain(..)) {
-            let lost = ClientError::Disconnected { address: "h:1".to_owned(), api: "Produce", reason: String::new() };
+        for batch in self.responses.drain(..).map(|(batch, ..)| batch).chain(self.unread.drain(..))
+        {
+            let lost = ClientError::Disconnected {
+                address: "h:1".to_owned(),
+                api: "Produce",
+                reason: String::new(),
+            };
             self.sender.requests_in_flight -= 1;
             self.sender.on_response(Err(lost), vec![(self.tp.clone(), batch)]);
         }
@@ -167,9 +196,22 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
             );
         }
     });
-    let leader =
-        Leader { log: Vec::new(), producers: BTreeMap::new(), records_max: random.usize(1..8), invalid: INVALID_EVERY - 1, faults };
-    let mut world = World { sender, tp, leader, unread: VecDeque::new(), responses: VecDeque::new(), pushed: 1, ids: 100.. };
+    let leader = Leader {
+        log: Vec::new(),
+        producers: BTreeMap::new(),
+        records_max: random.usize(1..8),
+        invalid: INVALID_EVERY - 1,
+        faults,
+    };
+    let mut world = World {
+        sender,
+        tp,
+        leader,
+        unread: VecDeque::new(),
+        responses: VecDeque::new(),
+        pushed: 1,
+        ids: 100..,
+    };
     for _ in 0..400 {
         match random.u8(..100) {
             0..20 => world.push(),
@@ -186,9 +228,10 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
             }
             96 if has_all_faults => world.leader.records_max = random.usize(..8),
             97 if has_all_faults => world.leader.invalid = random.u64(..INVALID_EVERY),
-            98 if has_all_faults => {
-                world.serve(random.bool().then_some(ErrorCode::UnknownServerError), Some(ErrorCode::UnknownServerError))
-            }
+            98 if has_all_faults => world.serve(
+                random.bool().then_some(ErrorCode::UnknownServerError),
+                Some(ErrorCode::UnknownServerError),
+            ),
             99 if has_all_faults && world.sender.requests_in_flight == 0 => {
                 world.sender.fail_partition(&world.tp, None, &ClientError::Closed("test"))
             }
@@ -198,7 +241,10 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
     world.finish(seed);
     let log = &world.leader.log;
     let outcomes = lock(&outcomes);
-    assert!(log.is_sorted_by(|one, next| one < next), "seed {seed}: duplicated or reordered: {log:?}");
+    assert!(
+        log.is_sorted_by(|one, next| one < next),
+        "seed {seed}: duplicated or reordered: {log:?}"
+    );
     assert_eq!(outcomes.len() as u64, world.pushed, "seed {seed}");
     for (number, outcome) in outcomes.iter() {
         assert!(
@@ -206,9 +252,13 @@ fn run(seed: u64, faults: Faults, after_failure: AfterFailure) {
             "seed {seed}: {number} is not {outcome:?}"
         );
         let first = if after_failure == AfterFailure::Stop { 0 } else { *number };
-        let is_due = !has_all_faults && !(first..=*number).any(|number| world.leader.rejects(number));
+        let is_due =
+            !has_all_faults && !(first..=*number).any(|number| world.leader.rejects(number));
         let is_excused = faults == Faults::Both && *outcome == Outcome::Unknown;
-        assert!(!is_due || *outcome == Outcome::Stored || is_excused, "seed {seed}: valid record {number} is {outcome:?}");
+        assert!(
+            !is_due || *outcome == Outcome::Stored || is_excused,
+            "seed {seed}: valid record {number} is {outcome:?}"
+        );
     }
     if after_failure == AfterFailure::Stop {
         assert!(log.iter().copied().eq(0..log.len() as u64), "seed {seed}: a gap in {log:?}");
@@ -239,6 +289,7 @@ fn valid_records_are_never_reported_as_rejected() {
 #[test]
 fn delivery_reports_are_true_under_all_faults() {
     run_many(Faults::All);
-    // With this seed, records expire before they are sent, and the broker then loses the producer state.
+    // With this seed, records expire before they are sent, and the broker then loses the producer
+    // state.
     run(6133, Faults::All, AfterFailure::Continue);
 }

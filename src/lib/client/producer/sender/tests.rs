@@ -8,7 +8,9 @@ use crate::client::producer::NewRecord;
 use crate::client::producer::accumulator::{PartitionQueue, WriterState};
 use crate::client::{BrokerInfo, ClientConfig, PartitionInfo, TopicInfo};
 use crate::types::PartitionIndex;
-use crate::wire::api::k00_produce::{ResponsePartitionResponse, ResponseRecordError, ResponseTopic};
+use crate::wire::api::k00_produce::{
+    ResponsePartitionResponse, ResponseRecordError, ResponseTopic,
+};
 use crate::wire::error::ErrorCode;
 
 pub(super) fn id(number: i32) -> BrokerId {
@@ -27,7 +29,10 @@ pub(super) fn sender() -> (Sender, TopicPartition) {
     let client = Client::new(ClientConfig::new("h:1"));
     let accumulator = Arc::new(Accumulator::new(client.config().producer.clone()));
     let partition = PartitionIndex::new(0).expect("valid");
-    let queue = PartitionQueue::new(TopicPartition { topic: TopicName::new("t").expect("valid"), partition });
+    let queue = PartitionQueue::new(TopicPartition {
+        topic: TopicName::new("t").expect("valid"),
+        partition,
+    });
     let mut sender = Sender::new(client, accumulator, Box::new(|_| ()), None);
     sender.identity = IdentityState::Valid(IDENTITY);
     let tp = queue.tp.clone();
@@ -39,12 +44,22 @@ pub(super) fn sender() -> (Sender, TopicPartition) {
 
 pub(super) fn push(sender: &Sender, tp: &TopicPartition, tag: u64, value: &[u8]) {
     let record = NewRecord { value: Some(value), ..NewRecord::default() };
-    sender.accumulator.push(&sender.partitions[tp].queue, &record, &mut WriterState::default(), tag, None).expect("fits");
+    sender
+        .accumulator
+        .push(&sender.partitions[tp].queue, &record, &mut WriterState::default(), tag, None)
+        .expect("fits");
 }
 
 pub(super) fn response_with(code: ErrorCode) -> Result<Option<ProduceResponse>, ClientError> {
-    let partition = ResponsePartitionResponse { error_code: code.code(), ..ResponsePartitionResponse::default() };
-    let topic = ResponseTopic { name: "t".to_owned(), partition_responses: vec![partition], ..ResponseTopic::default() };
+    let partition = ResponsePartitionResponse {
+        error_code: code.code(),
+        ..ResponsePartitionResponse::default()
+    };
+    let topic = ResponseTopic {
+        name: "t".to_owned(),
+        partition_responses: vec![partition],
+        ..ResponseTopic::default()
+    };
     Ok(Some(ProduceResponse { responses: vec![topic], ..ProduceResponse::default() }))
 }
 
@@ -52,11 +67,17 @@ pub(super) fn response_with(code: ErrorCode) -> Result<Option<ProduceResponse>, 
 fn rejection_does_not_settle_an_earlier_lost_attempt() {
     let (mut sender, tp) = sender();
     let next_request = |sender: &mut Sender| {
-        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else {
+            panic!("a batch is ready")
+        };
         vec![(tp.clone(), batch)]
     };
     let batches = next_request(&mut sender);
-    let lost = ClientError::Disconnected { address: "h:1".to_owned(), api: "Produce", reason: String::new() };
+    let lost = ClientError::Disconnected {
+        address: "h:1".to_owned(),
+        api: "Produce",
+        reason: String::new(),
+    };
     sender.on_response(Err(lost), batches);
     let batches = next_request(&mut sender);
     sender.on_response(response_with(ErrorCode::NotLeaderOrFollower), batches);
@@ -67,13 +88,24 @@ fn rejection_does_not_settle_an_earlier_lost_attempt() {
 fn new_leader_waits_for_batches_in_flight_to_the_old_one() {
     let (mut sender, tp) = sender();
     sender.partitions.get_mut(&tp).expect("exists").on_acknowledged(Some(IDENTITY), Sequence::ZERO);
-    let Next::Send(first) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+    let Next::Send(first) = sender.next_batch(&tp, id(1), later(), true) else {
+        panic!("a batch is ready")
+    };
     push(&sender, &tp, 1, b"v");
-    assert!(matches!(sender.next_batch(&tp, id(2), later(), true), Next::Later), "it could overtake the first batch");
-    let lost = ClientError::Disconnected { address: "h:1".to_owned(), api: "Produce", reason: String::new() };
+    assert!(
+        matches!(sender.next_batch(&tp, id(2), later(), true), Next::Later),
+        "it could overtake the first batch"
+    );
+    let lost = ClientError::Disconnected {
+        address: "h:1".to_owned(),
+        api: "Produce",
+        reason: String::new(),
+    };
     sender.on_response(Err(lost), vec![(tp.clone(), first)]);
     sender.partitions.get_mut(&tp).expect("exists").backoff_until = None;
-    let Next::Send(retry) = sender.next_batch(&tp, id(2), later(), true) else { panic!("the retry goes to the new leader") };
+    let Next::Send(retry) = sender.next_batch(&tp, id(2), later(), true) else {
+        panic!("the retry goes to the new leader")
+    };
     assert_eq!(retry.sequence, Sequence::ZERO);
 }
 
@@ -83,12 +115,20 @@ fn default_linger_grows_with_the_active_partitions() {
     let sent = later();
     sender.partitions.get_mut(&tp).expect("exists").last_sent = Some(sent);
     for (count, ms) in [(1, 5), (50, 5), (300, 30), (5000, 100)] {
-        sender.active = (0..count).filter_map(PartitionIndex::new).map(|partition| TopicPartition { partition, ..tp.clone() }).collect();
-        let Next::At(at) = sender.next_batch(&tp, id(1), sent, false) else { panic!("the batch lingers") };
+        sender.active = (0..count)
+            .filter_map(PartitionIndex::new)
+            .map(|partition| TopicPartition { partition, ..tp.clone() })
+            .collect();
+        let Next::At(at) = sender.next_batch(&tp, id(1), sent, false) else {
+            panic!("the batch lingers")
+        };
         assert_eq!(at - sent, Duration::from_millis(ms), "{count} partitions");
     }
     sender.send_requested = Some(sent);
-    assert!(matches!(sender.next_batch(&tp, id(1), sent, false), Next::Send(_)), "send_now ends the linger");
+    assert!(
+        matches!(sender.next_batch(&tp, id(1), sent, false), Next::Send(_)),
+        "send_now ends the linger"
+    );
 }
 
 #[test]
@@ -98,14 +138,18 @@ fn gapless_producer_delivers_the_records_before_a_rejected_one() {
     sender.partitions.get_mut(&tp).expect("exists").on_acknowledged(Some(IDENTITY), Sequence::ZERO);
     let next_request = |sender: &mut Sender| {
         assert!(sender.admit(&tp, &mut BTreeSet::new()));
-        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else {
+            panic!("a batch is ready")
+        };
         vec![(tp.clone(), batch)]
     };
     let first = next_request(&mut sender);
     push(&sender, &tp, 1, b"large");
     let both = [first, next_request(&mut sender)];
     push(&sender, &tp, 2, b"v");
-    for (batches, code) in both.into_iter().zip([ErrorCode::NotEnoughReplicas, ErrorCode::MessageTooLarge]) {
+    for (batches, code) in
+        both.into_iter().zip([ErrorCode::NotEnoughReplicas, ErrorCode::MessageTooLarge])
+    {
         sender.on_response(response_with(code), batches);
     }
     for code in [ErrorCode::None, ErrorCode::MessageTooLarge] {
@@ -118,17 +162,28 @@ fn gapless_producer_delivers_the_records_before_a_rejected_one() {
 #[test]
 fn only_the_records_that_the_broker_names_fail() {
     for code in [ErrorCode::InvalidRecord, ErrorCode::InvalidTimestamp] {
-        // If the broker names only records that do not exist, or all records, the whole batch fails.
-        for (named, kept_count) in [(vec![1], Some(2)), (vec![1, 7], Some(2)), (vec![7, -1], None), (vec![0, 1, 2], None)] {
+        // If the broker names only records that do not exist, or all records, the whole batch
+        // fails.
+        for (named, kept_count) in
+            [(vec![1], Some(2)), (vec![1, 7], Some(2)), (vec![7, -1], None), (vec![0, 1, 2], None)]
+        {
             let (mut sender, tp) = sender();
             push(&sender, &tp, 1, b"bad");
             push(&sender, &tp, 2, b"v");
-            let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+            let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else {
+                panic!("a batch is ready")
+            };
             let mut rejected = response_with(code).expect("succeeds").expect("exists");
-            rejected.responses[0].partition_responses[0].record_errors =
-                named.iter().map(|nth| ResponseRecordError { batch_index: *nth, batch_index_error_message: None }).collect();
+            rejected.responses[0].partition_responses[0].record_errors = named
+                .iter()
+                .map(|nth| ResponseRecordError {
+                    batch_index: *nth,
+                    batch_index_error_message: None,
+                })
+                .collect();
             sender.on_response(Ok(Some(rejected)), vec![(tp.clone(), batch)]);
-            let kept: Vec<i32> = sender.partitions[&tp].retries().map(|batch| batch.records_count).collect();
+            let kept: Vec<i32> =
+                sender.partitions[&tp].retries().map(|batch| batch.records_count).collect();
             assert_eq!(kept, Vec::from_iter(kept_count), "{code}, {named:?}");
         }
     }
@@ -138,14 +193,21 @@ fn only_the_records_that_the_broker_names_fail() {
 fn first_batch_is_sent_alone_until_one_is_acknowledged() {
     let (mut sender, tp) = sender();
     for code in [ErrorCode::InvalidRecord, ErrorCode::None] {
-        let Next::Send(first) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+        let Next::Send(first) = sender.next_batch(&tp, id(1), later(), true) else {
+            panic!("a batch is ready")
+        };
         assert_eq!(first.sequence, Sequence::ZERO);
         push(&sender, &tp, 1, b"v");
-        assert!(matches!(sender.next_batch(&tp, id(1), later(), true), Next::Later), "the broker could accept it as the first batch");
+        assert!(
+            matches!(sender.next_batch(&tp, id(1), later(), true), Next::Later),
+            "the broker could accept it as the first batch"
+        );
         sender.on_response(response_with(code), vec![(tp.clone(), first)]);
     }
     for number in 1..3 {
-        let Next::Send(next) = sender.next_batch(&tp, id(1), later(), true) else { panic!("the broker has the producer state") };
+        let Next::Send(next) = sender.next_batch(&tp, id(1), later(), true) else {
+            panic!("the broker has the producer state")
+        };
         assert_eq!(next.sequence.get(), number);
         push(&sender, &tp, 1, b"v");
     }
@@ -156,7 +218,9 @@ fn acknowledgement_after_a_gap_replaces_the_producer_id() {
     let (mut sender, tp) = sender();
     sender.partitions.get_mut(&tp).expect("exists").on_acknowledged(Some(IDENTITY), Sequence::ZERO);
     let next_request = |sender: &mut Sender| {
-        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+        let Next::Send(batch) = sender.next_batch(&tp, id(1), later(), true) else {
+            panic!("a batch is ready")
+        };
         push(sender, &tp, 1, b"v");
         vec![(tp.clone(), batch)]
     };
@@ -176,7 +240,9 @@ async fn requests_are_limited_in_size() {
     for _ in 0..5 {
         push(&sender, &tp, 1, &[0; 600 << 10]);
     }
-    while let Head::Ready(open) = sender.partitions[&tp].queue.head(&sender.accumulator, later(), |opened| opened) {
+    while let Head::Ready(open) =
+        sender.partitions[&tp].queue.head(&sender.accumulator, later(), |opened| opened)
+    {
         batches.push((tp.clone(), Batch::seal(open, None, Sequence::ZERO)));
     }
     assert_eq!(batches.len(), 6);
@@ -202,12 +268,16 @@ fn responses_are_handled_in_request_order() {
     let (mut sender, tp) = sender();
     let reports = Arc::new(Mutex::new(Vec::new()));
     let reported = Arc::clone(&reports);
-    sender.on_delivery = Box::new(move |deliveries: &DeliveryReport| lock(&reported).extend(deliveries.tags.iter().map(|(tag, _)| *tag)));
+    sender.on_delivery = Box::new(move |deliveries: &DeliveryReport| {
+        lock(&reported).extend(deliveries.tags.iter().map(|(tag, _)| *tag))
+    });
     sender.partitions.get_mut(&tp).expect("exists").on_acknowledged(Some(IDENTITY), Sequence::ZERO);
     let broker = id(1);
     let mut requests = Vec::new();
     for tag in 1..=2 {
-        let Next::Send(batch) = sender.next_batch(&tp, broker, later(), true) else { panic!("a batch is ready") };
+        let Next::Send(batch) = sender.next_batch(&tp, broker, later(), true) else {
+            panic!("a batch is ready")
+        };
         requests.push(vec![(tp.clone(), batch)]);
         sender.requests_in_flight += 1;
         sender.brokers.entry(broker).or_default().in_flight += 1;
@@ -215,7 +285,11 @@ fn responses_are_handled_in_request_order() {
     }
     for (number, batches) in [0, 1].into_iter().zip(requests).rev() {
         assert_eq!(lock(&reports).len(), 0, "the first response is missing");
-        sender.on_task_result(TaskResult::Produced(broker, number, ProduceResult { result: Ok(None), batches }));
+        sender.on_task_result(TaskResult::Produced(
+            broker,
+            number,
+            ProduceResult { result: Ok(None), batches },
+        ));
     }
     assert_eq!(*lock(&reports), [0, 1]);
     assert_eq!((sender.requests_in_flight, sender.brokers[&broker].in_flight), (0, 0));
@@ -243,7 +317,9 @@ async fn missing_topic_is_refreshed_only_while_records_wait() {
 fn long_queued_batch_gets_the_full_timeout_for_retries() {
     let (mut sender, tp) = sender();
     let limit = sender.accumulator.config.delivery_timeout;
-    let Next::Send(mut batch) = sender.next_batch(&tp, id(1), later(), true) else { panic!("a batch is ready") };
+    let Next::Send(mut batch) = sender.next_batch(&tp, id(1), later(), true) else {
+        panic!("a batch is ready")
+    };
     batch.opened = batch.opened.checked_sub(2 * limit).expect("valid");
     sender.on_response(response_with(ErrorCode::NotEnoughReplicas), vec![(tp.clone(), batch)]);
     sender.expire(&tp, Instant::now());
@@ -256,7 +332,8 @@ fn long_queued_batch_gets_the_full_timeout_for_retries() {
 async fn send_now_applies_until_the_batch_is_sent() {
     let (mut sender, tp) = sender();
     let now = Instant::now();
-    sender.partitions.get_mut(&tp).expect("exists").last_sent = Some(now + Duration::from_secs(3600));
+    sender.partitions.get_mut(&tp).expect("exists").last_sent =
+        Some(now + Duration::from_secs(3600));
     assert!(matches!(sender.next_batch(&tp, id(1), now, false), Next::At(_)));
     sender.accumulator.send_requested.store(true, Ordering::Release);
     // The partition has no leader yet.
@@ -279,7 +356,12 @@ async fn long_wait_for_a_leader_is_reported_as_a_stall() {
             in_sync: vec![],
             offline: vec![],
         };
-        let topic = TopicInfo { name: tp.topic.clone(), id: None, internal: false, partitions: vec![partition] };
+        let topic = TopicInfo {
+            name: tp.topic.clone(),
+            id: None,
+            internal: false,
+            partitions: vec![partition],
+        };
         let broker = BrokerInfo { id: id(1), address: "127.0.0.1:1".to_owned(), rack: None };
         sender.client.update_cluster(|cluster| {
             cluster.brokers = [(id(1), broker)].into();
@@ -292,7 +374,10 @@ async fn long_wait_for_a_leader_is_reported_as_a_stall() {
     sender.dispatch(now + STALL_THRESHOLD).await;
     assert!(matches!(status.stall_cause(), Some(ClientError::NoLeader { .. })));
     set_leader(&sender, Some(id(1)));
-    let rejected = ClientError::Connect { address: "127.0.0.1:1".to_owned(), source: std::io::ErrorKind::ConnectionRefused.into() };
+    let rejected = ClientError::Connect {
+        address: "127.0.0.1:1".to_owned(),
+        source: std::io::ErrorKind::ConnectionRefused.into(),
+    };
     sender.on_task_result(TaskResult::Connected(id(1), Err(rejected)));
     sender.dispatch(now + STALL_THRESHOLD).await;
     assert!(matches!(status.stall_cause(), Some(ClientError::Connect { .. })));
@@ -311,7 +396,9 @@ async fn deferred_partitions_are_sent_between_scans() {
     for index in (1..100).filter_map(PartitionIndex::new) {
         let tp = TopicPartition { partition: index, ..first.clone() };
         topic.partitions.push(PartitionInfo { index, ..template.clone() });
-        sender.partitions.insert(tp.clone(), PartitionSendState::new(PartitionQueue::new(tp.clone())));
+        sender
+            .partitions
+            .insert(tp.clone(), PartitionSendState::new(PartitionQueue::new(tp.clone())));
         push(&sender, &tp, 0, &[0; REQUEST_BYTES / 10]);
         sender.active.insert(tp);
     }
@@ -323,7 +410,9 @@ async fn deferred_partitions_are_sent_between_scans() {
     let start = Instant::now();
     let ms = Duration::from_millis(1);
     let next_scan = start + sender.scan_interval();
-    let sent_count = |sender: &Sender| sender.partitions.values().filter(|send_state| send_state.is_in_flight()).count();
+    let sent_count = |sender: &Sender| {
+        sender.partitions.values().filter(|send_state| send_state.is_in_flight()).count()
+    };
     sender.dispatch(start).await;
     assert_eq!((sender.dispatch(start + ms).await, sent_count(&sender)), (next_scan, 51));
     for (in_flight, expected) in [(4, 61), (0, 100), (0, 100)] {
@@ -333,6 +422,10 @@ async fn deferred_partitions_are_sent_between_scans() {
         sender.dispatch(start + ms).await;
         assert_eq!(sent_count(&sender), expected);
     }
-    assert_eq!(sender.next_scan, next_scan + ms, "urgent work starts a scan once nothing is deferred");
+    assert_eq!(
+        sender.next_scan,
+        next_scan + ms,
+        "urgent work starts a scan once nothing is deferred"
+    );
     assert_eq!([next_scan, next_scan + ms].map(|now| sender.should_scan(now)), [false, true]);
 }

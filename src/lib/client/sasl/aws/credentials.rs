@@ -22,7 +22,8 @@ use crate::config::text;
 const DELEGATING_SETTINGS: [&str; 3] = ["role_arn", "sso_session", "sso_start_url"];
 /// A fixed name keeps the principal the same, which re-authentication requires.
 const SESSION_NAME: &str = "klog";
-const NO_SECRET_KEY: &str = "AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not: set both, or neither";
+const NO_SECRET_KEY: &str =
+    "AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not: set both, or neither";
 
 /// A file that AWS's tools share.
 #[derive(Clone, Copy)]
@@ -33,7 +34,8 @@ pub struct SharedFile {
     name: &'static str,
 }
 
-const CREDENTIALS_FILE: SharedFile = SharedFile { variable: "AWS_SHARED_CREDENTIALS_FILE", name: "credentials" };
+const CREDENTIALS_FILE: SharedFile =
+    SharedFile { variable: "AWS_SHARED_CREDENTIALS_FILE", name: "credentials" };
 pub const CONFIG_FILE: SharedFile = SharedFile { variable: "AWS_CONFIG_FILE", name: "config" };
 
 /// The keys that sign a request.
@@ -52,10 +54,17 @@ impl AwsCredentials {
     pub async fn find(options: &ConnectOptions) -> Result<AwsCredentials, ClientError> {
         let aws = &options.aws;
         if aws.role_arn.is_empty() {
-            // As in AWS's library, a profile that is named in a property takes precedence over the environment.
+            // As in AWS's library, a profile that is named in a property takes precedence over the
+            // environment.
             if let Some(id) = variable("AWS_ACCESS_KEY_ID").filter(|_| aws.profile.is_empty()) {
-                let secret = variable("AWS_SECRET_ACCESS_KEY").ok_or(ClientError::Usage(NO_SECRET_KEY))?;
-                return Ok(AwsCredentials::new(id, secret, variable("AWS_SESSION_TOKEN"), "the environment".to_owned()));
+                let secret =
+                    variable("AWS_SECRET_ACCESS_KEY").ok_or(ClientError::Usage(NO_SECRET_KEY))?;
+                return Ok(AwsCredentials::new(
+                    id,
+                    secret,
+                    variable("AWS_SESSION_TOKEN"),
+                    "the environment".to_owned(),
+                ));
             }
             if let Some(credentials) = AwsCredentials::from_file(options)? {
                 return Ok(credentials);
@@ -64,25 +73,49 @@ impl AwsCredentials {
         let command = SecretCommand::new("aws", cli_arguments(aws), Arc::clone(&aws.cache));
         let timeout = options.command_timeout();
         let diagnostics = &options.diagnostics;
-        let output = command.get(Invocation { timeout, parse: check_output, failure: AuthFailure::AwsCredentials, diagnostics }).await?;
-        let (credentials, _) = parse_output(output.text.reveal()).expect("the output was checked before it was cached");
+        let output = command
+            .get(Invocation {
+                timeout,
+                parse: check_output,
+                failure: AuthFailure::AwsCredentials,
+                diagnostics,
+            })
+            .await?;
+        let (credentials, _) = parse_output(output.text.reveal())
+            .expect("the output was checked before it was cached");
         Ok(AwsCredentials { output: Some(output), ..credentials })
     }
 
-    fn new(access_key_id: String, secret: String, session_token: Option<String>, source: String) -> AwsCredentials {
+    fn new(
+        access_key_id: String,
+        secret: String,
+        session_token: Option<String>,
+        source: String,
+    ) -> AwsCredentials {
         let session_token = session_token.filter(|token| !token.is_empty()).map(Password::new);
-        AwsCredentials { access_key_id, secret_access_key: Password::new(secret), session_token, source, output: None }
+        AwsCredentials {
+            access_key_id,
+            secret_access_key: Password::new(secret),
+            session_token,
+            source,
+            output: None,
+        }
     }
 
     fn from_file(options: &ConnectOptions) -> Result<Option<AwsCredentials>, ClientError> {
         let (mut keys, path) = read_profile(CREDENTIALS_FILE, options)?;
         let (config, _) = read_profile(CONFIG_FILE, options)?;
-        if DELEGATING_SETTINGS.iter().any(|name| keys.contains_key(*name) || config.contains_key(*name)) {
+        if DELEGATING_SETTINGS
+            .iter()
+            .any(|name| keys.contains_key(*name) || config.contains_key(*name))
+        {
             return Ok(None);
         }
         let pair = keys.remove("aws_access_key_id").zip(keys.remove("aws_secret_access_key"));
         let source = format!("the profile '{}' in {path}", profile_name(options));
-        Ok(pair.map(|(id, secret)| AwsCredentials::new(id, secret, keys.remove("aws_session_token"), source)))
+        Ok(pair.map(|(id, secret)| {
+            AwsCredentials::new(id, secret, keys.remove("aws_session_token"), source)
+        }))
     }
 }
 
@@ -91,9 +124,15 @@ fn profile_name(options: &ConnectOptions) -> String {
     named.or_else(|| variable("AWS_PROFILE")).unwrap_or_else(|| "default".to_owned())
 }
 
-/// Returns the selected profile's settings in `file`, and the file's path. A missing file has no settings.
-pub fn read_profile(file: SharedFile, options: &ConnectOptions) -> Result<(BTreeMap<String, String>, String), ClientError> {
-    let path = variable(file.variable).or_else(|| Some(format!("{}/.aws/{}", variable("HOME")?, file.name))).unwrap_or_default();
+/// Returns the selected profile's settings in `file`, and the file's path. A missing file has no
+/// settings.
+pub fn read_profile(
+    file: SharedFile,
+    options: &ConnectOptions,
+) -> Result<(BTreeMap<String, String>, String), ClientError> {
+    let path = variable(file.variable)
+        .or_else(|| Some(format!("{}/.aws/{}", variable("HOME")?, file.name)))
+        .unwrap_or_default();
     match text::read(&path) {
         Ok(text) => Ok((profile_settings(&text, &profile_name(options)), path)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok((BTreeMap::new(), path)),
@@ -113,36 +152,59 @@ fn profile_settings(text: &str, profile: &str) -> BTreeMap<String, String> {
             is_inside = section.trim().trim_start_matches("profile ").trim() == profile;
         } else if let Some((name, value)) = line.split_once('=').filter(|_| is_inside) {
             // Neither keys nor tokens contain spaces, so any further words are a comment.
-            settings.extend(value.split_whitespace().next().map(|value| (name.trim().to_ascii_lowercase(), value.to_owned())));
+            settings.extend(
+                value
+                    .split_whitespace()
+                    .next()
+                    .map(|value| (name.trim().to_ascii_lowercase(), value.to_owned())),
+            );
         }
     }
     settings
 }
 
-/// Both subcommands print the same fields. Each value is attached to its flag, so that it cannot be read as another flag.
+/// Both subcommands print the same fields. Each value is attached to its flag, so that it cannot be
+/// read as another flag.
 fn cli_arguments(aws: &AwsConfig) -> Vec<String> {
     let session_name = if aws.session_name.is_empty() { SESSION_NAME } else { &aws.session_name };
     let (subcommand, mut flags) = if aws.role_arn.is_empty() {
         (["configure", "export-credentials"], vec![("format", "process")])
     } else {
-        let role = [("role-arn", aws.role_arn.as_str()), ("role-session-name", session_name), ("external-id", &aws.external_id)];
-        (["sts", "assume-role"], [role, [("region", &aws.sts_region), ("query", "Credentials"), ("output", "json")]].concat())
+        let role = [
+            ("role-arn", aws.role_arn.as_str()),
+            ("role-session-name", session_name),
+            ("external-id", &aws.external_id),
+        ];
+        (
+            ["sts", "assume-role"],
+            [role, [("region", &aws.sts_region), ("query", "Credentials"), ("output", "json")]]
+                .concat(),
+        )
     };
     flags.push(("profile", &aws.profile));
-    let flags = flags.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| format!("--{name}={value}"));
+    let flags = flags
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| format!("--{name}={value}"));
     subcommand.into_iter().map(str::to_owned).chain(flags).collect()
 }
 
 fn check_output(stdout: &str) -> Result<(Password, Duration), &'static str> {
-    let (_, expiry) = parse_output(stdout).ok_or("its output is not JSON with an AccessKeyId and a SecretAccessKey")?;
-    let lifetime = expiry.map_or(Ok(Duration::MAX), |expiry| expiry.duration_since(Timestamp::now()).try_into());
+    let (_, expiry) = parse_output(stdout)
+        .ok_or("its output is not JSON with an AccessKeyId and a SecretAccessKey")?;
+    let lifetime = expiry
+        .map_or(Ok(Duration::MAX), |expiry| expiry.duration_since(Timestamp::now()).try_into());
     Ok((Password::new(stdout), lifetime.map_err(|_| "the credentials have expired")?))
 }
 
 fn parse_output(stdout: &str) -> Option<(AwsCredentials, Option<Timestamp>)> {
     let json: Value = serde_json::from_str(stdout).ok()?;
     let field = |name: &str| json[name].as_str().map(str::to_owned);
-    let credentials =
-        AwsCredentials::new(field("AccessKeyId")?, field("SecretAccessKey")?, field("SessionToken"), "the AWS CLI".to_owned());
+    let credentials = AwsCredentials::new(
+        field("AccessKeyId")?,
+        field("SecretAccessKey")?,
+        field("SessionToken"),
+        "the AWS CLI".to_owned(),
+    );
     Some((credentials, field("Expiration").and_then(|time| time.parse().ok())))
 }

@@ -1,4 +1,5 @@
-//! IAM authentication to Amazon MSK, as the mechanism `AWS_MSK_IAM` or as an OAUTHBEARER token. Both carry a presigned request.
+//! IAM authentication to Amazon MSK, as the mechanism `AWS_MSK_IAM` or as an OAUTHBEARER token.
+//! Both carry a presigned request.
 
 mod credentials;
 mod region;
@@ -43,7 +44,8 @@ pub struct IamSigner {
 }
 
 impl AwsConfig {
-    /// Returns `None` for a URL, because the AWS CLI would replace such an argument with the content of a file or a web page.
+    /// Returns `None` for a URL, because the AWS CLI would replace such an argument with the
+    /// content of a file or a web page.
     pub fn set(&mut self, field: fn(&mut AwsConfig) -> &mut String, value: &str) -> Option<()> {
         (!value.contains("://") && !value.contains(char::is_control))
             .then(|| (*field(self), self.cache) = (value.to_owned(), Arc::default()))
@@ -55,15 +57,25 @@ impl IamSigner {
     pub async fn new(address: &str, options: &ConnectOptions) -> Result<IamSigner, ClientError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
         let (region, region_source) = region::find(&host, options)?;
-        Ok(IamSigner { credentials: AwsCredentials::find(options).await?, host, region, region_source })
+        Ok(IamSigner {
+            credentials: AwsCredentials::find(options).await?,
+            host,
+            region,
+            region_source,
+        })
     }
 
-    /// Returns the client's message for `AWS_MSK_IAM`: the presigned request as JSON, with lowercase keys.
+    /// Returns the client's message for `AWS_MSK_IAM`: the presigned request as JSON, with
+    /// lowercase keys.
     pub fn payload(&self) -> String {
-        let parameters = signature::presign(&self.credentials, &self.host, &self.region, Timestamp::now());
-        let fields = [("version", PAYLOAD_VERSION), ("host", &self.host), ("user-agent", USER_AGENT)];
+        let parameters =
+            signature::presign(&self.credentials, &self.host, &self.region, Timestamp::now());
+        let fields =
+            [("version", PAYLOAD_VERSION), ("host", &self.host), ("user-agent", USER_AGENT)];
         let mut payload = Map::new();
-        for (name, value) in parameters.iter().map(|(name, value)| (*name, value.as_str())).chain(fields) {
+        for (name, value) in
+            parameters.iter().map(|(name, value)| (*name, value.as_str())).chain(fields)
+        {
             payload.insert(name.to_ascii_lowercase(), value.into());
         }
         Value::Object(payload).to_string()
@@ -72,19 +84,24 @@ impl IamSigner {
     /// Returns the OAUTHBEARER token: a presigned URL in base64.
     pub fn token(&self) -> String {
         let host = format!("kafka.{}.amazonaws.com", self.region);
-        let mut parameters = signature::presign(&self.credentials, &host, &self.region, Timestamp::now());
+        let mut parameters =
+            signature::presign(&self.credentials, &host, &self.region, Timestamp::now());
         parameters.push(("User-Agent", USER_AGENT.to_owned()));
         URL_SAFE_NO_PAD.encode(format!("https://{host}/?{}", signature::query(&parameters)))
     }
 
-    /// Adds the identity and the region to the reason of a rejection, and removes the session token if the broker quotes it.
+    /// Adds the identity and the region to the reason of a rejection, and removes the session token
+    /// if the broker quotes it.
     pub fn explain(&self, reason: &str) -> String {
         let IamSigner { credentials, region, region_source, .. } = self;
         let reason = match credentials.session_token.as_ref().map(|token| token.reveal()) {
             Some(token) => reason.replace(token, "…").replace(&signature::encode(token), "…"),
             None => reason.to_owned(),
         };
-        format!("{reason} (credentials from {}, region {region} from {region_source})", credentials.source)
+        format!(
+            "{reason} (credentials from {}, region {region} from {region_source})",
+            credentials.source
+        )
     }
 }
 

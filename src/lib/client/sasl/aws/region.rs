@@ -4,10 +4,22 @@ use super::credentials::{CONFIG_FILE, read_profile};
 use super::variable;
 use crate::client::{ClientError, ConnectOptions};
 
-const NO_REGION: &str = "the broker's host name does not contain an AWS region: set sasl.aws.region or AWS_REGION";
-/// A region in one of these domains is certain. In any other it may be only a part of a name that someone chose.
+const NO_REGION: &str =
+    "the broker's host name does not contain an AWS region: set sasl.aws.region or AWS_REGION";
+/// A region in one of these domains is certain. In any other it may be only a part of a name that
+/// someone chose.
 const AWS_DOMAINS: [&str; 3] = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"];
-const DIRECTIONS: [&str; 9] = ["central", "east", "north", "northeast", "northwest", "south", "southeast", "southwest", "west"];
+const DIRECTIONS: [&str; 9] = [
+    "central",
+    "east",
+    "north",
+    "northeast",
+    "northwest",
+    "south",
+    "southeast",
+    "southwest",
+    "west",
+];
 
 /// Returns the region, and the name of its source for errors.
 pub fn find(host: &str, options: &ConnectOptions) -> Result<(String, &'static str), ClientError> {
@@ -32,11 +44,18 @@ pub fn find(host: &str, options: &ConnectOptions) -> Result<(String, &'static st
 /// Returns the region in a DNS label such as `eu-west-1`, `us-gov-east-1` or `msk-eu-west-1-prod`.
 fn region_in(label: &str) -> Option<String> {
     let parts: Vec<&str> = label.split('-').collect();
-    let direction_at = parts.windows(2).rposition(|pair| DIRECTIONS.contains(&pair[0]) && pair[1].parse::<u8>().is_ok())?;
-    let is_area = |part: &str| part.len() == 2 && part.bytes().all(|byte| byte.is_ascii_lowercase());
+    let direction_at = parts
+        .windows(2)
+        .rposition(|pair| DIRECTIONS.contains(&pair[0]) && pair[1].parse::<u8>().is_ok())?;
+    let is_area =
+        |part: &str| part.len() == 2 && part.bytes().all(|byte| byte.is_ascii_lowercase());
     let prefix_len = match parts[..direction_at] {
         [.., "eusc", area] if is_area(area) => 2,
-        [.., area, partition] if is_area(area) && (partition == "gov" || partition.starts_with("iso")) => 2,
+        [.., area, partition]
+            if is_area(area) && (partition == "gov" || partition.starts_with("iso")) =>
+        {
+            2
+        }
         [.., area] if is_area(area) => 1,
         _ => return None,
     };

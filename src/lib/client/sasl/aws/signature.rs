@@ -13,7 +13,12 @@ const EXPIRES_S: u32 = 900;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Returns the query parameters of a signed `GET https://{host}/`.
-pub fn presign(credentials: &AwsCredentials, host: &str, region: &str, now: Timestamp) -> Vec<(&'static str, String)> {
+pub fn presign(
+    credentials: &AwsCredentials,
+    host: &str,
+    region: &str,
+    now: Timestamp,
+) -> Vec<(&'static str, String)> {
     let date = now.strftime("%Y%m%d").to_string();
     let time = now.strftime("%Y%m%dT%H%M%SZ").to_string();
     let scope_parts = [date.as_str(), region, "kafka-cluster", "aws4_request"];
@@ -26,9 +31,18 @@ pub fn presign(credentials: &AwsCredentials, host: &str, region: &str, now: Time
         ("X-Amz-Date", time.clone()),
         ("X-Amz-Expires", EXPIRES_S.to_string()),
     ];
-    parameters.extend(credentials.session_token.iter().map(|token| ("X-Amz-Security-Token", token.reveal().to_owned())));
+    parameters.extend(
+        credentials
+            .session_token
+            .iter()
+            .map(|token| ("X-Amz-Security-Token", token.reveal().to_owned())),
+    );
     parameters.push(("X-Amz-SignedHeaders", "host".to_owned()));
-    let request = format!("GET\n/\n{}\nhost:{host}\n\nhost\n{}", query(&parameters), hex(&Sha256::digest(b"")));
+    let request = format!(
+        "GET\n/\n{}\nhost:{host}\n\nhost\n{}",
+        query(&parameters),
+        hex(&Sha256::digest(b""))
+    );
     let message = format!("{ALGORITHM}\n{time}\n{scope}\n{}", hex(&Sha256::digest(request)));
     let secret = format!("AWS4{}", credentials.secret_access_key.reveal()).into_bytes();
     let key = scope_parts.iter().fold(secret, |key, part| hmac(&key, part));
@@ -37,7 +51,8 @@ pub fn presign(credentials: &AwsCredentials, host: &str, region: &str, now: Time
 }
 
 pub fn query(parameters: &[(&str, String)]) -> String {
-    Vec::from_iter(parameters.iter().map(|(name, value)| format!("{name}={}", encode(value)))).join("&")
+    Vec::from_iter(parameters.iter().map(|(name, value)| format!("{name}={}", encode(value))))
+        .join("&")
 }
 
 pub fn encode(value: &str) -> String {

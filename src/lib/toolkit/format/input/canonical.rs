@@ -1,6 +1,8 @@
-//! A single-pass parser for envelopes as `klog consume -J` writes them: compact, one per line, with the fields in order.
+//! A single-pass parser for envelopes as `klog consume -J` writes them: compact, one per line, with
+//! the fields in order.
 //!
-//! Any field may be absent. All other input, valid or not, is left to the general parser, which also reports the errors.
+//! Any field may be absent. All other input, valid or not, is left to the general parser, which
+//! also reports the errors.
 
 use std::borrow::Cow;
 
@@ -119,7 +121,9 @@ impl<'a> Fields<'a> {
     #[inline(always)]
     fn plain_string(&mut self) -> Option<&'a [u8]> {
         let [b'"', text @ ..] = self.rest else { return None };
-        let (content, [b'"', rest @ ..]) = text.split_at(json::unescaped_len(text)) else { return None };
+        let (content, [b'"', rest @ ..]) = text.split_at(json::unescaped_len(text)) else {
+            return None;
+        };
         self.rest = rest;
         Some(content)
     }
@@ -133,11 +137,12 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Decodes the string at the start of `input` into the start of `out`. Returns its length and the input after it.
-/// Returns `None` unless it is a valid string without `\u` escapes.
+/// Decodes the string at the start of `input` into the start of `out`. Returns its length and the
+/// input after it. Returns `None` unless it is a valid string without `\u` escapes.
 ///
-/// JSON inside a string has an escape every few bytes. So the escapes of a block are found at once, and the text between them is moved
-/// with fixed-size copies, whose excess is overwritten by the next one.
+/// JSON inside a string has an escape every few bytes. So the escapes of a block are found at once,
+/// and the text between them is moved with fixed-size copies, whose excess is overwritten by the
+/// next one.
 fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])> {
     let [b'"', content @ ..] = input else { return None };
     let mut rest = content;
@@ -169,7 +174,9 @@ fn unescape<'a>(input: &'a [u8], out: &mut Vec<u8>) -> Option<(usize, &'a [u8])>
             *target[to..].first_chunk_mut::<BLOCK_LEN>()? = *source[from + 1..].first_chunk()?;
             specials &= specials - 1;
             match [source[from], source[from + 1]] {
-                pair if pair == *b"\\\"" || pair == *b"\\\\" => specials &= specials.wrapping_sub(1),
+                pair if pair == *b"\\\"" || pair == *b"\\\\" => {
+                    specials &= specials.wrapping_sub(1)
+                }
                 [b'\\', letter] => target[to] = escaped_byte(letter)?,
                 [b'"', _] => return Some((len + to, &rest[from + 1..])),
                 _ => return None,
@@ -195,7 +202,8 @@ fn escaped_byte(letter: u8) -> Option<u8> {
     }
 }
 
-/// Returns a mask with bit `n` set if byte `n` is a quote, a backslash or a control character. Tests eight bytes at a time (SWAR).
+/// Returns a mask with bit `n` set if byte `n` is a quote, a backslash or a control character.
+/// Tests eight bytes at a time (SWAR).
 #[inline]
 fn special_bytes(window: &[u8; WINDOW_LEN]) -> u64 {
     let splat = |byte| u64::from_le_bytes([byte; 8]);
@@ -203,10 +211,13 @@ fn special_bytes(window: &[u8; WINDOW_LEN]) -> u64 {
     for (index, word) in window[..BLOCK_LEN].as_chunks().0.iter().enumerate() {
         let word = u64::from_le_bytes(*word);
         let low = word & splat(0x7f);
-        // Each sum sets the top bit of the bytes that do not match. XOR with 2 moves the quote next to the control characters.
-        let ordinary = ((low ^ splat(2)) + splat(0x80 - 0x21)) & ((low ^ splat(b'\\')) + splat(0x7f)) | word;
+        // Each sum sets the top bit of the bytes that do not match. XOR with 2 moves the quote next
+        // to the control characters.
+        let ordinary =
+            ((low ^ splat(2)) + splat(0x80 - 0x21)) & ((low ^ splat(b'\\')) + splat(0x7f)) | word;
         // The product collects the eight top bits in its highest byte.
-        mask |= ((!ordinary & splat(0x80)).wrapping_mul(0x0002_0408_1020_4081) >> 56) << (8 * index);
+        mask |=
+            ((!ordinary & splat(0x80)).wrapping_mul(0x0002_0408_1020_4081) >> 56) << (8 * index);
     }
     mask
 }
@@ -218,13 +229,19 @@ mod tests {
     use crate::toolkit::format::jsonl::{self, Embed};
     use crate::toolkit::format::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 
-    /// Returns whether the line is accepted, and asserts that the general parser then gives the same result.
+    /// Returns whether the line is accepted, and asserts that the general parser then gives the
+    /// same result.
     fn is_accepted(input: &[u8]) -> bool {
         let mut buffer = b"stale".to_vec();
-        let Some(CanonicalLine { mut record, buffered_len, consumed }) = parse(input, &mut buffer) else { return false };
+        let Some(CanonicalLine { mut record, buffered_len, consumed }) = parse(input, &mut buffer)
+        else {
+            return false;
+        };
         record.value = record.value.or(buffered_len.map(|len| Cow::Borrowed(&buffer[..len])));
         let expected = match DocumentSplitter::default().step(input, false, 1) {
-            Ok(Frame::Document { json, is_compact: true, consumed }) => Some((envelope::parse(json), consumed)),
+            Ok(Frame::Document { json, is_compact: true, consumed }) => {
+                Some((envelope::parse(json), consumed))
+            }
             _ => None,
         };
         assert_eq!(Some((Ok(Some(record)), consumed)), expected, "{}", input.escape_ascii());
@@ -233,18 +250,38 @@ mod tests {
 
     #[test]
     fn accepts_what_consume_writes_and_agrees_on_random_changes() {
-        let pieces = ["\"", "\\", "\n", "\t", "\r", "é", "ܢ", " !#", "a", "0", "plain text that is longer than half of a block"];
+        let pieces = [
+            "\"",
+            "\\",
+            "\n",
+            "\t",
+            "\r",
+            "é",
+            "ܢ",
+            " !#",
+            "a",
+            "0",
+            "plain text that is longer than half of a block",
+        ];
         let mut random = fastrand::Rng::with_seed(1);
         for round in 0..2000 {
-            let [key, value] = [3, 60].map(|max| String::from_iter((0..random.usize(..max)).filter_map(|_| random.choice(pieces))));
+            let [key, value] = [3, 60].map(|max| {
+                String::from_iter((0..random.usize(..max)).filter_map(|_| random.choice(pieces)))
+            });
             let view = RecordView {
                 topic: "orders",
                 partition: random.i32(0..),
                 offset: round,
                 timestamp: random.i64(0..1 << 50),
-                batch: BatchMetadata { leader_epoch: random.i32(-1..2), log_append_time: random.bool(), ..BatchMetadata::default() },
+                batch: BatchMetadata {
+                    leader_epoch: random.i32(-1..2),
+                    log_append_time: random.bool(),
+                    ..BatchMetadata::default()
+                },
                 key: random.bool().then_some(key.as_bytes()),
-                value: [None, Some(&b"\x01"[..]), Some(br#"{"a":[1]}"#)].get(random.usize(..12)).map_or(Some(value.as_bytes()), |v| *v),
+                value: [None, Some(&b"\x01"[..]), Some(br#"{"a":[1]}"#)]
+                    .get(random.usize(..12))
+                    .map_or(Some(value.as_bytes()), |v| *v),
                 headers: &[HeaderView { name: b"h", value: Some(b"\xff") }][..random.usize(..2)],
                 marks: LogOffsets::default(),
                 index: 0,
@@ -255,7 +292,10 @@ mod tests {
             assert!(is_accepted(&line) && is_accepted(&line.repeat(2)), "{}", line.escape_ascii());
             for _ in 0..3 {
                 let at = random.usize(..line.len());
-                line.splice(at..at + random.usize(..2), pieces[random.usize(..pieces.len())].bytes());
+                line.splice(
+                    at..at + random.usize(..2),
+                    pieces[random.usize(..pieces.len())].bytes(),
+                );
                 is_accepted(&line);
             }
         }

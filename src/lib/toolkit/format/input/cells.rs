@@ -1,6 +1,7 @@
 //! Rewrites numbers, dates and times as spreadsheets save them to the forms that schemas accept.
 //!
-//! `1.234` and `2/3/2026` have two readings. A flag or the file's other cells decide between them, and otherwise the cell is rejected.
+//! `1.234` and `2/3/2026` have two readings. A flag or the file's other cells decide between them,
+//! and otherwise the cell is rejected.
 
 mod dates;
 mod numbers;
@@ -44,8 +45,10 @@ impl CellLocale {
     /// Parses an IANA zone name, `UTC`, or an offset such as `+01:00`.
     pub fn parse_time_zone(text: &str) -> Result<TimeZone, ToolError> {
         jiff::fmt::temporal::DateTimeParser::new().parse_time_zone(text).map_err(|_| {
-            ToolError::invalid(format!("unknown time zone '{text}'"))
-                .hint("use UTC, an offset such as +01:00, or a name such as Europe/Berlin, which needs tzdata")
+            ToolError::invalid(format!("unknown time zone '{text}'")).hint(
+                "use UTC, an offset such as +01:00, or a name such as Europe/Berlin, which needs \
+                 tzdata",
+            )
         })
     }
 }
@@ -73,8 +76,16 @@ impl CellConverter {
         let default = (delimiter != b';').then_some(DecimalMark::Point as usize);
         let mark_flags = ["--decimal-mark point", "--decimal-mark comma"];
         CellConverter {
-            decimal_mark: Convention::new(mark_flags, locale.decimal_mark.map(|mark| mark as usize), default),
-            date_order: Convention::new(["--date-order dmy", "--date-order mdy"], locale.date_order.map(|order| order as usize), None),
+            decimal_mark: Convention::new(
+                mark_flags,
+                locale.decimal_mark.map(|mark| mark as usize),
+                default,
+            ),
+            date_order: Convention::new(
+                ["--date-order dmy", "--date-order mdy"],
+                locale.date_order.map(|order| order as usize),
+                None,
+            ),
             time_zone: locale.time_zone.clone(),
         }
     }
@@ -84,14 +95,18 @@ impl CellConverter {
         let Ok(cell) = str::from_utf8(cell).map(str::trim) else { return };
         match cell_type {
             CellType::Number => self.decimal_mark.observe(&numbers::readings(cell)),
-            CellType::Date | CellType::Timestamp | CellType::LocalTimestamp | CellType::TimestampText => {
+            CellType::Date
+            | CellType::Timestamp
+            | CellType::LocalTimestamp
+            | CellType::TimestampText => {
                 self.date_order.observe(&dates::readings(dates::split(cell).0));
             }
             CellType::Time | CellType::Other => {}
         }
     }
 
-    /// Returns the standard spelling of a cell, or `None` to leave the cell to the schema, which may reject it.
+    /// Returns the standard spelling of a cell, or `None` to leave the cell to the schema, which
+    /// may reject it.
     pub fn convert(&mut self, cell_type: CellType, cell: &[u8]) -> Result<Option<String>, String> {
         if cell_type == CellType::Other {
             return Ok(None);
@@ -101,7 +116,9 @@ impl CellConverter {
             _ if text.is_empty() => Ok(None),
             CellType::Number if text.bytes().all(|byte| byte.is_ascii_digit()) => Ok(None),
             // The default keeps `1.234` a fraction. It is no reason to read `1,234` as thousands.
-            CellType::Number => self.decimal_mark.choose(numbers::readings(text), !text.contains(',')),
+            CellType::Number => {
+                self.decimal_mark.choose(numbers::readings(text), !text.contains(','))
+            }
             CellType::Time => Ok(dates::time_of_day(text)),
             _ => dates::convert(text, cell_type, &mut self.date_order, self.time_zone.as_ref()),
         };
@@ -136,17 +153,26 @@ impl Convention {
         }
     }
 
-    /// Returns `Ok(None)` if the cell has no reading. An error completes a sentence that starts with the cell.
-    fn choose(&mut self, mut readings: Readings, allows_default: bool) -> Result<Option<String>, String> {
+    /// Returns `Ok(None)` if the cell has no reading. An error completes a sentence that starts
+    /// with the cell.
+    fn choose(
+        &mut self,
+        mut readings: Readings,
+        allows_default: bool,
+    ) -> Result<Option<String>, String> {
         self.observe(&readings);
         let chosen = match (self.given, only_reading(&readings)) {
             _ if readings[0] == readings[1] => 0,
-            (Some(given), Some(only)) if given != only => return Err(format!("does not match {}", self.flags[given])),
+            (Some(given), Some(only)) if given != only => {
+                return Err(format!("does not match {}", self.flags[given]));
+            }
             (Some(given), _) => given,
             (None, Some(only)) if self.relied_on.is_some_and(|earlier| earlier != only) => {
                 let flag = self.flags[only];
                 let earlier = self.flags[1 - only];
-                return Err(format!("needs {flag}, but earlier rows were read as with {earlier} and may be wrong"));
+                return Err(format!(
+                    "needs {flag}, but earlier rows were read as with {earlier} and may be wrong"
+                ));
             }
             (None, Some(only)) => only,
             (None, None) => {
@@ -157,8 +183,11 @@ impl Convention {
                     [true, true] => None,
                 };
                 let Some(inferred) = inferred else {
-                    let ([first, second], [first_flag, second_flag]) = (readings.map(Option::unwrap_or_default), self.flags);
-                    return Err(format!("is ambiguous: add {first_flag} for {first}, or {second_flag} for {second}"));
+                    let ([first, second], [first_flag, second_flag]) =
+                        (readings.map(Option::unwrap_or_default), self.flags);
+                    return Err(format!(
+                        "is ambiguous: add {first_flag} for {first}, or {second_flag} for {second}"
+                    ));
                 };
                 *self.relied_on.insert(inferred)
             }

@@ -31,15 +31,23 @@ const SIGNATURES: &[(&[u8], Encoding)] = &[
     (b"\xfd7zXZ\0", Encoding::Unsupported("compressed with xz; pipe it through 'xz -dc'")),
     (b"BZh?1AY&SY", Encoding::Unsupported("compressed with bzip2; pipe it through 'bzip2 -dc'")),
     (b"\x04\x22\x4d\x18", Encoding::Unsupported("compressed with lz4; pipe it through 'lz4 -dc'")),
-    (b"PK\x03\x04", Encoding::Unsupported("a ZIP archive or a spreadsheet; extract it, or save it as CSV")),
+    (
+        b"PK\x03\x04",
+        Encoding::Unsupported("a ZIP archive or a spreadsheet; extract it, or save it as CSV"),
+    ),
     (b"Obj\x01", Encoding::AvroContainer),
-    // The first page header follows the magic number, or the footer if there are no rows. Both start with this Thrift field.
+    // The first page header follows the magic number, or the footer if there are no rows. Both
+    // start with this Thrift field.
     (b"PAR1\x15", Encoding::Unsupported(PARQUET)),
     (b"ARROW1\0\0", Encoding::Unsupported("an Arrow file; convert it to JSON lines or CSV")),
-    (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", Encoding::Unsupported("an Office document; save it as CSV")),
+    (
+        b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1",
+        Encoding::Unsupported("an Office document; save it as CSV"),
+    ),
 ];
 
-const PARQUET: &str = "a Parquet file; convert it to JSON lines or CSV, for example with DuckDB, or send it as one record with --whole";
+const PARQUET: &str = "a Parquet file; convert it to JSON lines or CSV, for example with DuckDB, \
+     or send it as one record with --whole";
 
 /// The size of the first read from each layer.
 const PREFIX_BYTES: usize = 1 << 20;
@@ -48,10 +56,11 @@ const TAR_MAGIC_AT: usize = 257;
 /// Allows for two layers of compression and a text encoding.
 const LAYERS_MAX: usize = 3;
 
-/// Removes gzip or zstd compression and a byte order mark, and converts UTF-16 to UTF-8 and an Avro container file to JSON lines.
-/// Other input passes through unchanged.
+/// Removes gzip or zstd compression and a byte order mark, and converts UTF-16 to UTF-8 and an Avro
+/// container file to JSON lines. Other input passes through unchanged.
 ///
-/// The inner reader may fail with [`ErrorKind::WouldBlock`] at any point. The read can then be retried.
+/// The inner reader may fail with [`ErrorKind::WouldBlock`] at any point. The read can then be
+/// retried.
 pub struct InputDecoder<'a> {
     reader: Reader<'a>,
     /// The bytes read so far from a layer whose encoding is still unknown.
@@ -85,8 +94,13 @@ impl<'a> InputDecoder<'a> {
 
     fn detect_layer(&mut self) -> io::Result<()> {
         let mut scratch = vec![0; PREFIX_BYTES];
-        let agrees = |magic: &[u8], prefix: &[u8]| magic.iter().zip(prefix).all(|(expected, byte)| expected == byte || *expected == b'?');
-        while SIGNATURES.iter().any(|(magic, _)| magic.len() > self.prefix.len() && agrees(magic, &self.prefix)) {
+        let agrees = |magic: &[u8], prefix: &[u8]| {
+            magic.iter().zip(prefix).all(|(expected, byte)| expected == byte || *expected == b'?')
+        };
+        while SIGNATURES
+            .iter()
+            .any(|(magic, _)| magic.len() > self.prefix.len() && agrees(magic, &self.prefix))
+        {
             match self.reader.read(&mut scratch)? {
                 0 => break,
                 count => self.prefix.extend_from_slice(&scratch[..count]),
@@ -98,8 +112,14 @@ impl<'a> InputDecoder<'a> {
             .find(|(magic, _)| magic.len() <= self.prefix.len() && agrees(magic, &self.prefix))
             .unwrap_or((b"", Encoding::Utf8));
         // tar writes whole blocks, so its header arrives in one read.
-        if matches!(self.prefix.get(TAR_MAGIC_AT..TAR_MAGIC_AT + 8), Some(b"ustar\x0000" | b"ustar  \0")) {
-            return Err(io::Error::new(ErrorKind::InvalidData, "it is a tar archive; extract it with 'tar -xOf FILE'"));
+        if matches!(
+            self.prefix.get(TAR_MAGIC_AT..TAR_MAGIC_AT + 8),
+            Some(b"ustar\x0000" | b"ustar  \0")
+        ) {
+            return Err(io::Error::new(
+                ErrorKind::InvalidData,
+                "it is a tar archive; extract it with 'tar -xOf FILE'",
+            ));
         }
         if matches!(encoding, Encoding::Gzip | Encoding::Zstd) {
             self.layers_left -= 1;
@@ -110,14 +130,22 @@ impl<'a> InputDecoder<'a> {
         self.is_transforming |= !matches!(encoding, Encoding::Utf8);
         self.is_avro = matches!(encoding, Encoding::AvroContainer);
         let rest = std::mem::replace(&mut self.reader, Box::new(io::empty()));
-        let reader: Reader<'a> = Box::new(Cursor::new(std::mem::take(&mut self.prefix)).chain(rest));
+        let reader: Reader<'a> =
+            Box::new(Cursor::new(std::mem::take(&mut self.prefix)).chain(rest));
         self.reader = match encoding {
             Encoding::Gzip => Box::new(MultiGzDecoder::new(reader)),
             Encoding::Zstd => Box::new(zstd::Decoder::new(reader)?),
             Encoding::AvroContainer => Box::new(ContainerReader::new(reader)),
             Encoding::Utf8 => reader,
-            Encoding::Utf16(unit) => Box::new(Utf16Reader { reader, unit, undecoded: Vec::new(), decoded: Cursor::default() }),
-            Encoding::Unsupported(what) => return Err(io::Error::new(ErrorKind::InvalidData, format!("it is {what}"))),
+            Encoding::Utf16(unit) => Box::new(Utf16Reader {
+                reader,
+                unit,
+                undecoded: Vec::new(),
+                decoded: Cursor::default(),
+            }),
+            Encoding::Unsupported(what) => {
+                return Err(io::Error::new(ErrorKind::InvalidData, format!("it is {what}")));
+            }
         };
         Ok(())
     }
@@ -132,7 +160,9 @@ impl Read for InputDecoder<'_> {
             self.reader.read(buffer)
         };
         read().map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => io::Error::new(ErrorKind::UnexpectedEof, "the compressed data is truncated"),
+            ErrorKind::UnexpectedEof => {
+                io::Error::new(ErrorKind::UnexpectedEof, "the compressed data is truncated")
+            }
             _ => error,
         })
     }
@@ -164,7 +194,9 @@ impl Read for Utf16Reader<'_> {
                 count => self.undecoded.extend_from_slice(&buffer[..count]),
             }
             let text: String =
-                char::decode_utf16(self.undecoded.as_chunks().0.iter().copied().map(self.unit)).map_while(Result::ok).collect();
+                char::decode_utf16(self.undecoded.as_chunks().0.iter().copied().map(self.unit))
+                    .map_while(Result::ok)
+                    .collect();
             self.undecoded.drain(..text.encode_utf16().count() * 2);
             self.decoded = Cursor::new(text);
         }
@@ -204,7 +236,9 @@ mod tests {
 
     fn compressed(bytes: &[u8]) -> [Vec<u8>; 2] {
         let mut gzip = Vec::new();
-        flate2::read::GzEncoder::new(bytes, flate2::Compression::fast()).read_to_end(&mut gzip).unwrap();
+        flate2::read::GzEncoder::new(bytes, flate2::Compression::fast())
+            .read_to_end(&mut gzip)
+            .unwrap();
         [gzip, zstd::encode_all(bytes, 1).unwrap()]
     }
 
@@ -212,8 +246,11 @@ mod tests {
     fn every_encoding_in_every_compression() {
         let text = "a:ä\n🪵\n";
         let marked = format!("\u{feff}{text}");
-        let utf16 = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
-        for encoded in [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+        let utf16 =
+            |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        for encoded in
+            [text.into(), marked.clone().into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+        {
             for input in compressed(&encoded).into_iter().chain([encoded]) {
                 assert_eq!(decode(&input), Ok(text.into()));
             }
@@ -224,7 +261,12 @@ mod tests {
     fn archives_are_rejected() {
         assert!(decode(b"BZh11AY&SY").unwrap_err().contains("bzip2"));
         for input in compressed(&[&[0; TAR_MAGIC_AT][..], b"ustar  \0"].concat()) {
-            assert!(io::read_to_string(InputDecoder::new(Box::new(&input[..]), true)).unwrap_err().to_string().contains("tar archive"));
+            assert!(
+                io::read_to_string(InputDecoder::new(Box::new(&input[..]), true))
+                    .unwrap_err()
+                    .to_string()
+                    .contains("tar archive")
+            );
         }
     }
 

@@ -1,4 +1,5 @@
-//! Splits a stream into JSON documents: one per line, concatenated, indented, or the elements of top-level arrays.
+//! Splits a stream into JSON documents: one per line, concatenated, indented, or the elements of
+//! top-level arrays.
 
 use memchr::{memchr, memchr_iter, memrchr};
 
@@ -31,7 +32,12 @@ pub(super) enum DocumentSplitter {
 
 impl DocumentSplitter {
     /// Returns the next frame. `line` is the line on which `input` starts.
-    pub fn step<'a>(&mut self, input: &'a [u8], at_end: bool, line: u64) -> Result<Frame<'a>, InputError> {
+    pub fn step<'a>(
+        &mut self,
+        input: &'a [u8],
+        at_end: bool,
+        line: u64,
+    ) -> Result<Frame<'a>, InputError> {
         if matches!(self, Self::BeforeElement | Self::AfterElement) {
             return self.step_array(input, at_end, line);
         }
@@ -44,7 +50,9 @@ impl DocumentSplitter {
             None => Ok(Frame::More),
             Some(b'\n') => Ok(Frame::BlankLine(indent + 1)),
             Some(b'[') if *self == Self::Start => {
-                let Some(is_line) = is_one_of_several_lines(&input[indent..], at_end) else { return Ok(Frame::More) };
+                let Some(is_line) = is_one_of_several_lines(&input[indent..], at_end) else {
+                    return Ok(Frame::More);
+                };
                 *self = if is_line { Self::Sequence } else { Self::BeforeElement };
                 if is_line { document(input, at_end, line) } else { Ok(Frame::Padding(indent + 1)) }
             }
@@ -58,9 +66,18 @@ impl DocumentSplitter {
         }
     }
 
-    fn step_array<'a>(&mut self, input: &'a [u8], at_end: bool, line: u64) -> Result<Frame<'a>, InputError> {
+    fn step_array<'a>(
+        &mut self,
+        input: &'a [u8],
+        at_end: bool,
+        line: u64,
+    ) -> Result<Frame<'a>, InputError> {
         let mut scanner = Scanner::new(input);
-        let padding = |from: usize| Frame::Padding(from + input[from..].iter().take_while(|byte| is_whitespace(**byte)).count());
+        let padding = |from: usize| {
+            Frame::Padding(
+                from + input[from..].iter().take_while(|byte| is_whitespace(**byte)).count(),
+            )
+        };
         let next = match (*self, input.first()) {
             (_, None) => Err(SyntaxError::Incomplete),
             (_, Some(byte)) if is_whitespace(*byte) => Ok((*self, padding(0))),
@@ -69,8 +86,17 @@ impl DocumentSplitter {
             (Self::AfterElement, _) => Err(SyntaxError::Expected("a comma or a closing bracket")),
             _ => scanner.value().and_then(|json| match (json.last(), input.get(scanner.at)) {
                 (Some(b'0'..=b'9'), None) => Err(SyntaxError::Incomplete),
-                (Some(b'0'..=b'9'), Some(next)) if !b",] \t\r\n".contains(next) => Err(SyntaxError::Expected("the end of the number")),
-                _ => Ok((Self::AfterElement, Frame::Document { json, is_compact: !scanner.has_whitespace, consumed: scanner.at })),
+                (Some(b'0'..=b'9'), Some(next)) if !b",] \t\r\n".contains(next) => {
+                    Err(SyntaxError::Expected("the end of the number"))
+                }
+                _ => Ok((
+                    Self::AfterElement,
+                    Frame::Document {
+                        json,
+                        is_compact: !scanner.has_whitespace,
+                        consumed: scanner.at,
+                    },
+                )),
             }),
         };
         match next {
@@ -79,12 +105,16 @@ impl DocumentSplitter {
                 Ok(frame)
             }
             Err(SyntaxError::Incomplete) if !at_end => Ok(Frame::More),
-            Err(error) => Err(InputError::fatal(format!("invalid JSON array: {error}{}", later_position(&input[..scanner.at], line)))),
+            Err(error) => Err(InputError::fatal(format!(
+                "invalid JSON array: {error}{}",
+                later_position(&input[..scanner.at], line)
+            ))),
         }
     }
 }
 
-/// Returns whether an array starts JSON lines such as `[1,"a"]`, or `None` if more input is needed. An array of objects never does.
+/// Returns whether an array starts JSON lines such as `[1,"a"]`, or `None` if more input is needed.
+/// An array of objects never does.
 fn is_one_of_several_lines(input: &[u8], at_end: bool) -> Option<bool> {
     let start = &input[..input.len().min(LOOKAHEAD_BYTES)];
     match memchr(b'\n', start).map(|at| start.split_at(at)) {
@@ -100,7 +130,9 @@ fn document(input: &[u8], at_end: bool, line: u64) -> Result<Frame<'_>, InputErr
     let error = match scanner.value() {
         Ok(json) => {
             scanner.at += blanks_len(&input[scanner.at..]);
-            let frame = |consumed| Ok(Frame::Document { json, is_compact: !scanner.has_whitespace, consumed });
+            let frame = |consumed| {
+                Ok(Frame::Document { json, is_compact: !scanner.has_whitespace, consumed })
+            };
             match input.get(scanner.at) {
                 Some(b'\n') => return frame(scanner.at + 1),
                 Some(b'{') if json.ends_with(b"}") => return frame(scanner.at),
@@ -112,19 +144,26 @@ fn document(input: &[u8], at_end: bool, line: u64) -> Result<Frame<'_>, InputErr
         Err(SyntaxError::Incomplete) if !at_end => return Ok(Frame::More),
         Err(error) => error,
     };
-    let Some(consumed) = malformed_len(input, scanner.at).or(at_end.then_some(input.len())) else { return Ok(Frame::More) };
+    let Some(consumed) = malformed_len(input, scanner.at).or(at_end.then_some(input.len())) else {
+        return Ok(Frame::More);
+    };
     let reason = match later_position(&input[..scanner.at], line) {
         _ if scanner.at >= consumed => "invalid JSON: the document is incomplete".to_owned(),
-        position if position.is_empty() => format!("invalid JSON: {error} at column {}", scanner.at + 1),
+        position if position.is_empty() => {
+            format!("invalid JSON: {error} at column {}", scanner.at + 1)
+        }
         position => format!("invalid JSON: {error}{position}"),
     };
     Err(InputError { reason, consumed: Some(consumed) })
 }
 
-/// Finds where to resume after a syntax error. If the document spans lines, that is the next object that is not indented further.
+/// Finds where to resume after a syntax error. If the document spans lines, that is the next object
+/// that is not indented further.
 fn malformed_len(input: &[u8], error_at: usize) -> Option<usize> {
     let line_len = memchr(b'\n', input)? + 1;
-    if error_at < line_len && !matches!(input[..line_len].trim_ascii_end().last(), Some(b'[' | b'{' | b',')) {
+    if error_at < line_len
+        && !matches!(input[..line_len].trim_ascii_end().last(), Some(b'[' | b'{' | b','))
+    {
         return Some(line_len);
     }
     let indent_max = blanks_len(input);
@@ -137,7 +176,9 @@ fn malformed_len(input: &[u8], error_at: usize) -> Option<usize> {
 /// Describes the position after `before`, unless it is on the first line.
 fn later_position(before: &[u8], first_line: u64) -> String {
     let line = first_line + memchr_iter(b'\n', before).count() as u64;
-    memrchr(b'\n', before).map(|at| format!(" at line {line} column {}", before.len() - at)).unwrap_or_default()
+    memrchr(b'\n', before)
+        .map(|at| format!(" at line {line} column {}", before.len() - at))
+        .unwrap_or_default()
 }
 
 fn blanks_len(input: &[u8]) -> usize {

@@ -1,4 +1,5 @@
-//! Maps a JSON envelope to a record. Accepts the output of `klog consume -J`, kcat, rpk, kaf and kafkactl.
+//! Maps a JSON envelope to a record. Accepts the output of `klog consume -J`, kcat, rpk, kaf and
+//! kafkactl.
 
 use std::borrow::Cow;
 
@@ -26,30 +27,46 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
         match name {
             b"key" | b"Key" => set(&mut record.key, "key", content(name, value)?)?,
             b"key_b64" => set(&mut record.key, "key", base64(name, value)?)?,
-            b"value" | b"Value" | b"payload" => set(&mut record.value, "value", content(name, value)?)?,
+            b"value" | b"Value" | b"payload" => {
+                set(&mut record.value, "value", content(name, value)?)?
+            }
             b"value_b64" => set(&mut record.value, "value", base64(name, value)?)?,
             b"topic" | b"Topic" => set(&mut record.topic, "topic", text(name, value)?)?,
-            b"partition" | b"Partition" => {
-                set(&mut record.partition, "partition", text(name, value)?.as_deref().map(partition).transpose()?)?
-            }
+            b"partition" | b"Partition" => set(
+                &mut record.partition,
+                "partition",
+                text(name, value)?.as_deref().map(partition).transpose()?,
+            )?,
             b"timestamp" | b"Timestamp" | b"ts" => {
-                set(&mut record.timestamp, "timestamp", text(name, value)?.as_deref().map(timestamp).transpose()?)?;
+                set(
+                    &mut record.timestamp,
+                    "timestamp",
+                    text(name, value)?.as_deref().map(timestamp).transpose()?,
+                )?;
             }
             b"headers" | b"Headers" => read_headers(&mut record.headers, value)?,
             b"control" if matches!(value, b"true" | b"false") => is_control = value == b"true",
             b"tstype" => is_kcat = true,
             b"offset" | b"Offset" | b"timestamp_type" | b"leader_epoch" | b"broker" => {}
-            // Added by --failed. An object is the error report of a command run with --json, which must not become a tombstone.
+            // Added by --failed. An object is the error report of a command run with --json, which
+            // must not become a tombstone.
             b"file" | b"line" | b"error" if !value.starts_with(b"{") => {}
             b"input" | b"input_b64" => {
                 return Err(
-                    "--failed saved this line as unparsable input: correct the text in its \"input\" field and produce that instead".into(),
+                    "--failed saved this line as unparsable input: correct the text in its \
+                     \"input\" field and produce that instead"
+                        .into(),
                 );
             }
-            b"value_size" => return Err("the dump has no values, because rpk's meta-only option was set".to_owned()),
+            b"value_size" => {
+                return Err(
+                    "the dump has no values, because rpk's meta-only option was set".to_owned()
+                );
+            }
             _ => {
                 return Err(format!(
-                    "unknown field `{}`; to send each JSON document as a value, use --input json instead of -J",
+                    "unknown field `{}`; to send each JSON document as a value, use --input json \
+                     instead of -J",
                     excerpt(name)
                 ));
             }
@@ -62,7 +79,10 @@ pub fn parse(document: &[u8]) -> Result<Option<InputRecord<'_>>, String> {
     Ok((!is_control).then_some(record))
 }
 
-pub(super) fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8]) -> Result<(), String> {
+pub(super) fn read_headers<'a>(
+    headers: &mut Vec<InputHeader<'a>>,
+    list: &'a [u8],
+) -> Result<(), String> {
     if !matches!(list.first(), Some(b'[' | b'{' | b'n')) {
         return Err("headers must be an array or an object".to_owned());
     }
@@ -72,7 +92,10 @@ pub(super) fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8
         let mut value = None;
         if item.starts_with(b"\"") {
             // Names and values alternate, in an array (kcat) or an object (kafkactl).
-            (name, value) = (content(b"headers", item)?, content(b"headers", items.next().ok_or("missing header value")?)?);
+            (name, value) = (
+                content(b"headers", item)?,
+                content(b"headers", items.next().ok_or("missing header value")?)?,
+            );
         } else if item.starts_with(b"{") {
             for (field, json) in json::members(item) {
                 match &*field {
@@ -80,8 +103,15 @@ pub(super) fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8
                     b"value" => set(&mut value, "header value", content(&field, json)?)?,
                     // The capitalized fields are kaf's.
                     b"name_b64" | b"Key" => set(&mut name, "header name", base64(&field, json)?)?,
-                    b"value_b64" | b"Value" => set(&mut value, "header value", base64(&field, json)?)?,
-                    _ => return Err(format!("unknown header field `{}`, expected `name` and `value`", excerpt(&field))),
+                    b"value_b64" | b"Value" => {
+                        set(&mut value, "header value", base64(&field, json)?)?
+                    }
+                    _ => {
+                        return Err(format!(
+                            "unknown header field `{}`, expected `name` and `value`",
+                            excerpt(&field)
+                        ));
+                    }
                 }
             }
         }
@@ -91,7 +121,9 @@ pub(super) fn read_headers<'a>(headers: &mut Vec<InputHeader<'a>>, list: &'a [u8
 }
 
 fn set<T>(slot: &mut Option<T>, what: &str, value: Option<T>) -> Result<(), String> {
-    value.and_then(|value| slot.replace(value)).map_or(Ok(()), |_| Err(format!("more than one field sets the {what}")))
+    value
+        .and_then(|value| slot.replace(value))
+        .map_or(Ok(()), |_| Err(format!("more than one field sets the {what}")))
 }
 
 fn content<'a>(name: &[u8], value: &'a [u8]) -> Result<Option<Cow<'a, [u8]>>, String> {
@@ -112,11 +144,22 @@ fn text<'a>(name: &[u8], value: &'a [u8]) -> Result<Option<Cow<'a, str>>, String
 
 fn partition(text: &str) -> Result<i32, String> {
     let number = text.strip_suffix(".0").unwrap_or(text).parse().ok();
-    number.filter(|partition| *partition >= 0).ok_or_else(|| format!("invalid partition {}", excerpt(text.as_bytes())))
+    number
+        .filter(|partition| *partition >= 0)
+        .ok_or_else(|| format!("invalid partition {}", excerpt(text.as_bytes())))
 }
 
 fn timestamp(text: &str) -> Result<i64, String> {
-    let ms = if text == GO_ZERO_TIME { Some(-1) } else { text.strip_suffix(".0").unwrap_or(text).parse().ok() };
-    let invalid = || format!("invalid timestamp '{}': expected epoch milliseconds or RFC 3339", excerpt(text.as_bytes()));
+    let ms = if text == GO_ZERO_TIME {
+        Some(-1)
+    } else {
+        text.strip_suffix(".0").unwrap_or(text).parse().ok()
+    };
+    let invalid = || {
+        format!(
+            "invalid timestamp '{}': expected epoch milliseconds or RFC 3339",
+            excerpt(text.as_bytes())
+        )
+    };
     check_timestamp(ms.or_else(|| parse_record_date(text)).ok_or_else(invalid)?)
 }

@@ -1,6 +1,8 @@
-//! Parses records with a format string. A field ends at the next literal, or has a size that was read earlier.
+//! Parses records with a format string. A field ends at the next literal, or has a size that was
+//! read earlier.
 //!
-//! If no field has a size, the format's trailing literal ends each record, so parsing can continue after a malformed one.
+//! If no field has a size, the format's trailing literal ends each record, so parsing can continue
+//! after a malformed one.
 
 use std::borrow::Cow;
 use std::num::IntErrorKind;
@@ -83,7 +85,9 @@ A field without a size ends at the next literal text in the format";
 impl InputFormat {
     /// Compiles a format.
     pub fn parse(text: &str) -> Result<InputFormat, ToolError> {
-        let invalid = |what: String| ToolError::invalid(format!("{what} in input format '{text}'")).hint(GRAMMAR);
+        let invalid = |what: String| {
+            ToolError::invalid(format!("{what} in input format '{text}'")).hint(GRAMMAR)
+        };
         let mut pieces = pieces(text).map_err(invalid)?;
         check(&pieces, true).map_err(invalid)?;
         let end = end_of(&pieces).and_then(Delimiter::new);
@@ -103,7 +107,9 @@ impl InputFormat {
             None => (input, at_end, None),
             Some(end) => match text_up_to(end, input, at_end) {
                 None => return Ok(ParseStep::More),
-                Some((record, consumed)) if record.len() < consumed => (record, true, Some(consumed)),
+                Some((record, consumed)) if record.len() < consumed => {
+                    (record, true, Some(consumed))
+                }
                 Some((record, consumed)) => {
                     let inside = before_last(end.bytes(), record);
                     is_closed = inside.is_some();
@@ -117,29 +123,35 @@ impl InputFormat {
             Ok(()) if is_closed => Ok(ParseStep::Record(parsed, consumed.unwrap_or(reader.at))),
             Err(Stop::More) if !at_end => Ok(ParseStep::More),
             // Without a terminator, the record spans the rest of the input.
-            Ok(()) | Err(Stop::More) => {
-                Err(InputError { reason: "unexpected end of record".to_owned(), consumed: consumed.or(Some(input.len())) })
-            }
+            Ok(()) | Err(Stop::More) => Err(InputError {
+                reason: "unexpected end of record".to_owned(),
+                consumed: consumed.or(Some(input.len())),
+            }),
             Err(Stop::Bad(reason)) => Err(InputError { reason, consumed }),
         }
     }
 }
 
-/// Returns the trailing literal if it can serve as terminator: no field has a size, and no other literal shares a byte with it.
+/// Returns the trailing literal if it can serve as terminator: no field has a size, and no other
+/// literal shares a byte with it.
 fn end_of(pieces: &[Piece]) -> Option<&[u8]> {
     let (Piece::Literal(end), before) = pieces.split_last()? else { return None };
     let is_without = |piece: &Piece| match piece {
         Piece::Literal(text) => !text.iter().any(|byte| end.contains(byte)),
         Piece::Text(_, coding) => !matches!(coding, Coding::Fixed(_)),
-        Piece::Number(Number::Partition | Number::Offset | Number::Timestamp, binary) => *binary == Binary::No,
+        Piece::Number(Number::Partition | Number::Offset | Number::Timestamp, binary) => {
+            *binary == Binary::No
+        }
         Piece::HeaderList => true,
-        Piece::Number(Number::KeyLen | Number::ValueLen | Number::HeadersCount, _) | Piece::Headers(_) => false,
+        Piece::Number(Number::KeyLen | Number::ValueLen | Number::HeadersCount, _)
+        | Piece::Headers(_) => false,
     };
     before.iter().all(is_without).then_some(end.as_slice())
 }
 
-/// Strips an incomplete trailing `literal` from the last record. If the literal contains a newline, the part before it is required, and
-/// `None` means that it is missing. Other literals are separators and may be absent.
+/// Strips an incomplete trailing `literal` from the last record. If the literal contains a newline,
+/// the part before it is required, and `None` means that it is missing. Other literals are
+/// separators and may be absent.
 fn before_last<'a>(literal: &[u8], rest: &'a [u8]) -> Option<&'a [u8]> {
     let Some(line_len) = memchr::memchr2(b'\r', b'\n', literal) else { return Some(rest) };
     (line_len..literal.len()).rev().find_map(|len| rest.strip_suffix(&literal[..len]))
@@ -166,16 +178,27 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// `outer` means that these pieces end the format.
-    fn record(&mut self, pieces: &[Piece], parsed: &mut InputRecord<'a>, outer: bool) -> Result<(), Stop> {
+    fn record(
+        &mut self,
+        pieces: &[Piece],
+        parsed: &mut InputRecord<'a>,
+        outer: bool,
+    ) -> Result<(), Stop> {
         for (index, piece) in pieces.iter().enumerate() {
-            // An unsized field ends at the next literal. The last field may also end at the end of the input.
+            // An unsized field ends at the next literal. The last field may also end at the end of
+            // the input.
             let until = match pieces.get(index + 1) {
                 Some(Piece::Literal(literal)) => Some(&literal[..]),
-                Some(Piece::Text(..) | Piece::Number(..) | Piece::HeaderList | Piece::Headers(_)) | None => None,
+                Some(
+                    Piece::Text(..) | Piece::Number(..) | Piece::HeaderList | Piece::Headers(_),
+                )
+                | None => None,
             };
             let last = outer && pieces.len() <= index + 2;
             match piece {
-                Piece::Literal(literal) => self.literal(literal, outer && pieces.len() == index + 1)?,
+                Piece::Literal(literal) => {
+                    self.literal(literal, outer && pieces.len() == index + 1)?
+                }
                 Piece::Number(number, binary) => {
                     let value = self.number(*binary, until, last)?;
                     self.set_number(*number, value, parsed)?;
@@ -185,7 +208,9 @@ impl<'a> Reader<'a> {
                     set_text(*field, bytes, parsed)?;
                 }
                 Piece::HeaderList => header_list(self.until(until, last)?, parsed)?,
-                Piece::Headers(inner) => self.headers(inner, parsed, outer && pieces.len() == index + 1)?,
+                Piece::Headers(inner) => {
+                    self.headers(inner, parsed, outer && pieces.len() == index + 1)?
+                }
             }
         }
         Ok(())
@@ -223,10 +248,15 @@ impl<'a> Reader<'a> {
             (Some(end), _) => end,
             (None, None) if self.at_end && last => rest.len(),
             // If the input ends with a terminator, the field is missing rather than empty.
-            (None, Some(literal)) if rest.is_empty() && (self.input.ends_with(literal) || self.input.ends_with(b"\n")) => {
+            (None, Some(literal))
+                if rest.is_empty()
+                    && (self.input.ends_with(literal) || self.input.ends_with(b"\n")) =>
+            {
                 return Err(Stop::More);
             }
-            (None, Some(literal)) if self.at_end && last => before_last(literal, rest).ok_or(Stop::More)?.len(),
+            (None, Some(literal)) if self.at_end && last => {
+                before_last(literal, rest).ok_or(Stop::More)?.len()
+            }
             (None, _) => return Err(Stop::More),
         };
         self.at += end;
@@ -237,26 +267,40 @@ impl<'a> Reader<'a> {
         match binary {
             Binary::No => {
                 let digits = self.until(until, last)?;
-                let number = std::str::from_utf8(digits).ok().and_then(|digits| digits.trim().parse().ok());
-                number.ok_or_else(|| Stop::Bad(format!("{:?} is not a number", String::from_utf8_lossy(digits))))
+                let number =
+                    std::str::from_utf8(digits).ok().and_then(|digits| digits.trim().parse().ok());
+                number.ok_or_else(|| {
+                    Stop::Bad(format!("{:?} is not a number", String::from_utf8_lossy(digits)))
+                })
             }
             Binary::Big(len) => Ok(unsigned(self.take(len)?.iter())),
             Binary::Little(len) => Ok(unsigned(self.take(len)?.iter().rev())),
         }
     }
 
-    fn set_number(&mut self, number: Number, value: i64, parsed: &mut InputRecord<'a>) -> Result<(), Stop> {
+    fn set_number(
+        &mut self,
+        number: Number,
+        value: i64,
+        parsed: &mut InputRecord<'a>,
+    ) -> Result<(), Stop> {
         match number {
             Number::Partition => match i32::try_from(value) {
                 Ok(partition) if partition >= 0 => parsed.partition = Some(partition),
                 Ok(_) | Err(_) => return Err(Stop::Bad(format!("invalid partition {value}"))),
             },
             Number::Offset => {}
-            Number::Timestamp => parsed.timestamp = Some(check_timestamp(value).map_err(Stop::Bad)?),
-            Number::KeyLen | Number::ValueLen if value < -1 => {
-                return Err(Stop::Bad(format!("invalid size {value}: expected a byte count, or -1 for null")));
+            Number::Timestamp => {
+                parsed.timestamp = Some(check_timestamp(value).map_err(Stop::Bad)?)
             }
-            Number::HeadersCount if value < 0 => return Err(Stop::Bad(format!("invalid header count {value}"))),
+            Number::KeyLen | Number::ValueLen if value < -1 => {
+                return Err(Stop::Bad(format!(
+                    "invalid size {value}: expected a byte count, or -1 for null"
+                )));
+            }
+            Number::HeadersCount if value < 0 => {
+                return Err(Stop::Bad(format!("invalid header count {value}")));
+            }
             Number::KeyLen => self.sizes.key = Some(value),
             Number::ValueLen => self.sizes.value = Some(value),
             Number::HeadersCount => self.sizes.headers = Some(value),
@@ -264,7 +308,13 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn text(&mut self, field: Field, coding: Coding, until: Option<&[u8]>, last: bool) -> Result<Option<Cow<'a, [u8]>>, Stop> {
+    fn text(
+        &mut self,
+        field: Field,
+        coding: Coding,
+        until: Option<&[u8]>,
+        last: bool,
+    ) -> Result<Option<Cow<'a, [u8]>>, Stop> {
         let size = match (field, coding) {
             (_, Coding::Fixed(len)) => Some(len as i64),
             (Field::Key, _) => self.sizes.key.take(),
@@ -286,7 +336,11 @@ impl<'a> Reader<'a> {
     /// Reads a field whose decoded length is `size`. A size of -1 means null.
     fn sized(&mut self, size: i64, coding: Coding) -> Result<Option<Cow<'a, [u8]>>, Stop> {
         let Ok(len) = usize::try_from(size) else {
-            return if coding == Coding::Json { self.literal(b"null", false).map(|()| None) } else { Ok(None) };
+            return if coding == Coding::Json {
+                self.literal(b"null", false).map(|()| None)
+            } else {
+                Ok(None)
+            };
         };
         let from = self.at;
         if coding == Coding::Json {
@@ -299,7 +353,9 @@ impl<'a> Reader<'a> {
                 Coding::Raw | Coding::Json | Coding::Fixed(_) => len,
             })?;
         }
-        let wrong = |what| Stop::Bad(format!("{what}; the declared size is {len} bytes (counted after decoding)"));
+        let wrong = |what| {
+            Stop::Bad(format!("{what}; the declared size is {len} bytes (counted after decoding)"))
+        };
         match decode(&self.input[from..self.at], coding).map_err(wrong)? {
             Some(bytes) if bytes.len() == len => Ok(Some(bytes)),
             Some(bytes) => Err(wrong(format!("a field has length {}", bytes.len()))),
@@ -325,7 +381,12 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn headers(&mut self, inner: &[Piece], parsed: &mut InputRecord<'a>, last: bool) -> Result<(), Stop> {
+    fn headers(
+        &mut self,
+        inner: &[Piece],
+        parsed: &mut InputRecord<'a>,
+        last: bool,
+    ) -> Result<(), Stop> {
         let count = self.sizes.headers.take().unwrap_or(0);
         let of_record = std::mem::take(&mut self.sizes);
         for number in 1..=count {
@@ -338,18 +399,29 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Decodes up to eight big-endian bytes. Shorter numbers are unsigned, except that all bits set means -1.
+/// Decodes up to eight big-endian bytes. Shorter numbers are unsigned, except that all bits set
+/// means -1.
 fn unsigned<'a>(bytes: impl Iterator<Item = &'a u8> + Clone) -> i64 {
-    if bytes.clone().all(|byte| *byte == u8::MAX) { -1 } else { bytes.fold(0, |number, byte| number << 8 | i64::from(*byte)) }
+    if bytes.clone().all(|byte| *byte == u8::MAX) {
+        -1
+    } else {
+        bytes.fold(0, |number, byte| number << 8 | i64::from(*byte))
+    }
 }
 
-fn set_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut InputRecord<'a>) -> Result<(), Stop> {
+fn set_text<'a>(
+    field: Field,
+    bytes: Option<Cow<'a, [u8]>>,
+    parsed: &mut InputRecord<'a>,
+) -> Result<(), Stop> {
     match field {
         Field::Key => parsed.key = bytes,
         Field::Value => parsed.value = bytes,
         Field::Topic => {
             let name = String::from_utf8(bytes.unwrap_or_default().into_owned());
-            parsed.topic = Some(Cow::Owned(name.map_err(|_| Stop::Bad("the topic name is not valid UTF-8".to_owned()))?));
+            parsed.topic = Some(Cow::Owned(
+                name.map_err(|_| Stop::Bad("the topic name is not valid UTF-8".to_owned()))?,
+            ));
         }
         Field::Date => {
             let bytes = bytes.unwrap_or_default();
@@ -358,7 +430,13 @@ fn set_text<'a>(field: Field, bytes: Option<Cow<'a, [u8]>>, parsed: &mut InputRe
                 "-1" => Some(-1),
                 _ => parse_time(text, now_ms()),
             });
-            let bad = || Stop::Bad(format!("{:?} {}", String::from_utf8_lossy(&bytes), invalid_time_message()));
+            let bad = || {
+                Stop::Bad(format!(
+                    "{:?} {}",
+                    String::from_utf8_lossy(&bytes),
+                    invalid_time_message()
+                ))
+            };
             parsed.timestamp = Some(check_timestamp(time.ok_or_else(bad)?).map_err(Stop::Bad)?);
         }
     }
@@ -380,7 +458,10 @@ fn decode(bytes: &[u8], coding: Coding) -> Result<Option<Cow<'_, [u8]>>, String>
     let shown = || String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned();
     match coding {
         Coding::Raw | Coding::Fixed(_) => Ok(Some(Cow::Borrowed(bytes))),
-        Coding::Base64 => STANDARD.decode(bytes).map(|bytes| Some(Cow::Owned(bytes))).map_err(|error| format!("{:?}: {error}", shown())),
+        Coding::Base64 => STANDARD
+            .decode(bytes)
+            .map(|bytes| Some(Cow::Owned(bytes)))
+            .map_err(|error| format!("{:?}: {error}", shown())),
         Coding::Hex => {
             let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
             let pairs = bytes.chunks(2).map(|pair| match pair {
@@ -388,16 +469,26 @@ fn decode(bytes: &[u8], coding: Coding) -> Result<Option<Cow<'_, [u8]>>, String>
                 _ => None,
             });
             let decoded: Option<Vec<u8>> = pairs.collect();
-            decoded.map(|bytes| Some(Cow::Owned(bytes))).ok_or_else(|| format!("{:?} is not hex", shown()))
+            decoded
+                .map(|bytes| Some(Cow::Owned(bytes)))
+                .ok_or_else(|| format!("{:?} is not hex", shown()))
         }
         Coding::Json => {
-            let json: &RawValue = serde_json::from_slice(bytes).map_err(|error| format!("{:?}: {error}", shown()))?;
+            let json: &RawValue =
+                serde_json::from_slice(bytes).map_err(|error| format!("{:?}: {error}", shown()))?;
             match serde_json::from_str::<serde_json::Value>(json.get()) {
                 Ok(serde_json::Value::Null) => Ok(None),
                 Ok(serde_json::Value::String(text)) => Ok(Some(Cow::Owned(text.into_bytes()))),
                 Ok(other) => {
-                    let coded = other.as_object().filter(|object| object.len() == 1).and_then(|object| object.get("base64")?.as_str());
-                    Ok(Some(coded.and_then(|coded| STANDARD.decode(coded).ok()).map_or(Cow::Borrowed(json.get().as_bytes()), Cow::Owned)))
+                    let coded = other
+                        .as_object()
+                        .filter(|object| object.len() == 1)
+                        .and_then(|object| object.get("base64")?.as_str());
+                    Ok(Some(
+                        coded
+                            .and_then(|coded| STANDARD.decode(coded).ok())
+                            .map_or(Cow::Borrowed(json.get().as_bytes()), Cow::Owned),
+                    ))
                 }
                 Err(error) => Err(error.to_string()),
             }
@@ -487,7 +578,10 @@ fn coding(letter: char, modifier: Option<&str>) -> Result<Coding, String> {
 fn binary(letter: char, modifier: Option<&str>) -> Result<Binary, String> {
     let Some(text) = modifier else { return Ok(Binary::No) };
     let shape = |make: fn(usize) -> Binary, bits: &str| {
-        bits.parse().ok().filter(|bits| [8, 16, 32, 64].contains(bits)).map(|bits: usize| make(bits / 8))
+        bits.parse()
+            .ok()
+            .filter(|bits| [8, 16, 32, 64].contains(bits))
+            .map(|bits: usize| make(bits / 8))
     };
     let known = match (text.strip_prefix("big"), text.strip_prefix("little")) {
         (Some(bits), _) => shape(Binary::Big, bits),
@@ -497,7 +591,8 @@ fn binary(letter: char, modifier: Option<&str>) -> Result<Binary, String> {
     known.ok_or_else(|| format!("unknown modifier {{{text}}} of %{letter}"))
 }
 
-/// Rejects formats in which the end of a field is ambiguous. With `outer`, the last field may extend to the end of the input.
+/// Rejects formats in which the end of a field is ambiguous. With `outer`, the last field may
+/// extend to the end of the input.
 fn check(pieces: &[Piece], outer: bool) -> Result<(), String> {
     if pieces.iter().all(|piece| matches!(piece, Piece::Literal(_))) {
         return Err("no placeholder".to_owned());
@@ -562,7 +657,11 @@ mod tests {
         check_all(r"%t,%p,%T,%v\n", b"x,3,77,hello\n", &["hello p3 t77 in x"]);
         check_all(r"%d %v\n", b"2023-11-14T22:13:20Z x\n", &["x t1700000000000"]);
         check_all(r"%k{hex}:%v{base64}\n", b"6162:eHl6\n", &["ab=xyz"]);
-        check_all(r"%k{json} %v{json}\n", b"\"a b\" [1, 2]\n{\"base64\":\"YWI=\"} 3\n", &["a b=[1, 2]", "ab=3"]);
+        check_all(
+            r"%k{json} %v{json}\n",
+            b"\"a b\" [1, 2]\n{\"base64\":\"YWI=\"} 3\n",
+            &["a b=[1, 2]", "ab=3"],
+        );
         check_all(r"%v{json};", b"\"a\\nb\";null;{\"x\": 1};", &["a\nb", "~", "{\"x\": 1}"]);
         check_all(r"%d %v\n", b"-1 x\n", &["x t-1"]);
         check_all(r"%v{3}", b"abcdef", &["abc", "def"]);
@@ -575,7 +674,11 @@ mod tests {
         check_all(r"%R%s", b"\0\0\0\x03a\nb\0\0\0\0\xff\xff\xff\xff", &["a\nb", "", "~"]);
         check_all(r"%K{big16}%V{little16}%k%v", b"\0\x01\x02\0abc", &["a=bc"]);
         check_all(r"%K,%V,%k%v;", b"2,3,kkvvv;-1,0,;", &["kk=vvv", ""]);
-        check_all(r"%H{big8}%h{%K{big8}%k%V{big8}%v}%v\n", b"\x02\x01a\x01b\x01c\xffx\n", &["x [a=b] [c=~]"]);
+        check_all(
+            r"%H{big8}%h{%K{big8}%k%V{big8}%v}%v\n",
+            b"\x02\x01a\x01b\x01c\xffx\n",
+            &["x [a=b] [c=~]"],
+        );
     }
 
     /// An input format must read what the same output format wrote.
@@ -583,8 +686,16 @@ mod tests {
     fn sizes_count_decoded_bytes() {
         check_all(r"%V %v{hex}\n", b"2 6869\n0 \n-1 \n", &["hi", "", "~"]);
         check_all(r"%K,%V,%k{base64}%v{base64}", b"1,3,aw==YWJj-1,4,YWJjZA==", &["k=abc", "abcd"]);
-        check_all(r"%K,%V,%k{json}%v{json};", br#"1,2,"k""a\n";-1,2,null{"base64":"aGk="};0,3,""123;"#, &["k=a\n", "hi", "=123"]);
-        for (format, input) in [(r"%V %v{json}\n", "4 \"hi\"\n"), (r"%V %v{base64}\n", "2 aw==\n"), (r"%V %v{hex}\n", "2 68\n1 69\n")] {
+        check_all(
+            r"%K,%V,%k{json}%v{json};",
+            br#"1,2,"k""a\n";-1,2,null{"base64":"aGk="};0,3,""123;"#,
+            &["k=a\n", "hi", "=123"],
+        );
+        for (format, input) in [
+            (r"%V %v{json}\n", "4 \"hi\"\n"),
+            (r"%V %v{base64}\n", "2 aw==\n"),
+            (r"%V %v{hex}\n", "2 68\n1 69\n"),
+        ] {
             let bad = InputFormat::parse(format).unwrap().step(input.as_bytes(), true).unwrap_err();
             assert!(bad.reason.contains("counted after decoding"), "{format}: {}", bad.reason);
         }
@@ -592,7 +703,11 @@ mod tests {
 
     #[test]
     fn headers_have_sizes_of_their_own() {
-        check_all(r"%V %H %h{%K:%k%V:%v}%v", b"5 1 1:a1:bhello5 0 world", &["hello [a=b]", "world"]);
+        check_all(
+            r"%V %H %h{%K:%k%V:%v}%v",
+            b"5 1 1:a1:bhello5 0 world",
+            &["hello [a=b]", "world"],
+        );
         check_all(r"%K %H %h{%k=%v;}%k%v\n", b"2 1 a=b;kkv\n", &["kk=v [a=b]"]);
     }
 
@@ -600,7 +715,11 @@ mod tests {
     fn short_sizes_have_no_sign() {
         let value = "x".repeat(200);
         check_all(r"%V{big8}%v", &[&[200][..], value.as_bytes(), &[255]].concat(), &[&value, "~"]);
-        check_all(r"%V{little8}%v", &[&[200][..], value.as_bytes(), &[255]].concat(), &[&value, "~"]);
+        check_all(
+            r"%V{little8}%v",
+            &[&[200][..], value.as_bytes(), &[255]].concat(),
+            &[&value, "~"],
+        );
     }
 
     #[test]
@@ -646,17 +765,41 @@ mod tests {
     fn records_end_where_the_format_does() {
         check_all(r"%k %v\n", b"a 1\nb\nc 3\n", &["a=1", "! unexpected end of record", "c=3"]);
         check_all(r"%p %v\n", b"0 a\nx b\n0 c", &["a p0", "! \"x\" is not a number", "c p0"]);
-        check_all(r"[%k:%v]\r\n", b"[a:1]\r\nb:2]\r\n[c:3]\r\n", &["a=1", "! expected \"[\", found \"b:2\"", "c=3"]);
+        check_all(
+            r"[%k:%v]\r\n",
+            b"[a:1]\r\nb:2]\r\n[c:3]\r\n",
+            &["a=1", "! expected \"[\", found \"b:2\"", "c=3"],
+        );
         // Here the end of a record is not known before all of it is read.
         check_all(r"%k\n%v\n", b"a\n1\nb\n2\n", &["a=1", "b=2"]);
-        check_all(r"%p %V %v\n", b"0 3 a\nb\nx 1 c\n0 1 d\n", &["a\nb p0", "! \"x\" is not a number"]);
+        check_all(
+            r"%p %V %v\n",
+            b"0 3 a\nb\nx 1 c\n0 1 d\n",
+            &["a\nb p0", "! \"x\" is not a number"],
+        );
     }
 
     #[test]
     fn formats_that_cannot_be_read() {
-        for format in ["", "text", "%k%v", "%v%k\n", "%q", "%v{hxe}", "%p{big7}", "%h{%k=%v;}%v", "%H %h{%k}%v", "%", r"\q", "%v{0}"] {
+        for format in [
+            "",
+            "text",
+            "%k%v",
+            "%v%k\n",
+            "%q",
+            "%v{hxe}",
+            "%p{big7}",
+            "%h{%k=%v;}%v",
+            "%H %h{%k}%v",
+            "%",
+            r"\q",
+            "%v{0}",
+        ] {
             assert!(InputFormat::parse(format).is_err(), "{format}");
         }
-        assert!(InputFormat::parse("%v{4294967296}").is_err_and(|error| error.to_string().contains("more than 4294967295 bytes")));
+        assert!(
+            InputFormat::parse("%v{4294967296}")
+                .is_err_and(|error| error.to_string().contains("more than 4294967295 bytes"))
+        );
     }
 }

@@ -32,48 +32,90 @@ pub(super) struct Header {
 
 impl Header {
     /// Returns `Ok(None)` if more input is needed, or if the input is blank.
-    pub fn detect(input: &[u8], at_end: bool, delimiters: &[u8], warnings: &mut Warnings) -> Result<Option<Header>, String> {
+    pub fn detect(
+        input: &[u8],
+        at_end: bool,
+        delimiters: &[u8],
+        warnings: &mut Warnings,
+    ) -> Result<Option<Header>, String> {
         // Excel's way to declare the delimiter.
         let (start, delimiters) = match input {
-            [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => ("sep=,".len(), std::slice::from_ref(delimiter)),
+            [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => {
+                ("sep=,".len(), std::slice::from_ref(delimiter))
+            }
             _ => (0, delimiters),
         };
-        let samples: Vec<Sample> = delimiters.iter().map(|delimiter| Sample::read(&input[start..], at_end, *delimiter)).collect();
-        let Some(sample) = samples.iter().min_by_key(|sample| Reverse(sample.score())).filter(|sample| at_end || sample.is_conclusive())
+        let samples: Vec<Sample> = delimiters
+            .iter()
+            .map(|delimiter| Sample::read(&input[start..], at_end, *delimiter))
+            .collect();
+        let Some(sample) = samples
+            .iter()
+            .min_by_key(|sample| Reverse(sample.score()))
+            .filter(|sample| at_end || sample.is_conclusive())
         else {
             return Ok(None);
         };
         // Delimiters that fit as many rows. Later rows may still tell them apart.
-        let rivals: Vec<&Sample> = samples.iter().filter(|other| other.score().0 > 1 && other.score().0 == sample.score().0).collect();
+        let rivals: Vec<&Sample> = samples
+            .iter()
+            .filter(|other| other.score().0 > 1 && other.score().0 == sample.score().0)
+            .collect();
         if rivals.len() > 1 && !at_end && sample.rows.len() < SAMPLE_ROWS {
             return Ok(None);
         }
         let sample = if rivals.len() > 1 { break_tie(rivals, warnings)? } else { sample };
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
-            return if sample.has_unclosed_quote { Err("a quote in the header is not closed".to_owned()) } else { Ok(None) };
+            return if sample.has_unclosed_quote {
+                Err("a quote in the header is not closed".to_owned())
+            } else {
+                Ok(None)
+            };
         };
         let mut row = ByteRecord::new();
         RowReader::new(&input[start..][span.clone()], true, sample.delimiter).read(&mut row);
         let names = column_names(&row)?;
         let shown = excerpt(names.join(", ").as_bytes());
         if index > 0 {
-            warnings.add(&format!("skipped {index} title {} above the header '{shown}'", if index == 1 { "row" } else { "rows" }));
-        } else if samples.iter().any(|other| other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())) {
-            warnings.add(&format!("the first row, '{shown}', is used as the header; if it is a title, add a blank line below it"));
+            warnings.add(&format!(
+                "skipped {index} title {} above the header '{shown}'",
+                if index == 1 { "row" } else { "rows" }
+            ));
+        } else if samples.iter().any(|other| {
+            other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())
+        }) {
+            warnings.add(&format!(
+                "the first row, '{shown}', is used as the header; if it is a title, add a blank \
+                 line below it"
+            ));
         } else if has_number(&row) {
-            warnings.add(&format!("the first row, '{shown}', is used as the header; if it is data, add a row of column names"));
+            warnings.add(&format!(
+                "the first row, '{shown}', is used as the header; if it is data, add a row of \
+                 column names"
+            ));
         } else if names.len() == 1 && shown.contains([',', ';']) {
             warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
         }
-        let is_padded = names.len() > 1 && row.iter().take(names.len()).skip(1).all(|cell| cell.starts_with(b" "));
+        let is_padded = names.len() > 1
+            && row.iter().take(names.len()).skip(1).all(|cell| cell.starts_with(b" "));
         if is_padded {
-            warnings.add("the header has a space after each delimiter, so that space is removed from other rows too");
+            warnings.add(
+                "the header has a space after each delimiter, so that space is removed from other \
+                 rows too",
+            );
         }
-        Ok(Some(Header { delimiter: sample.delimiter, names, consumed: start + span.end, is_padded, row }))
+        Ok(Some(Header {
+            delimiter: sample.delimiter,
+            names,
+            consumed: start + span.end,
+            is_padded,
+            row,
+        }))
     }
 
-    /// Renames each column that names a field in another spelling, such as `Order ID` for `order_id`. Returns the type of each column.
+    /// Renames each column that names a field in another spelling, such as `Order ID` for
+    /// `order_id`. Returns the type of each column.
     pub fn match_columns(&mut self, fields: &[Column]) -> Result<Vec<CellType>, String> {
         let names: HashSet<&String> = self.names.iter().collect();
         let mut by_name: HashMap<&String, &Column> = HashMap::new();
@@ -88,7 +130,8 @@ impl Header {
                 unnamed.entry(letters(&field.name)).or_default().push(field);
             }
         }
-        let last_similar: HashMap<String, usize> = self.names.iter().map(|name| letters(name)).zip(0..).collect();
+        let last_similar: HashMap<String, usize> =
+            self.names.iter().map(|name| letters(name)).zip(0..).collect();
         let mut types = Vec::new();
         for index in 0..self.names.len() {
             let name = &self.names[index];
@@ -98,7 +141,8 @@ impl Header {
             }
             let key = letters(name);
             let similar = unnamed.get(&key).map_or(&[][..], Vec::as_slice);
-            let other = last_similar.get(&key).filter(|last| **last > index).map(|last| &self.names[*last]);
+            let other =
+                last_similar.get(&key).filter(|last| **last > index).map(|last| &self.names[*last]);
             let shown = excerpt(name.as_bytes());
             match (similar, other) {
                 ([], _) => types.push(CellType::Other),
@@ -108,17 +152,24 @@ impl Header {
                 }
                 ([field], Some(other)) => {
                     let other = excerpt(other.as_bytes());
-                    return Err(format!("the columns '{shown}' and '{other}' both match the field '{}'; rename one", field.name));
+                    return Err(format!(
+                        "the columns '{shown}' and '{other}' both match the field '{}'; rename one",
+                        field.name
+                    ));
                 }
                 ([first, second, ..], _) => {
-                    return Err(format!("the column '{shown}' matches the fields '{}' and '{}'; rename it", first.name, second.name));
+                    return Err(format!(
+                        "the column '{shown}' matches the fields '{}' and '{}'; rename it",
+                        first.name, second.name
+                    ));
                 }
             }
         }
         Ok(types)
     }
 
-    /// Replaces each mapped field with the name of its column. Spelling is ignored if no name matches exactly.
+    /// Replaces each mapped field with the name of its column. Spelling is ignored if no name
+    /// matches exactly.
     pub fn resolve(&self, fields: &FieldMapping) -> Result<FieldMapping, String> {
         let column = |path: &String| {
             let similar = || {
@@ -127,13 +178,27 @@ impl Header {
                 let wanted = letters(path);
                 other_case.or_else(|| self.names.iter().find(|name| letters(name) == wanted))
             };
-            let missing = || format!("no column '{path}' in the header '{}'", excerpt(self.names.join(", ").as_bytes()));
-            self.names.iter().find(|name| *name == path).or_else(similar).cloned().ok_or_else(missing)
+            let missing = || {
+                format!(
+                    "no column '{path}' in the header '{}'",
+                    excerpt(self.names.join(", ").as_bytes())
+                )
+            };
+            self.names
+                .iter()
+                .find(|name| *name == path)
+                .or_else(similar)
+                .cloned()
+                .ok_or_else(missing)
         };
         Ok(FieldMapping {
             key: fields.key.as_ref().map(column).transpose()?,
             timestamp: fields.timestamp.as_ref().map(column).transpose()?,
-            headers: fields.headers.iter().map(|(name, path)| Ok((name.clone(), column(path)?))).collect::<Result<_, String>>()?,
+            headers: fields
+                .headers
+                .iter()
+                .map(|(name, path)| Ok((name.clone(), column(path)?)))
+                .collect::<Result<_, String>>()?,
         })
     }
 
@@ -157,7 +222,13 @@ impl Sample {
     fn read(input: &[u8], at_end: bool, delimiter: u8) -> Sample {
         let mut reader = RowReader::new(input, at_end, delimiter);
         let mut row = ByteRecord::new();
-        let mut sample = Sample { delimiter, rows: Vec::new(), spans: Vec::new(), gaps: Vec::new(), has_unclosed_quote: false };
+        let mut sample = Sample {
+            delimiter,
+            rows: Vec::new(),
+            spans: Vec::new(),
+            gaps: Vec::new(),
+            has_unclosed_quote: false,
+        };
         while sample.rows.len() < SAMPLE_ROWS {
             let Some(len) = reader.read(&mut row) else {
                 sample.has_unclosed_quote = !row.is_empty();
@@ -165,11 +236,15 @@ impl Sample {
             };
             let index = sample.rows.len();
             let is_blank = filled_width(&row) == 0;
-            if sample.gaps.last() != Some(&index) && (is_blank || sample.is_followed_by_blank_line(input)) {
+            if sample.gaps.last() != Some(&index)
+                && (is_blank || sample.is_followed_by_blank_line(input))
+            {
                 sample.gaps.push(index);
             }
             if !is_blank {
-                sample.rows.push(row.iter().map(|cell| &cell[..cell.len().min(SAMPLE_CELL_BYTES)]).collect());
+                sample.rows.push(
+                    row.iter().map(|cell| &cell[..cell.len().min(SAMPLE_CELL_BYTES)]).collect(),
+                );
                 sample.spans.push(reader.position() - len..reader.position());
             }
         }
@@ -186,8 +261,10 @@ impl Sample {
     /// A slow stream need not fill the sample if no row is wider than the first.
     fn is_conclusive(&self) -> bool {
         let [first, _, ..] = &self.rows[..] else { return false };
-        let fits = |row: &ByteRecord| row.len() == first.len() && filled_width(row) <= filled_width(first);
-        self.rows.len() == SAMPLE_ROWS || (filled_width(first) > 1 && !is_comment(first) && self.rows.iter().all(fits))
+        let fits =
+            |row: &ByteRecord| row.len() == first.len() && filled_width(row) <= filled_width(first);
+        self.rows.len() == SAMPLE_ROWS
+            || (filled_width(first) > 1 && !is_comment(first) && self.rows.iter().all(fits))
     }
 
     /// Ranks delimiters by the number of rows as wide as the header, then by that width.
@@ -195,66 +272,97 @@ impl Sample {
         let table = &self.rows[self.header_index()..];
         match table.first().map_or(0, filled_width) {
             0 | 1 => (0, 0),
-            width => (table.iter().filter(|row| (filled_width(row)..=row.len()).contains(&width)).count(), width),
+            width => (
+                table.iter().filter(|row| (filled_width(row)..=row.len()).contains(&width)).count(),
+                width,
+            ),
         }
     }
 
-    /// Counts the quotes that remain in cells. The wrong delimiter leaves those that enclose a cell.
+    /// Counts the quotes that remain in cells. The wrong delimiter leaves those that enclose a
+    /// cell.
     fn quotes_count(&self) -> usize {
         self.rows.iter().map(|row| memchr::memchr_iter(b'"', row.as_slice()).count()).sum()
     }
 
     /// Returns whether the cells below the header contain commas, and only in numbers.
     fn has_decimal_commas(&self) -> bool {
-        let mut with_comma = self.rows[self.header_index() + 1..].iter().flatten().filter(|cell| cell.contains(&b',')).peekable();
-        with_comma.peek().is_some() && with_comma.all(|cell| is_number(cell) && memchr::memchr_iter(b',', cell).count() == 1)
+        let mut with_comma = self.rows[self.header_index() + 1..]
+            .iter()
+            .flatten()
+            .filter(|cell| cell.contains(&b','))
+            .peekable();
+        with_comma.peek().is_some()
+            && with_comma
+                .all(|cell| is_number(cell) && memchr::memchr_iter(b',', cell).count() == 1)
     }
 
     /// Returns the first row that is not narrower than the median row, if a table follows it.
     fn table_start(&self) -> Option<usize> {
-        let mut widths: Vec<usize> = self.rows.iter().map(filled_width).filter(|width| *width > 1).collect();
+        let mut widths: Vec<usize> =
+            self.rows.iter().map(filled_width).filter(|width| *width > 1).collect();
         widths.sort_unstable();
         let median = *widths.get(widths.len() / 2)?;
-        let index = self.rows.iter().position(|row| filled_width(row) == median || (filled_width(row) > median && !is_comment(row)))?;
+        let index = self.rows.iter().position(|row| {
+            filled_width(row) == median || (filled_width(row) > median && !is_comment(row))
+        })?;
         let below = &self.rows[index + 1..];
         (below.iter().filter(|row| row.len() > 1).count() * 2 > below.len()).then_some(index)
     }
 
-    /// Rows are skipped as titles only with evidence besides their width. Otherwise a header that lacks a column would lose data.
+    /// Rows are skipped as titles only with evidence besides their width. Otherwise a header that
+    /// lacks a column would lose data.
     fn header_index(&self) -> usize {
         let Some(index @ 1..) = self.table_start() else { return 0 };
         let title = &self.rows[index - 1];
         let header = &self.rows[index];
         let is_one_cell = filled_width(title) == 1;
-        let is_set_apart = self.gaps.contains(&index) || (is_one_cell && title.len() == header.len());
-        let has_title =
-            if has_number(header) { is_set_apart && is_one_cell } else { is_set_apart || self.rows.get(index + 1).is_some_and(has_number) };
+        let is_set_apart =
+            self.gaps.contains(&index) || (is_one_cell && title.len() == header.len());
+        let has_title = if has_number(header) {
+            is_set_apart && is_one_cell
+        } else {
+            is_set_apart || self.rows.get(index + 1).is_some_and(has_number)
+        };
         if has_title || is_comment(title) { index } else { 0 }
     }
 }
 
-/// Chooses among delimiters that split the header and the rows equally well. Fails if nothing speaks for one of them.
-fn break_tie<'a>(mut rivals: Vec<&'a Sample>, warnings: &mut Warnings) -> Result<&'a Sample, String> {
-    let rank = |sample: &Sample| (Reverse(sample.quotes_count()), sample.has_decimal_commas(), sample.score().1);
+/// Chooses among delimiters that split the header and the rows equally well. Fails if nothing
+/// speaks for one of them.
+fn break_tie<'a>(
+    mut rivals: Vec<&'a Sample>,
+    warnings: &mut Warnings,
+) -> Result<&'a Sample, String> {
+    let rank = |sample: &Sample| {
+        (Reverse(sample.quotes_count()), sample.has_decimal_commas(), sample.score().1)
+    };
     rivals.order_by_key(|sample| Reverse(rank(sample)));
     let best = rivals[0];
     let next = rivals[1];
-    let [chosen, other] = [best, next].map(|sample| char::from(sample.delimiter).escape_default().to_string());
+    let [chosen, other] =
+        [best, next].map(|sample| char::from(sample.delimiter).escape_default().to_string());
     if rank(best) == rank(next) {
         return Err(format!(
-            "the delimiter is ambiguous: the header and the rows fit both '{chosen}' and '{other}'; add a first line that names it, \
-             such as 'sep={other}'"
+            "the delimiter is ambiguous: the header and the rows fit both '{chosen}' and \
+             '{other}'; add a first line that names it, such as 'sep={other}'"
         ));
     }
     if best.quotes_count() == next.quotes_count() {
-        warnings.add(&format!("the delimiter is taken to be '{chosen}'; if it is '{other}', add a first line 'sep={other}'"));
+        warnings.add(&format!(
+            "the delimiter is taken to be '{chosen}'; if it is '{other}', add a first line \
+             'sep={other}'"
+        ));
     }
     Ok(best)
 }
 
 /// Returns a name without letter case and word separators.
 fn letters(name: &str) -> String {
-    name.chars().filter(|c| !c.is_whitespace() && !matches!(c, '_' | '-')).flat_map(char::to_lowercase).collect()
+    name.chars()
+        .filter(|c| !c.is_whitespace() && !matches!(c, '_' | '-'))
+        .flat_map(char::to_lowercase)
+        .collect()
 }
 
 fn is_comment(row: &ByteRecord) -> bool {
@@ -285,7 +393,11 @@ fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
             "" => format!("column_{number}"),
             name => name.to_owned(),
         };
-        if seen.insert(name.clone()) { Ok(name) } else { Err(format!("the header has two columns named '{}'; rename one", excerpt(cell))) }
+        if seen.insert(name.clone()) {
+            Ok(name)
+        } else {
+            Err(format!("the header has two columns named '{}'; rename one", excerpt(cell)))
+        }
     };
     (1..=filled_width(row)).zip(row).map(name).collect()
 }

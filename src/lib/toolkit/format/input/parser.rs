@@ -10,7 +10,10 @@ use super::documents::{DocumentSplitter, Frame};
 use super::header::Header;
 use super::rows::padding_len;
 use super::table::TableParser;
-use super::{Delimiter, FieldMapping, Framing, InputError, ParseStep, UNMARKED_UTF16, Warnings, envelope, piece, split_key};
+use super::{
+    Delimiter, FieldMapping, Framing, InputError, ParseStep, UNMARKED_UTF16, Warnings, envelope,
+    piece, split_key,
+};
 use crate::toolkit::format::json;
 use crate::toolkit::format::record::InputRecord;
 
@@ -61,25 +64,35 @@ impl<'f> RecordParser<'f> {
         }
     }
 
-    /// Matches the header of a table to the schema's fields, and converts the spelling of its numbers and dates.
+    /// Matches the header of a table to the schema's fields, and converts the spelling of its
+    /// numbers and dates.
     pub fn with_schema(self, schema: TableSchema) -> RecordParser<'f> {
         RecordParser { schema, ..self }
     }
 
-    /// Declares that each line is a record of an Avro container file. Fails if the framing would split the lines or read them as something else.
+    /// Declares that each line is a record of an Avro container file. Fails if the framing would
+    /// split the lines or read them as something else.
     pub fn expect_avro_records(&mut self) -> Result<(), &'static str> {
         self.documents = DocumentSplitter::Sequence;
         match self.framing {
             Framing::Lines { key: None } | Framing::Json(_) => Ok(()),
-            _ => Err("the input is an Avro container file; read it with --input json, and take keys from it with --key-field"),
+            _ => Err(
+                "the input is an Avro container file; read it with --input json, and take keys \
+                 from it with --key-field",
+            ),
         }
     }
 
     /// Parses the start of `input`. `at_end` means that no more input follows.
     ///
-    /// Drop the consumed bytes before the next call, and append input only after [`ParseStep::More`].
+    /// Drop the consumed bytes before the next call, and append input only after
+    /// [`ParseStep::More`].
     #[inline(always)] // keeps the record of a plain line in registers
-    pub fn step<'a>(&'a mut self, input: &'a [u8], at_end: bool) -> Result<ParseStep<'a>, InputError> {
+    pub fn step<'a>(
+        &'a mut self,
+        input: &'a [u8],
+        at_end: bool,
+    ) -> Result<ParseStep<'a>, InputError> {
         match self.framing {
             Framing::Lines { key } => {
                 let Some(ending) = self.line_ending.or_else(|| self.inspect_first_line(input, at_end)) else { return Ok(ParseStep::More) };
@@ -95,7 +108,8 @@ impl<'f> RecordParser<'f> {
             Framing::Format(format) => format.step(input, at_end).inspect(|step| {
                 if matches!(step, ParseStep::Record(record, _) if record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))) {
                     self.warnings
-                        .add("a timestamp looks like epoch seconds, but %T reads milliseconds, so it falls in 1970; multiply it by 1000");
+                        .add("a timestamp looks like epoch seconds, but %T reads milliseconds, so \
+                             it falls in 1970; multiply it by 1000");
                 }
             }),
             Framing::JsonLines => self.step_envelope(input, at_end),
@@ -105,15 +119,22 @@ impl<'f> RecordParser<'f> {
         }
     }
 
-    /// Returns the line on which the next JSON document or CSV row of `input` starts. Returns `None` for other formats.
+    /// Returns the line on which the next JSON document or CSV row of `input` starts. Returns
+    /// `None` for other formats.
     #[inline]
     pub fn line(&self, input: &[u8]) -> Option<u64> {
         match self.framing {
-            Framing::Lines { .. } | Framing::Delimited(_) | Framing::Whole | Framing::Format(_) => None,
-            Framing::JsonLines | Framing::Json(_) => Some(self.line),
-            Framing::Csv(_) | Framing::Tsv(_) => {
-                Some(self.line + self.line_ending.unwrap_or(LineEnding::Lf).count(&input[..padding_len(input)]))
+            Framing::Lines { .. } | Framing::Delimited(_) | Framing::Whole | Framing::Format(_) => {
+                None
             }
+            Framing::JsonLines | Framing::Json(_) => Some(self.line),
+            Framing::Csv(_) | Framing::Tsv(_) => Some(
+                self.line
+                    + self
+                        .line_ending
+                        .unwrap_or(LineEnding::Lf)
+                        .count(&input[..padding_len(input)]),
+            ),
         }
     }
 
@@ -126,22 +147,38 @@ impl<'f> RecordParser<'f> {
     fn inspect_first_line(&mut self, input: &[u8], at_end: bool) -> Option<LineEnding> {
         let ending = *self.line_ending.insert(LineEnding::detect(input, at_end)?);
         if ending == LineEnding::Cr {
-            self.warnings.add(r"the input has no LF, so it is split at each CR; use -D '\n' to prevent this");
+            self.warnings.add(
+                r"the input has no LF, so it is split at each CR; use -D '\n' to prevent this",
+            );
         }
-        match input.split(|byte| *byte == ending.last_byte()).next().unwrap_or_default().trim_ascii() {
+        match input
+            .split(|byte| *byte == ending.last_byte())
+            .next()
+            .unwrap_or_default()
+            .trim_ascii()
+        {
             b"{" | b"[" | b"[{" => {
-                self.warnings
-                    .add("the input looks like indented JSON, but each line becomes a record; use --input json to send whole documents");
+                self.warnings.add(
+                    "the input looks like indented JSON, but each line becomes a record; use \
+                     --input json to send whole documents",
+                );
             }
-            [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => self.warnings.add(UNMARKED_UTF16),
+            [b' '..=b'~', 0, b' '..=b'~', 0, ..] | [0, b' '..=b'~', 0, b' '..=b'~', ..] => {
+                self.warnings.add(UNMARKED_UTF16)
+            }
             _ => {}
         }
         Some(ending)
     }
 
-    fn step_envelope<'a>(&'a mut self, input: &'a [u8], at_end: bool) -> Result<ParseStep<'a>, InputError> {
+    fn step_envelope<'a>(
+        &'a mut self,
+        input: &'a [u8],
+        at_end: bool,
+    ) -> Result<ParseStep<'a>, InputError> {
         if self.documents == DocumentSplitter::Sequence
-            && let Some(CanonicalLine { mut record, buffered_len, consumed }) = canonical::parse(input, &mut self.unescaped)
+            && let Some(CanonicalLine { mut record, buffered_len, consumed }) =
+                canonical::parse(input, &mut self.unescaped)
             && !record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))
         {
             if let Some(len) = buffered_len {
@@ -154,10 +191,19 @@ impl<'f> RecordParser<'f> {
     }
 
     /// Without `fields`, each document is an envelope.
-    fn step_json<'a>(&'a mut self, input: &'a [u8], at_end: bool, fields: Option<&'a FieldMapping>) -> Result<ParseStep<'a>, InputError> {
+    fn step_json<'a>(
+        &'a mut self,
+        input: &'a [u8],
+        at_end: bool,
+        fields: Option<&'a FieldMapping>,
+    ) -> Result<ParseStep<'a>, InputError> {
         let frame = self.documents.step(input, at_end, self.line);
         // A compact document has no line break, unless one ends it.
-        let skipped = if let Ok(Frame::Document { json, is_compact: true, .. }) = frame { json.len() } else { 0 };
+        let skipped = if let Ok(Frame::Document { json, is_compact: true, .. }) = frame {
+            json.len()
+        } else {
+            0
+        };
         let step = frame.and_then(|frame| match (frame, fields) {
             (Frame::More, _) => Ok(ParseStep::More),
             (Frame::BlankLine(len), None) => Ok(ParseStep::Skip(len)),
@@ -169,13 +215,22 @@ impl<'f> RecordParser<'f> {
                     json::write_compact(&mut self.compacted, json);
                     json = &self.compacted;
                 }
-                let record = fields.map_or_else(|| envelope::parse(json), |fields| fields.record(json, &mut self.warnings).map(Some));
-                let Some(record) = record.map_err(|reason| InputError { reason, consumed: Some(consumed) })? else {
+                let record = fields.map_or_else(
+                    || envelope::parse(json),
+                    |fields| fields.record(json, &mut self.warnings).map(Some),
+                );
+                let Some(record) =
+                    record.map_err(|reason| InputError { reason, consumed: Some(consumed) })?
+                else {
                     return Ok(ParseStep::Skip(consumed));
                 };
-                if fields.is_none() && record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms)) {
-                    self.warnings
-                        .add("a timestamp looks like epoch seconds, but -J reads milliseconds, so it falls in 1970; multiply it by 1000");
+                if fields.is_none()
+                    && record.timestamp.is_some_and(|ms| LIKELY_SECONDS.contains(&ms))
+                {
+                    self.warnings.add(
+                        "a timestamp looks like epoch seconds, but -J reads milliseconds, so it \
+                         falls in 1970; multiply it by 1000",
+                    );
                 }
                 Ok(ParseStep::Record(record, consumed))
             }
@@ -196,13 +251,17 @@ impl<'f> RecordParser<'f> {
         let step = match &mut self.table {
             Some(table) => table.step(input, at_end, &mut self.warnings),
             table @ None => {
-                let header = Header::detect(input, at_end, delimiters, &mut self.warnings).map_err(InputError::fatal)?;
+                let header = Header::detect(input, at_end, delimiters, &mut self.warnings)
+                    .map_err(InputError::fatal)?;
                 let Some(mut header) = header else { return Ok(ParseStep::More) };
-                let types = header.match_columns(&self.schema.columns).map_err(InputError::fatal)?;
+                let types =
+                    header.match_columns(&self.schema.columns).map_err(InputError::fatal)?;
                 let fields = header.resolve(fields).map_err(InputError::fatal)?;
                 let step = ParseStep::Padding(header.consumed);
                 let rows = &input[header.consumed..];
-                table.insert(TableParser::new(header, fields, types, &self.schema.locale)).preview(rows, at_end);
+                table
+                    .insert(TableParser::new(header, fields, types, &self.schema.locale))
+                    .preview(rows, at_end);
                 Ok(step)
             }
         };
@@ -216,7 +275,8 @@ impl LineEnding {
     fn detect(input: &[u8], at_end: bool) -> Option<LineEnding> {
         let start = &input[..input.len().min(CR_DETECTION_BYTES)];
         // Other control characters indicate binary data.
-        let has_only_cr = start.contains(&b'\r') && start.iter().all(|byte| matches!(byte, b'\r' | b'\t' | b' '..));
+        let has_only_cr = start.contains(&b'\r')
+            && start.iter().all(|byte| matches!(byte, b'\r' | b'\t' | b' '..));
         match memchr(b'\n', input) {
             Some(at) if input[..at].ends_with(b"\r") => Some(LineEnding::CrLf),
             _ if has_only_cr && (at_end || input.len() > start.len()) => Some(LineEnding::Cr),
@@ -248,7 +308,10 @@ fn consumed(step: &Result<ParseStep<'_>, InputError>) -> usize {
     }
 }
 
-fn limit_size<'a>(step: Result<ParseStep<'a>, InputError>, input: &[u8]) -> Result<ParseStep<'a>, InputError> {
+fn limit_size<'a>(
+    step: Result<ParseStep<'a>, InputError>,
+    input: &[u8],
+) -> Result<ParseStep<'a>, InputError> {
     if matches!(step, Ok(ParseStep::More)) && input.len() >= DOCUMENT_BYTES_MAX {
         return Err(InputError::fatal(format!(
             "longer than the limit of {} MiB; check for an unclosed quote or bracket",
@@ -276,8 +339,20 @@ mod tests {
     #[test]
     fn json_layouts_give_the_same_records() {
         let json = Framing::Json(FieldMapping::default());
-        for layout in ["A\nB\n", "AB", " A B ", "A\r\n\r\nB", "A\rB\r", "A\n\u{feff}B", "[A,B]", "[\n A ,\n B\n]\n", "[A]\n[]\n[B]"] {
-            let input = layout.replace('A', "{\n \"z\": 1.50,\n \"a\": [1e400, \" \"]\n}").replace('B', "{}");
+        for layout in [
+            "A\nB\n",
+            "AB",
+            " A B ",
+            "A\r\n\r\nB",
+            "A\rB\r",
+            "A\n\u{feff}B",
+            "[A,B]",
+            "[\n A ,\n B\n]\n",
+            "[A]\n[]\n[B]",
+        ] {
+            let input = layout
+                .replace('A', "{\n \"z\": 1.50,\n \"a\": [1e400, \" \"]\n}")
+                .replace('B', "{}");
             check(&json, &input, &[r#"{"z":1.50,"a":[1e400," "]}"#, "{}"]);
         }
         check(&json, "[1, 2]\n[3]\n", &["[1,2]", "[3]"]);
@@ -291,29 +366,69 @@ mod tests {
         check(
             &Framing::JsonLines,
             &input,
-            &["a\tb", "a\tb", "a\tb", "! invalid JSON: expected a name in double quotes at line 5 column 1"],
+            &[
+                "a\tb",
+                "a\tb",
+                "a\tb",
+                "! invalid JSON: expected a name in double quotes at line 5 column 1",
+            ],
         );
     }
 
     #[test]
     fn no_part_of_a_malformed_document_becomes_a_record() {
         let json = Framing::Json(FieldMapping::default());
-        check(&json, "{\"a\":\n{}\n{}\n", &["! invalid JSON: the document is incomplete", "{}", "{}"]);
-        check(&json, "2024-01-01 started\n{}", &["! invalid JSON: expected the end of the line at column 5", "{}"]);
-        check(&json, "{}\n{\n \"a\": [x,\n  {}\n ]\n}\n{}", &["{}", "! invalid JSON: expected a value at line 3 column 8", "{}"]);
-        check(&json, "{ a: [\n  {} ]\n}\n{}", &["! invalid JSON: expected a name in double quotes at column 3", "{}"]);
+        check(
+            &json,
+            "{\"a\":\n{}\n{}\n",
+            &["! invalid JSON: the document is incomplete", "{}", "{}"],
+        );
+        check(
+            &json,
+            "2024-01-01 started\n{}",
+            &["! invalid JSON: expected the end of the line at column 5", "{}"],
+        );
+        check(
+            &json,
+            "{}\n{\n \"a\": [x,\n  {}\n ]\n}\n{}",
+            &["{}", "! invalid JSON: expected a value at line 3 column 8", "{}"],
+        );
+        check(
+            &json,
+            "{ a: [\n  {} ]\n}\n{}",
+            &["! invalid JSON: expected a name in double quotes at column 3", "{}"],
+        );
         check(&json, "[12,34", &["12", "! invalid JSON array: unexpected end of input"]);
         check(&json, "[007]", &["! invalid JSON array: expected the end of the number"]);
     }
 
     #[test]
     fn csv_dialects_give_the_same_records() {
-        let csv = Framing::Csv(FieldMapping { key: Some("ID".to_owned()), ..FieldMapping::default() });
-        for title in ["", "\n", "Orders\n\n", "Orders~~\n~~\n", "Orders, March\n", "# a, b, c, d\n", "sep=~\n"] {
-            for (delimiter, ending) in [(",", "\n"), (";", "\r\n"), ("\t", "\r"), ("|", "\n"), (",", ",\n")] {
-                let table = "id~ note~n\n007~\"a,\"\"b\"\"^c\"~1.50\n\n~~\nid~ note~n\n8~5\" nail~".replace('\n', ending);
+        let csv =
+            Framing::Csv(FieldMapping { key: Some("ID".to_owned()), ..FieldMapping::default() });
+        for title in [
+            "",
+            "\n",
+            "Orders\n\n",
+            "Orders~~\n~~\n",
+            "Orders, March\n",
+            "# a, b, c, d\n",
+            "sep=~\n",
+        ] {
+            for (delimiter, ending) in
+                [(",", "\n"), (";", "\r\n"), ("\t", "\r"), ("|", "\n"), (",", ",\n")]
+            {
+                let table = "id~ note~n\n007~\"a,\"\"b\"\"^c\"~1.50\n\n~~\nid~ note~n\n8~5\" nail~"
+                    .replace('\n', ending);
                 let input = format!("{title}{table}").replace('~', delimiter).replace('^', "\n");
-                check(&csv, &input, &[r#"007={"id":"007","note":"a,\"b\"\nc","n":"1.50"}"#, r#"8={"id":"8","note":"5\" nail","n":""}"#]);
+                check(
+                    &csv,
+                    &input,
+                    &[
+                        r#"007={"id":"007","note":"a,\"b\"\nc","n":"1.50"}"#,
+                        r#"8={"id":"8","note":"5\" nail","n":""}"#,
+                    ],
+                );
             }
         }
     }
@@ -329,34 +444,68 @@ mod tests {
         check(&csv, "a,a\n1,2\n", &["! the header has two columns named 'a'; rename one"]);
         check(&csv, "a,\"b\n", &["! a quote in the header is not closed"]);
         check(&csv, "a,b\n1,\"x\n2,y\n", &["! a quote is not closed before the end of the input"]);
-        check(&csv, "a,b\n1,\"x\n2,\"y\"\n", &["! text follows a closing quote; quote the whole cell and double the quotes inside it"]);
-        check(&csv, "a,b\n1,2,3\n4\n", &["! expected 2 cells as in the header, found 3", "! expected 2 cells as in the header, found 1"]);
+        check(
+            &csv,
+            "a,b\n1,\"x\n2,\"y\"\n",
+            &["! text follows a closing quote; quote the whole cell and double the quotes \
+                 inside it"],
+        );
+        check(
+            &csv,
+            "a,b\n1,2,3\n4\n",
+            &[
+                "! expected 2 cells as in the header, found 3",
+                "! expected 2 cells as in the header, found 1",
+            ],
+        );
     }
 
     #[test]
     fn a_title_needs_evidence() {
         let csv = Framing::Csv(FieldMapping::default());
-        check(&csv, "name,city\r\nann,rome,admin\r\nbob,oslo,user\r\n", &["! expected 2 cells as in the header, found 3"; 2]);
+        check(
+            &csv,
+            "name,city\r\nann,rome,admin\r\nbob,oslo,user\r\n",
+            &["! expected 2 cells as in the header, found 3"; 2],
+        );
         check(&csv, "url\nx;b\ny;d\n", &[r#"{"url":"x;b"}"#, r#"{"url":"y;d"}"#]);
-        check(&csv, "People\r\n\r\nname,city\r\nann,rome\r\n", &[r#"{"name":"ann","city":"rome"}"#]);
+        check(
+            &csv,
+            "People\r\n\r\nname,city\r\nann,rome\r\n",
+            &[r#"{"name":"ann","city":"rome"}"#],
+        );
         check(&csv, "Sales,\ncountry,2024\nde,1\n", &[r#"{"country":"de","2024":"1"}"#]);
         assert_eq!(RecordParser::new(&csv).step(b"a,b,\n1,2,\n", false), Ok(ParseStep::Padding(5)));
     }
 
     #[test]
     fn tsv_need_not_use_quoting() {
-        check(&Framing::Tsv(FieldMapping::default()), "a\tb\r\n1\t\"Al\" sings\r\n", &[r#"{"a":"1","b":"\"Al\" sings"}"#]);
+        check(
+            &Framing::Tsv(FieldMapping::default()),
+            "a\tb\r\n1\t\"Al\" sings\r\n",
+            &[r#"{"a":"1","b":"\"Al\" sings"}"#],
+        );
     }
 
     #[test]
     fn random_input_parses_the_same_in_any_chunks() {
-        let pieces = ["{", "}", "[", "]", "\"", "\"key\"", ":", ",", "1", "\n", "\r", " ", "\\", "{}", "é"];
+        let pieces =
+            ["{", "}", "[", "]", "\"", "\"key\"", ":", ",", "1", "\n", "\r", " ", "\\", "{}", "é"];
         let csv = Framing::Csv(FieldMapping::default());
-        let formats = [(Framing::Json(FieldMapping::default()), ""), (Framing::JsonLines, ""), (csv, "sep=,\na,b\n1,2\n3,4\n5,6\n")];
+        let formats = [
+            (Framing::Json(FieldMapping::default()), ""),
+            (Framing::JsonLines, ""),
+            (csv, "sep=,\na,b\n1,2\n3,4\n5,6\n"),
+        ];
         let mut random = fastrand::Rng::with_seed(1);
         for (framing, start) in formats.iter().cycle().take(3000) {
-            let input = (0..random.usize(..12)).fold((*start).to_owned(), |input, _| input + pieces[random.usize(..pieces.len())]);
-            assert_eq!(all(framing, input.as_bytes(), 1), all(framing, input.as_bytes(), 1000), "{input:?}");
+            let input = (0..random.usize(..12))
+                .fold((*start).to_owned(), |input, _| input + pieces[random.usize(..pieces.len())]);
+            assert_eq!(
+                all(framing, input.as_bytes(), 1),
+                all(framing, input.as_bytes(), 1000),
+                "{input:?}"
+            );
         }
     }
 }

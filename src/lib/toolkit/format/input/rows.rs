@@ -1,5 +1,6 @@
-//! Splits CSV text into rows and cells, by the rules of the `csv` crate. Unlike its reader, this keeps no state between rows and does
-//! not copy the input, so several threads can start anywhere in one buffer.
+//! Splits CSV text into rows and cells, by the rules of the `csv` crate. Unlike its reader, this
+//! keeps no state between rows and does not copy the input, so several threads can start anywhere
+//! in one buffer.
 
 use csv::ByteRecord;
 use memchr::{memchr, memchr3};
@@ -22,13 +23,15 @@ pub struct RowReader<'a> {
 
 impl<'a> RowReader<'a> {
     pub fn new(input: &'a [u8], at_end: bool, delimiter: u8) -> RowReader<'a> {
-        let position = if input.starts_with(BYTE_ORDER_MARK.as_bytes()) { BYTE_ORDER_MARK.len() } else { 0 };
+        let position =
+            if input.starts_with(BYTE_ORDER_MARK.as_bytes()) { BYTE_ORDER_MARK.len() } else { 0 };
         RowReader { input, at_end, delimiter, position }
     }
 
     /// See [`read_row`].
     pub fn read(&mut self, row: &mut ByteRecord) -> Option<usize> {
-        read_row(&self.input[self.position..], self.at_end, self.delimiter, row).inspect(|consumed| self.position += consumed)
+        read_row(&self.input[self.position..], self.at_end, self.delimiter, row)
+            .inspect(|consumed| self.position += consumed)
     }
 
     pub fn position(&self) -> usize {
@@ -36,11 +39,18 @@ impl<'a> RowReader<'a> {
     }
 }
 
-/// Reads the first row and returns the bytes consumed: the line breaks before it, the row, and one CR or LF.
+/// Reads the first row and returns the bytes consumed: the line breaks before it, the row, and one
+/// CR or LF.
 ///
-/// Returns `None` if the row is incomplete. `row` is then empty only if the input has nothing but line breaks.
+/// Returns `None` if the row is incomplete. `row` is then empty only if the input has nothing but
+/// line breaks.
 /// If the row has more than [`CELLS_MAX`] cells, `row` gets one more than that.
-pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut ByteRecord) -> Option<usize> {
+pub(super) fn read_row(
+    input: &[u8],
+    at_end: bool,
+    delimiter: u8,
+    row: &mut ByteRecord,
+) -> Option<usize> {
     row.clear();
     let mut rest = Some(&input[padding_len(input)..]).filter(|rest| !rest.is_empty())?;
     loop {
@@ -71,7 +81,8 @@ pub(super) fn read_row(input: &[u8], at_end: bool, delimiter: u8, row: &mut Byte
     }
 }
 
-/// Skips from a delimiter to the line break that ends its row. Returns `None` if a quote is not closed.
+/// Skips from a delimiter to the line break that ends its row. Returns `None` if a quote is not
+/// closed.
 #[cold]
 fn skip_cells(mut text: &[u8], delimiter: u8) -> Option<&[u8]> {
     while let Some(at) = memchr3(b'"', b'\n', b'\r', text) {
@@ -90,10 +101,13 @@ fn skip_cells(mut text: &[u8], delimiter: u8) -> Option<&[u8]> {
 /// Returns the number of bytes before the first delimiter or line break.
 fn plain_len(text: &[u8], delimiter: u8) -> usize {
     let ends = [delimiter, b'\n', b'\r'];
-    len_before(text, |word| ends.iter().fold(0, |found, end| found | bytes_below(word ^ splat(*end), 1)))
+    len_before(text, |word| {
+        ends.iter().fold(0, |found, end| found | bytes_below(word ^ splat(*end), 1))
+    })
 }
 
-/// Appends the text before the closing quote to `cell`, and returns what follows that quote. Two quotes stand for one.
+/// Appends the text before the closing quote to `cell`, and returns what follows that quote. Two
+/// quotes stand for one.
 fn unquote<'a>(mut text: &'a [u8], cell: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         let at = memchr(b'"', text)?;
@@ -124,17 +138,29 @@ mod tests {
     fn rows_are_those_of_the_csv_crate() {
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..2000 {
-            let input: Vec<u8> = (0..random.usize(..16)).map(|_| b"ab,,\"\"\r\n "[random.usize(..9)]).collect();
-            let mut oracle = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(&input[..]);
+            let input: Vec<u8> =
+                (0..random.usize(..16)).map(|_| b"ab,,\"\"\r\n "[random.usize(..9)]).collect();
+            let mut oracle =
+                csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(&input[..]);
             let mut reader = RowReader::new(&input, true, b',');
             let mut row = ByteRecord::new();
             let mut expected = ByteRecord::new();
             while reader.read(&mut row).is_some() {
                 assert!(oracle.read_byte_record(&mut expected).expect("reads"));
-                assert_eq!((&row, reader.position() as u64), (&expected, oracle.position().byte()), "{}", input.escape_ascii());
+                assert_eq!(
+                    (&row, reader.position() as u64),
+                    (&expected, oracle.position().byte()),
+                    "{}",
+                    input.escape_ascii()
+                );
             }
             // The crate also returns a row whose quote is not closed.
-            assert_eq!(oracle.read_byte_record(&mut expected).expect("reads"), !row.is_empty(), "{}", input.escape_ascii());
+            assert_eq!(
+                oracle.read_byte_record(&mut expected).expect("reads"),
+                !row.is_empty(),
+                "{}",
+                input.escape_ascii()
+            );
         }
     }
 }

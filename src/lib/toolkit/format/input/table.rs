@@ -1,4 +1,5 @@
-//! Converts CSV and TSV rows to JSON objects. Every cell becomes a string, in the standard spelling if a schema gives it a type.
+//! Converts CSV and TSV rows to JSON objects. Every cell becomes a string, in the standard spelling
+//! if a schema gives it a type.
 
 use csv::ByteRecord;
 use memchr::{memchr, memchr_iter, memchr2};
@@ -12,7 +13,8 @@ use crate::schema::CellType;
 use crate::toolkit::format::json::unescaped_len;
 use crate::toolkit::format::jsonl::{write_escaped, write_string};
 
-/// The number of rows that are examined for the decimal mark and the date order before the first is converted.
+/// The number of rows that are examined for the decimal mark and the date order before the first is
+/// converted.
 const PREVIEW_ROWS: usize = 1000;
 
 /// Parses the rows below a header.
@@ -28,7 +30,8 @@ pub(super) struct TableParser {
     json: Vec<u8>,
 }
 
-/// A copy starts with empty buffers, because those of the original have the size of the longest row so far.
+/// A copy starts with empty buffers, because those of the original have the size of the longest row
+/// so far.
 impl Clone for TableParser {
     fn clone(&self) -> TableParser {
         TableParser {
@@ -44,7 +47,12 @@ impl Clone for TableParser {
 }
 
 impl TableParser {
-    pub fn new(header: Header, fields: FieldMapping, types: Vec<CellType>, locale: &CellLocale) -> TableParser {
+    pub fn new(
+        header: Header,
+        fields: FieldMapping,
+        types: Vec<CellType>,
+        locale: &CellLocale,
+    ) -> TableParser {
         let prefix = |(index, name): (usize, &String)| {
             let mut prefix = if index == 0 { b"{".to_vec() } else { b"\",".to_vec() };
             write_string(&mut prefix, name);
@@ -53,10 +61,19 @@ impl TableParser {
         };
         let prefixes = header.names.iter().enumerate().map(prefix).collect();
         let converter = CellConverter::new(locale, header.delimiter);
-        TableParser { header, fields, prefixes, types, converter, row: ByteRecord::new(), json: Vec::new() }
+        TableParser {
+            header,
+            fields,
+            prefixes,
+            types,
+            converter,
+            row: ByteRecord::new(),
+            json: Vec::new(),
+        }
     }
 
-    /// Returns whether any column has a type. The spelling of one row can then decide how later ones are read.
+    /// Returns whether any column has a type. The spelling of one row can then decide how later
+    /// ones are read.
     pub fn converts_cells(&self) -> bool {
         self.types.iter().any(|cell_type| *cell_type != CellType::Other)
     }
@@ -72,17 +89,26 @@ impl TableParser {
                 break;
             }
             if (filled_width(&self.row)..=self.row.len()).contains(&self.types.len()) {
-                self.types.iter().zip(&self.row).for_each(|(cell_type, cell)| self.converter.observe(*cell_type, cell));
+                self.types
+                    .iter()
+                    .zip(&self.row)
+                    .for_each(|(cell_type, cell)| self.converter.observe(*cell_type, cell));
             }
         }
     }
 
-    pub fn step<'a>(&'a mut self, input: &[u8], at_end: bool, warnings: &mut Warnings) -> Result<ParseStep<'a>, InputError> {
+    pub fn step<'a>(
+        &'a mut self,
+        input: &[u8],
+        at_end: bool,
+        warnings: &mut Warnings,
+    ) -> Result<ParseStep<'a>, InputError> {
         let Some(consumed) = read_row(input, at_end, self.header.delimiter, &mut self.row) else {
             return match padding_len(input) {
-                0 if at_end && !input.is_empty() => {
-                    Err(InputError { reason: "a quote is not closed before the end of the input".to_owned(), consumed: Some(input.len()) })
-                }
+                0 if at_end && !input.is_empty() => Err(InputError {
+                    reason: "a quote is not closed before the end of the input".to_owned(),
+                    consumed: Some(input.len()),
+                }),
                 0 => Ok(ParseStep::More),
                 len => Ok(ParseStep::Padding(len)),
             };
@@ -103,36 +129,60 @@ impl TableParser {
         let spans_lines = |text: &[u8]| memchr2(b'\n', b'\r', text).is_some();
         if self.row.len() <= CELLS_MAX && !has_valid_quotes(text, &self.row) {
             if !is_tsv || spans_lines(text) {
-                return Err(invalid("text follows a closing quote; quote the whole cell and double the quotes inside it".to_owned()));
+                return Err(invalid(
+                    "text follows a closing quote; quote the whole cell and double the quotes \
+                     inside it"
+                        .to_owned(),
+                ));
             }
             self.row.clear();
             self.row.extend(text.splitn(CELLS_MAX + 1, |byte| *byte == b'\t'));
             width = filled_width(&self.row);
-        } else if is_tsv && spans_lines(text) && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t')) {
-            warnings.add("a quoted cell contains a line break and a tab; if the file does not use quoting, rows were joined");
+        } else if is_tsv
+            && spans_lines(text)
+            && self.row.iter().any(|cell| spans_lines(cell) && cell.contains(&b'\t'))
+        {
+            warnings.add(
+                "a quoted cell contains a line break and a tab; if the file does not use quoting, \
+                 rows were joined",
+            );
         }
         if self.row.len() > CELLS_MAX {
             return Err(invalid(format!("the row has more than the limit of {CELLS_MAX} cells")));
         }
         if !(width..=self.row.len()).contains(&self.prefixes.len()) {
-            return Err(invalid(format!("expected {} cells as in the header, found {}", self.prefixes.len(), self.row.len())));
+            return Err(invalid(format!(
+                "expected {} cells as in the header, found {}",
+                self.prefixes.len(),
+                self.row.len()
+            )));
         }
         if is_totals_row(&self.row) {
-            warnings.add("a row looks like the totals of a spreadsheet; it is read like any other row");
+            warnings
+                .add("a row looks like the totals of a spreadsheet; it is read like any other row");
         }
-        let quoted: Vec<bool> =
-            if self.header.is_padded { cell_spans(text, &self.row).map(|(quoted, _)| quoted).collect() } else { Vec::new() };
+        let quoted: Vec<bool> = if self.header.is_padded {
+            cell_spans(text, &self.row).map(|(quoted, _)| quoted).collect()
+        } else {
+            Vec::new()
+        };
         let needs_escapes = unescaped_len(self.row.as_slice()) < self.row.as_slice().len();
         self.json.clear();
         for (index, (prefix, cell)) in self.prefixes.iter().zip(&self.row).enumerate() {
-            let cell = if index > 0 && quoted.get(index) == Some(&false) { cell.strip_prefix(b" ").unwrap_or(cell) } else { cell };
+            let cell = if index > 0 && quoted.get(index) == Some(&false) {
+                cell.strip_prefix(b" ").unwrap_or(cell)
+            } else {
+                cell
+            };
             self.json.extend_from_slice(prefix);
             if !needs_escapes && self.types[index] == CellType::Other {
                 self.json.extend_from_slice(cell);
                 continue;
             }
             let converted = self.converter.convert(self.types[index], cell);
-            let converted = converted.map_err(|reason| invalid(format!("column {}: {reason}", self.header.names[index])))?;
+            let converted = converted.map_err(|reason| {
+                invalid(format!("column {}: {reason}", self.header.names[index]))
+            })?;
             write_escaped(&mut self.json, converted.as_ref().map_or(cell, String::as_bytes));
         }
         self.json.extend_from_slice(b"\"}");
@@ -140,7 +190,8 @@ impl TableParser {
     }
 }
 
-/// Removes the byte order mark and the quotes that the first header cell of a concatenated file may have.
+/// Removes the byte order mark and the quotes that the first header cell of a concatenated file may
+/// have.
 pub(super) fn without_mark(cell: &[u8]) -> &[u8] {
     match cell.strip_prefix(BYTE_ORDER_MARK.as_bytes()) {
         Some([b'"', name @ .., b'"'] | name) => name,
@@ -148,16 +199,20 @@ pub(super) fn without_mark(cell: &[u8]) -> &[u8] {
     }
 }
 
-/// Checks that each quoted cell ends at its closing quote. Otherwise stray quotes would be dropped, and the rows between them joined.
+/// Checks that each quoted cell ends at its closing quote. Otherwise stray quotes would be dropped,
+/// and the rows between them joined.
 fn has_valid_quotes(text: &[u8], row: &ByteRecord) -> bool {
-    memchr(b'"', text).is_none() || cell_spans(text, row).all(|(is_quoted, end)| !is_quoted || text.get(end - 1) == Some(&b'"'))
+    memchr(b'"', text).is_none()
+        || cell_spans(text, row)
+            .all(|(is_quoted, end)| !is_quoted || text.get(end - 1) == Some(&b'"'))
 }
 
 /// Returns for each cell whether it is quoted in the text of its row, and where it ends there.
 fn cell_spans(text: &[u8], row: &ByteRecord) -> impl Iterator<Item = (bool, usize)> {
     row.iter().scan(0, move |at, cell| {
         let is_quoted = text.get(*at) == Some(&b'"');
-        let end = *at + cell.len() + if is_quoted { 2 + memchr_iter(b'"', cell).count() } else { 0 };
+        let end =
+            *at + cell.len() + if is_quoted { 2 + memchr_iter(b'"', cell).count() } else { 0 };
         *at = end + 1;
         Some((is_quoted, end))
     })
@@ -165,5 +220,6 @@ fn cell_spans(text: &[u8], row: &ByteRecord) -> impl Iterator<Item = (bool, usiz
 
 fn is_totals_row(row: &ByteRecord) -> bool {
     let labels: [&[u8]; 4] = [b"total", b"totals", b"grand total", b"sum"];
-    labels.iter().any(|label| row[0].eq_ignore_ascii_case(label)) && row.iter().any(<[u8]>::is_empty)
+    labels.iter().any(|label| row[0].eq_ignore_ascii_case(label))
+        && row.iter().any(<[u8]>::is_empty)
 }

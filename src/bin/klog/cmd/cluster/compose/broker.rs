@@ -18,11 +18,13 @@ const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const PLAIN_USERS: &str = "plain.sasl.jaas.config";
 const AUTHORIZER: &str = "authorizer.class.name";
 /// Prefixes of the configs that the launcher replaces, or that become part of a listener.
-const REPLACED_PREFIXES: &str = "node.id broker.id process.roles controller.listener. controller.quorum.voters \
-    controller.quorum.bootstrap. log.dir listener advertised. host.name port inter.broker. security.inter.broker. sasl.enabled. \
-    sasl.mechanism. sasl.oauthbearer. ssl.";
+const REPLACED_PREFIXES: &str = "node.id broker.id process.roles controller.listener. \
+     controller.quorum.voters controller.quorum.bootstrap. log.dir listener advertised. host.name \
+     port inter.broker. security.inter.broker. sasl.enabled. sasl.mechanism. sasl.oauthbearer. \
+     ssl.";
 /// The listeners that confluent-local defines, whose protocols a file need not repeat.
-const CONFLUENT_LOCAL_PROTOCOLS: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
+const CONFLUENT_LOCAL_PROTOCOLS: &str =
+    "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
 
 pub struct Broker {
     pub service: Service,
@@ -36,38 +38,72 @@ pub struct Broker {
 
 impl Broker {
     /// Returns `None` for a dedicated controller.
-    pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Option<Broker>, Failure> {
-        let arguments = arguments_of(script, "kafka-server-start").unwrap_or_default().iter().map(|word| word.replace(UNKNOWN, "unknown"));
+    pub fn read(
+        service: &Service,
+        script: &Script,
+        setup: &mut Setup,
+    ) -> Result<Option<Broker>, Failure> {
+        let arguments = arguments_of(script, "kafka-server-start")
+            .unwrap_or_default()
+            .iter()
+            .map(|word| word.replace(UNKNOWN, "unknown"));
         let words: Vec<String> = arguments.filter(|word| word != "-daemon").collect();
         let arguments = Arguments::parse(&words.iter().map(String::as_str).collect::<Vec<_>>());
         let file = arguments.operands.first().map(|path| service.working_dir.join(path));
         let file = file.filter(|path| service.mounts.covers(path));
         let variables = variables(service, script, setup);
-        let container = Container::read(&variables, &service.mounts, file.as_deref(), &arguments.all("override"));
+        let container = Container::read(
+            &variables,
+            &service.mounts,
+            file.as_deref(),
+            &arguments.all("override"),
+        );
         let mut container = container.map_err(|failure| service.blame(failure))?;
 
         let settings = &mut container.settings;
         if items_of(settings, "process.roles").eq(["controller"]) {
             return Ok(None);
         }
-        settings.entry("controller.listener.names".to_owned()).or_insert_with(|| "CONTROLLER".to_owned());
+        settings
+            .entry("controller.listener.names".to_owned())
+            .or_insert_with(|| "CONTROLLER".to_owned());
         if service.image_name() == "confluent-local" {
-            settings.entry("listener.security.protocol.map".to_owned()).or_insert_with(|| CONFLUENT_LOCAL_PROTOCOLS.to_owned());
+            settings
+                .entry("listener.security.protocol.map".to_owned())
+                .or_insert_with(|| CONFLUENT_LOCAL_PROTOCOLS.to_owned());
         }
-        let listeners = client_listeners(service, settings).map_err(|reason| service.blame(Failure::usage(reason)))?;
+        let listeners = client_listeners(service, settings)
+            .map_err(|reason| service.blame(Failure::usage(reason)))?;
         let names: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
-        let (settings, ignored) = container.finish(&names).map_err(|failure| service.blame(failure))?;
+        let (settings, ignored) =
+            container.finish(&names).map_err(|failure| service.blame(failure))?;
 
         let is_builtin = |class: &&String| {
-            let names = ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"];
-            class.is_empty() || names.contains(&class.as_str()) || class.starts_with("kafka.security.") && class.ends_with("AclAuthorizer")
+            let names =
+                ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"];
+            class.is_empty()
+                || names.contains(&class.as_str())
+                || class.starts_with("kafka.security.") && class.ends_with("AclAuthorizer")
         };
         if let Some(class) = settings.get(AUTHORIZER).filter(|class| !is_builtin(class)) {
-            return Err(service.blame(Failure::usage(format!("klog cannot load {class} ({AUTHORIZER}); it has only Kafka's authorizer"))));
+            return Err(service.blame(Failure::usage(format!(
+                "klog cannot load {class} ({AUTHORIZER}); it has only Kafka's authorizer"
+            ))));
         }
-        let users = settings.get("sasl.scram.initial.users").into_iter().flat_map(|users| users.split_whitespace());
-        setup.users.extend(users.filter_map(|user| user.split_once('=')).map(|(name, password)| (name.to_owned(), password.to_owned())));
-        let id = settings.get("node.id").or(settings.get("broker.id")).and_then(|id| id.parse().ok()).and_then(BrokerId::new);
+        let users = settings
+            .get("sasl.scram.initial.users")
+            .into_iter()
+            .flat_map(|users| users.split_whitespace());
+        setup.users.extend(
+            users
+                .filter_map(|user| user.split_once('='))
+                .map(|(name, password)| (name.to_owned(), password.to_owned())),
+        );
+        let id = settings
+            .get("node.id")
+            .or(settings.get("broker.id"))
+            .and_then(|id| id.parse().ok())
+            .and_then(BrokerId::new);
         Ok(Some(Broker { service: service.clone(), id, listeners, settings, ignored }))
     }
 
@@ -77,7 +113,8 @@ impl Broker {
 
     /// Whether the file secures the traffic between brokers.
     pub fn has_inter_broker_security(&self) -> bool {
-        let by_name = items_of(&self.settings, "inter.broker.listener.name").map(|name| klog::broker::protocol_of(&self.settings, name));
+        let by_name = items_of(&self.settings, "inter.broker.listener.name")
+            .map(|name| klog::broker::protocol_of(&self.settings, name));
         by_name
             .chain(items_of(&self.settings, "security.inter.broker.protocol"))
             .any(|protocol| !protocol.eq_ignore_ascii_case("PLAINTEXT"))
@@ -85,8 +122,9 @@ impl Broker {
 
     /// Values that are equal on all brokers of one cluster, if they are set.
     pub fn cluster_identity(&self) -> [String; 2] {
-        let mut voters: Vec<&str> =
-            items_of(&self.settings, "controller.quorum.voters").filter_map(|voter| voter.split('@').next()).collect();
+        let mut voters: Vec<&str> = items_of(&self.settings, "controller.quorum.voters")
+            .filter_map(|voter| voter.split('@').next())
+            .collect();
         voters.sort_unstable();
         [self.settings.get("cluster.id").cloned().unwrap_or_default(), voters.join(",")]
     }
@@ -94,8 +132,11 @@ impl Broker {
     /// The configs that a node takes over unchanged.
     pub fn node_configs(&self) -> Settings {
         let mut configs = self.settings.clone();
-        let is_replaced = |name: &str| REPLACED_PREFIXES.split(' ').any(|prefix| name.starts_with(prefix));
-        configs.retain(|name, _| !is_replaced(name) && !config::start_key(name).is_some_and(Key::is_sensitive));
+        let is_replaced =
+            |name: &str| REPLACED_PREFIXES.split(' ').any(|prefix| name.starts_with(prefix));
+        configs.retain(|name, _| {
+            !is_replaced(name) && !config::start_key(name).is_some_and(Key::is_sensitive)
+        });
         configs
     }
 
@@ -103,28 +144,49 @@ impl Broker {
     pub fn security_of(&self, listener: &Listener, setup: &mut Setup) -> Result<Settings, Failure> {
         let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
         let mut configs = self.settings.clone();
-        configs.extend(self.settings.iter().filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?.to_owned(), value.clone()))));
+        configs.extend(self.settings.iter().filter_map(|(name, value)| {
+            Some((name.strip_prefix(&prefix)?.to_owned(), value.clone()))
+        }));
         let has_tls = listener.protocol.ends_with("SSL");
         let has_sasl = listener.protocol.starts_with("SASL");
-        configs.retain(|name, _| has_tls && name.starts_with("ssl.") || has_sasl && [MECHANISMS, PLAIN_USERS].contains(&name.as_str()));
+        configs.retain(|name, _| {
+            has_tls && name.starts_with("ssl.")
+                || has_sasl && [MECHANISMS, PLAIN_USERS].contains(&name.as_str())
+        });
         let fail = |reason: String| self.service.blame(Failure::usage(reason));
-        for (name, path) in configs.iter_mut().filter(|(name, path)| name.ends_with(".location") && !path.is_empty()) {
-            let on_host = self.service.mounts.resolve(Path::new(path)).and_then(|path| path.canonicalize());
-            *path = on_host.map_err(|error| fail(format!("cannot read {path} ({name}): {error}")))?.display().to_string();
+        for (name, path) in configs
+            .iter_mut()
+            .filter(|(name, path)| name.ends_with(".location") && !path.is_empty())
+        {
+            let on_host =
+                self.service.mounts.resolve(Path::new(path)).and_then(|path| path.canonicalize());
+            *path = on_host
+                .map_err(|error| fail(format!("cannot read {path} ({name}): {error}")))?
+                .display()
+                .to_string();
         }
         // OAUTHBEARER would fetch keys from an address in the file.
-        let is_supported = |name: &&str| matches!(LoginMechanism::of_name(name), Some(LoginMechanism::Password(_)));
+        let is_supported = |name: &&str| {
+            matches!(LoginMechanism::of_name(name), Some(LoginMechanism::Password(_)))
+        };
         if let Some(name) = items_of(&configs, MECHANISMS).find(|name| !is_supported(name)) {
-            return Err(fail(format!("klog cannot apply {name} ({MECHANISMS}) from a compose file; it supports PLAIN and SCRAM")));
+            return Err(fail(format!(
+                "klog cannot apply {name} ({MECHANISMS}) from a compose file; it supports PLAIN \
+                 and SCRAM"
+            )));
         }
         if has_sasl && !configs.contains_key(PLAIN_USERS) && setup.users.is_empty() {
-            setup.warnings.insert(format!("the project defines no users for listener {}; add one with 'klog user create'", listener.name));
+            setup.warnings.insert(format!(
+                "the project defines no users for listener {}; add one with 'klog user create'",
+                listener.name
+            ));
         }
         Ok(configs)
     }
 }
 
-/// Returns the variables that the broker's process would see, except those that hold commands or topics.
+/// Returns the variables that the broker's process would see, except those that hold commands or
+/// topics.
 fn variables(service: &Service, script: &Script, setup: &mut Setup) -> Settings {
     let mut variables = service.environment.clone();
     variables.extend(script.exports.clone());
@@ -132,10 +194,19 @@ fn variables(service: &Service, script: &Script, setup: &mut Setup) -> Settings 
         if name.ends_with("LISTENERS") {
             *value = value.replace(UNKNOWN, "unknown");
         }
-        let needs_command = name.starts_with("KAFKA_") && value.contains(UNKNOWN) || name.ends_with("_COMMAND");
+        let needs_command =
+            name.starts_with("KAFKA_") && value.contains(UNKNOWN) || name.ends_with("_COMMAND");
         if needs_command && name != "HOSTNAME_COMMAND" && name != "PORT_COMMAND" {
-            let location = service.variable_locations.get(name).unwrap_or(&service.command_location);
-            setup.warnings.insert(service.error_at(location, &format!("{name} is ignored, because klog runs no commands")).message);
+            let location =
+                service.variable_locations.get(name).unwrap_or(&service.command_location);
+            setup.warnings.insert(
+                service
+                    .error_at(
+                        location,
+                        &format!("{name} is ignored, because klog runs no commands"),
+                    )
+                    .message,
+            );
         }
         !needs_command && !name.starts_with("KAFKA_CREATE_TOPICS")
     });

@@ -1,8 +1,9 @@
 //! Translates a Docker Compose project into the definition of a local cluster.
 //!
-//! `yaml`, `variables`, `project` and `service` follow the Compose specification. `role` recognizes each service, and `shell`, `script`
-//! and `setup` read what its command would create. `broker`, `redpanda`, `listeners` and `nodes` turn the brokers into nodes.
-//! `program_config` and `services` replace the schema registry and the UI.
+//! `yaml`, `variables`, `project` and `service` follow the Compose specification. `role` recognizes
+//! each service, and `shell`, `script` and `setup` read what its command would create. `broker`,
+//! `redpanda`, `listeners` and `nodes` turn the brokers into nodes. `program_config` and `services`
+//! replace the schema registry and the UI.
 //! Nothing in a project is ever executed, and no address in it is bound or dialled.
 
 mod broker;
@@ -51,28 +52,53 @@ pub struct Flags<'a> {
 }
 
 /// Reads the project of `first` and the files that override it, and prints its warnings.
-pub fn load(first: &Path, overrides: &[PathBuf], flags: &Flags<'_>, out: Output) -> Result<(Description, Environment, Summary), Failure> {
+pub fn load(
+    first: &Path,
+    overrides: &[PathBuf],
+    flags: &Flags<'_>,
+    out: Output,
+) -> Result<(Description, Environment, Summary), Failure> {
     let project = Project::read(first, overrides)?;
     let services = project.services()?;
-    let by_flag =
-        flags.changes.iter().rev().find_map(|change| if let OptionChange::Expose(host) = change { Some(host.clone()) } else { None });
+    let by_flag = flags.changes.iter().rev().find_map(|change| {
+        if let OptionChange::Expose(host) = change { Some(host.clone()) } else { None }
+    });
     let expose = by_flag.unwrap_or_else(|| (flags.saved_expose)(&project.name));
-    let mut translation = Translation { flags, expose, setup: Setup::default(), rows: Vec::new(), ports: Vec::new(), changes: Vec::new() };
+    let mut translation = Translation {
+        flags,
+        expose,
+        setup: Setup::default(),
+        rows: Vec::new(),
+        ports: Vec::new(),
+        changes: Vec::new(),
+    };
     let active = translation.recognize(&services);
     let (brokers, builtin_registries) = translation.read_brokers(&active)?;
     if brokers.is_empty() {
-        return Err(no_broker(&project.location().unwrap_or_else(|| location(first, 1)), &services, &active));
+        return Err(no_broker(
+            &project.location().unwrap_or_else(|| location(first, 1)),
+            &services,
+            &active,
+        ));
     }
-    let mut saved = ComposeProject { directory: project.directory.clone(), ..ComposeProject::default() };
+    let mut saved =
+        ComposeProject { directory: project.directory.clone(), ..ComposeProject::default() };
     let mut description = translation.add_nodes(&brokers, &mut saved)?;
     translation.add_services(&active, &builtin_registries, &mut saved)?;
     translation.add_skipped(&active, &brokers);
 
     let Translation { mut setup, mut rows, ports, changes: services_changes, .. } = translation;
-    if let Some(error) = setup.acl_error.take().filter(|_| brokers.iter().any(Broker::has_authorizer)) {
+    if let Some(error) =
+        setup.acl_error.take().filter(|_| brokers.iter().any(Broker::has_authorizer))
+    {
         return Err(error);
     }
-    if saved.is_secured && flags.changes.iter().any(|change| matches!(change, OptionChange::Tls(true) | OptionChange::Sasl(_))) {
+    if saved.is_secured
+        && flags
+            .changes
+            .iter()
+            .any(|change| matches!(change, OptionChange::Tls(true) | OptionChange::Sasl(_)))
+    {
         return Err(Failure::usage(format!(
             "{} defines its own security, which --tls, --sasl and --without sasl cannot change",
             first.display()
@@ -80,17 +106,23 @@ pub fn load(first: &Path, overrides: &[PathBuf], flags: &Flags<'_>, out: Output)
     }
     let nodes_count = i16::try_from(brokers.len()).unwrap_or(i16::MAX);
     for topic in setup.topics.iter_mut().filter(|topic| topic.replicas > Some(nodes_count)) {
-        setup.warnings.insert(format!("topic '{}' gets replication factor {nodes_count}, the number of brokers", topic.name));
+        setup.warnings.insert(format!(
+            "topic '{}' gets replication factor {nodes_count}, the number of brokers",
+            topic.name
+        ));
         topic.replicas = Some(nodes_count);
     }
     setup.warnings.iter().for_each(|warning| out.warn(warning));
     description.name = Some(project.name);
     description.topics = setup.topics;
     rows.sort_by_key(|row| services.iter().position(|service| service.name == row.service));
-    let summary = Summary { rows, ports, directory: project.directory, is_secured: saved.is_secured };
+    let summary =
+        Summary { rows, ports, directory: project.directory, is_secured: saved.is_secured };
     // Without security, nobody could authenticate as these users.
     setup.users.retain(|_, _| saved.is_secured);
-    let mut changes = Vec::from([cluster::Service::Registry, cluster::Service::Console].map(OptionChange::Without));
+    let mut changes = Vec::from(
+        [cluster::Service::Registry, cluster::Service::Console].map(OptionChange::Without),
+    );
     changes.extend(services_changes.into_iter().chain([OptionChange::Compose(Some(saved))]));
     Ok((description, Environment::of_compose_file(first, changes, &setup.users)?, summary))
 }
@@ -117,14 +149,28 @@ struct Translation<'a> {
 }
 
 impl Translation<'_> {
-    fn add_row(&mut self, service: &Service, action: &'static str, target: Option<(Target, String)>, detail: impl Into<String>) {
-        self.rows.push(Row { service: service.name.clone(), action, target, detail: detail.into() });
+    fn add_row(
+        &mut self,
+        service: &Service,
+        action: &'static str,
+        target: Option<(Target, String)>,
+        detail: impl Into<String>,
+    ) {
+        self.rows.push(Row {
+            service: service.name.clone(),
+            action,
+            target,
+            detail: detail.into(),
+        });
     }
 
     /// Reports the mistakes in a service that klog uses.
     fn require(&mut self, service: &Service) -> Result<(), Failure> {
         for name in &service.unset {
-            self.setup.warnings.insert(format!("the variable {name} is not set, so it is empty in service '{}'", service.name));
+            self.setup.warnings.insert(format!(
+                "the variable {name} is not set, so it is empty in service '{}'",
+                service.name
+            ));
         }
         service.error.clone().map_or(Ok(()), Err)
     }
@@ -133,7 +179,10 @@ impl Translation<'_> {
     fn reserve(&mut self, port: Option<&HostPort>, service: &Service) -> Result<u16, Failure> {
         let Some(port) = port.filter(|port| port.number != 0) else { return Ok(0) };
         if let Some((_, other)) = self.ports.iter().find(|(taken, _)| taken.number == port.number) {
-            return Err(service.error_at(&port.location, &format!("port {} is already published by service '{other}'", port.number)));
+            return Err(service.error_at(
+                &port.location,
+                &format!("port {} is already published by service '{other}'", port.number),
+            ));
         }
         self.ports.push((port.clone(), service.name.clone()));
         Ok(port.number)
@@ -149,24 +198,35 @@ impl Translation<'_> {
             let script = role::script_of(service);
             active.push(Active { service, role: role::role_of(service, &script), script });
         }
-        // Applications may share a broker's `env_file`, so variables count only if no image is known.
+        // Applications may share a broker's `env_file`, so variables count only if no image is
+        // known.
         if active.iter().all(|each| each.role != Role::Broker) {
-            let is_broker = |each: &&mut Active| each.role == Role::Other && role::has_broker_variables(each.service);
+            let is_broker = |each: &&mut Active| {
+                each.role == Role::Other && role::has_broker_variables(each.service)
+            };
             active.iter_mut().filter(is_broker).for_each(|each| each.role = Role::Broker);
         }
         active
     }
 
-    /// Reads all scripts, then the brokers, which they may configure. Also returns Redpanda's registries.
-    fn read_brokers<'s>(&mut self, active: &[Active<'s>]) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), Failure> {
+    /// Reads all scripts, then the brokers, which they may configure. Also returns Redpanda's
+    /// registries.
+    fn read_brokers<'s>(
+        &mut self,
+        active: &[Active<'s>],
+    ) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), Failure> {
         let is_broker = |each: &&Active| each.role == Role::Broker;
         for each in active.iter().filter(is_broker) {
             self.require(each.service)?;
             self.setup.add_variables(each.service);
             self.setup.add_script(each.service, &each.script, true);
         }
-        for each in active.iter().filter(|each| !matches!(each.role, Role::Broker | Role::Registry | Role::Ui)) {
-            let contribution = self.setup.add_script(each.service, &each.script, each.role == Role::Tool);
+        for each in active
+            .iter()
+            .filter(|each| !matches!(each.role, Role::Broker | Role::Registry | Role::Ui))
+        {
+            let contribution =
+                self.setup.add_script(each.service, &each.script, each.role == Role::Tool);
             if let Some((action, detail)) = describe_init(&contribution) {
                 self.require(each.service)?;
                 self.add_row(each.service, action, None, detail);
@@ -184,26 +244,47 @@ impl Translation<'_> {
             let mut translated = None;
             if role::is_redpanda(service) {
                 let redpanda = redpanda::read(service, script, &mut self.setup)?;
-                if let Some(other) = (!redpanda.has_seeds).then(|| founder.replace(&service.name)).flatten() {
-                    let reason = format!("it has no --seeds, so it forms another cluster than service '{other}'");
-                    return Err(service.error_at(&service.command_location, &reason).hint(nodes::SEVERAL_CLUSTERS));
+                if let Some(other) =
+                    (!redpanda.has_seeds).then(|| founder.replace(&service.name)).flatten()
+                {
+                    let reason = format!(
+                        "it has no --seeds, so it forms another cluster than service '{other}'"
+                    );
+                    return Err(service
+                        .error_at(&service.command_location, &reason)
+                        .hint(nodes::SEVERAL_CLUSTERS));
                 }
                 registries.extend(redpanda.registry.map(|registry| (service, registry)));
                 ignored.extend(redpanda.ignored);
                 translated = Some(redpanda.service);
             }
-            let Some(broker) = Broker::read(translated.as_ref().unwrap_or(service), script, &mut self.setup)? else {
-                self.add_row(service, "skipped", None, "a dedicated controller; klog's brokers are also the controllers");
+            let Some(broker) =
+                Broker::read(translated.as_ref().unwrap_or(service), script, &mut self.setup)?
+            else {
+                self.add_row(
+                    service,
+                    "skipped",
+                    None,
+                    "a dedicated controller; klog's brokers are also the controllers",
+                );
                 continue;
             };
             if let Some(count) = service.replicas.filter(|count| *count > 1) {
-                self.setup.warnings.insert(format!("service '{}' has {count} replicas, but klog starts one node for it", service.name));
+                self.setup.warnings.insert(format!(
+                    "service '{}' has {count} replicas, but klog starts one node for it",
+                    service.name
+                ));
             }
-            ignored.extend(broker.ignored.iter().filter(|name| !name.starts_with("zookeeper.")).cloned());
+            ignored.extend(
+                broker.ignored.iter().filter(|name| !name.starts_with("zookeeper.")).cloned(),
+            );
             brokers.push(broker);
         }
         if !ignored.is_empty() {
-            self.setup.warnings.insert(format!("these configs have no effect in klog: {}", Vec::from_iter(ignored).join(", ")));
+            self.setup.warnings.insert(format!(
+                "these configs have no effect in klog: {}",
+                Vec::from_iter(ignored).join(", ")
+            ));
         }
         Ok((brokers, registries))
     }
@@ -216,10 +297,18 @@ impl Translation<'_> {
             if self.rows.iter().any(|row| row.service == service.name) {
                 continue;
             }
-            let kind = if service.image_name().contains("connect") { "Kafka Connect" } else { "this image" };
+            let kind = if service.image_name().contains("connect") {
+                "Kafka Connect"
+            } else {
+                "this image"
+            };
             let detail = match (role, role::reference_to(service, &servers)) {
                 (Role::ZooKeeper, _) => "klog needs no ZooKeeper".to_owned(),
-                (Role::Tool, _) => "it has a broker's image, but klog recognizes no broker and no topics in its command".to_owned(),
+                (Role::Tool, _) => {
+                    "it has a broker's image, but klog recognizes no broker and no topics in its \
+                     command"
+                        .to_owned()
+                }
                 (_, None) => format!("klog does not replace {kind}"),
                 (_, Some(reference)) => {
                     clients.push(service.name.as_str());
@@ -230,7 +319,8 @@ impl Translation<'_> {
         }
         if !clients.is_empty() && self.expose.is_none() {
             self.setup.warnings.insert(format!(
-                "containers cannot reach klog by a broker's service name: {}. Add --expose HOST and give them the printed addresses",
+                "containers cannot reach klog by a broker's service name: {}. Add --expose HOST \
+                 and give them the printed addresses",
                 clients.join(", ")
             ));
         }
@@ -238,31 +328,49 @@ impl Translation<'_> {
 }
 
 /// Returns the action and detail of an init container's row, or `None` for another service.
-fn describe_init(Contribution { topics, users, is_incomplete }: &Contribution) -> Option<(&'static str, String)> {
+fn describe_init(
+    Contribution { topics, users, is_incomplete }: &Contribution,
+) -> Option<(&'static str, String)> {
     let list = |kind: &str, names: &BTreeSet<String>| match names.len() {
         0 => None,
-        1..=NAMES_SHOWN_MAX => Some(format!("{kind} {}", Vec::from_iter(names.iter().cloned()).join(", "))),
+        1..=NAMES_SHOWN_MAX => {
+            Some(format!("{kind} {}", Vec::from_iter(names.iter().cloned()).join(", ")))
+        }
         count => Some(format!("{count} {kind}")),
     };
-    let created: Vec<String> = list("topics", topics).into_iter().chain(list("users", users)).collect();
+    let created: Vec<String> =
+        list("topics", topics).into_iter().chain(list("users", users)).collect();
     match (created.is_empty(), *is_incomplete) {
         (true, false) => None,
         (true, true) => Some(("skipped", "klog cannot apply its script".to_owned())),
         (false, false) => Some(("replaced", format!("klog creates {}", created.join(" and ")))),
-        (false, true) => Some(("replaced", format!("klog creates {}, and skips part of its script", created.join(" and ")))),
+        (false, true) => Some((
+            "replaced",
+            format!("klog creates {}, and skips part of its script", created.join(" and ")),
+        )),
     }
 }
 
 fn no_broker(location: &str, services: &[Service], active: &[Active]) -> Failure {
     let failure = error_at(location, "no service runs a Kafka broker");
-    let is_broker = |service: &Service| role::role_of(service, &role::script_of(service)) == Role::Broker;
-    let inactive = services.iter().find_map(|service| Some((service, service.inactive.as_ref().filter(|_| is_broker(service))?)));
+    let is_broker =
+        |service: &Service| role::role_of(service, &role::script_of(service)) == Role::Broker;
+    let inactive = services.iter().find_map(|service| {
+        Some((service, service.inactive.as_ref().filter(|_| is_broker(service))?))
+    });
     if let Some((service, reason)) = inactive {
         return failure.hint(format!("service '{}' is skipped: {reason}", service.name));
     }
     // A variable without a value may hide the image.
-    let hidden = active.iter().filter(|each| each.service.image.contains('$')).find_map(|each| each.service.error.clone());
-    hidden.unwrap_or_else(|| failure.hint("klog knows the broker images of Apache, Confluent, Bitnami, wurstmeister and Redpanda"))
+    let hidden = active
+        .iter()
+        .filter(|each| each.service.image.contains('$'))
+        .find_map(|each| each.service.error.clone());
+    hidden.unwrap_or_else(|| {
+        failure.hint(
+            "klog knows the broker images of Apache, Confluent, Bitnami, wurstmeister and Redpanda",
+        )
+    })
 }
 
 fn planned_address(host: &str, port: u16) -> String {

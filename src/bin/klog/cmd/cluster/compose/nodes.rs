@@ -1,6 +1,8 @@
 //! Turns the brokers of a project into the nodes of one cluster.
 
-use klog::cluster::{ComposeProject, DescribedNode, Description, NODES_MAX, PortChoice, PublishedListener};
+use klog::cluster::{
+    ComposeProject, DescribedNode, Description, NODES_MAX, PortChoice, PublishedListener,
+};
 use klog::config::Settings;
 use klog::toolkit::listeners::is_loopback;
 use klog::types::BrokerId;
@@ -13,46 +15,75 @@ use super::role::is_redpanda;
 use super::service::{HostPort, Service};
 use crate::error::Failure;
 
-pub const SEVERAL_CLUSTERS: &str = "klog starts one cluster; give the brokers of the others a profile, so that they are skipped";
+pub const SEVERAL_CLUSTERS: &str =
+    "klog starts one cluster; give the brokers of the others a profile, so that they are skipped";
 
 impl Translation<'_> {
-    /// Returns the nodes and their configs, and adds their other listeners to `project`. There must be a broker.
-    pub fn add_nodes(&mut self, brokers: &[Broker], project: &mut ComposeProject) -> Result<Description, Failure> {
+    /// Returns the nodes and their configs, and adds their other listeners to `project`. There must
+    /// be a broker.
+    pub fn add_nodes(
+        &mut self,
+        brokers: &[Broker],
+        project: &mut ComposeProject,
+    ) -> Result<Description, Failure> {
         let ids = node_ids(brokers)?;
-        // Clients get the addresses of the listeners with the same name, so all nodes serve those of the best published broker.
-        let mut served =
-            brokers.iter().map(|broker| used_by_host(&broker.listeners)).min_by_key(|used| used[0].audience).unwrap_or_default();
+        // Clients get the addresses of the listeners with the same name, so all nodes serve those
+        // of the best published broker.
+        let mut served = brokers
+            .iter()
+            .map(|broker| used_by_host(&broker.listeners))
+            .min_by_key(|used| used[0].audience)
+            .unwrap_or_default();
         let on_loopback_count = served.len();
         if self.expose.is_some() {
             served.extend(for_containers(brokers, &served));
         }
         project.is_secured = is_secured(brokers, &served);
         if served.len() > PublishedListener::PER_NODE_MAX {
-            let reason = format!("klog publishes at most {} listeners of a broker", PublishedListener::PER_NODE_MAX);
+            let reason = format!(
+                "klog publishes at most {} listeners of a broker",
+                PublishedListener::PER_NODE_MAX
+            );
             return Err(brokers[0].service.blame(Failure::usage(reason)));
         }
         let mut nodes = Vec::new();
         for (index, (broker, id)) in brokers.iter().zip(ids).enumerate() {
-            let mut node = DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
+            let mut node =
+                DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
             let mut addresses = Vec::new();
             let mut notes = vec![format!("node {id}")];
-            let mut unserved: Vec<&Listener> = broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
+            let mut unserved: Vec<&Listener> =
+                broker.listeners.iter().filter(|listener| listener.port.is_some()).collect();
             for (position, model) in served.iter().enumerate() {
                 let listener = counterpart(broker, model)?;
                 let port = match self.flags.port {
                     None => self.reserve(listener.port.as_ref(), &broker.service)?,
-                    Some(choice) => choice.of(index).map_err(Failure::usage)?.filter(|_| position == 0).unwrap_or(0),
+                    Some(choice) => choice
+                        .of(index)
+                        .map_err(Failure::usage)?
+                        .filter(|_| position == 0)
+                        .unwrap_or(0),
                 };
                 // A certificate for local use is more likely to name localhost than its address.
-                let loopback =
-                    if listener.protocol.ends_with("SSL") && listener.advertised_host != "127.0.0.1" { "localhost" } else { "127.0.0.1" };
+                let loopback = if listener.protocol.ends_with("SSL")
+                    && listener.advertised_host != "127.0.0.1"
+                {
+                    "localhost"
+                } else {
+                    "127.0.0.1"
+                };
                 let exposed = self.expose.as_deref().filter(|_| position >= on_loopback_count);
                 let host = exposed.unwrap_or(loopback);
                 addresses.push(super::planned_address(host, port));
-                notes.push(if exposed.is_some() { format!("listener {} is for containers", listener.name) } else { describe(listener) });
+                notes.push(if exposed.is_some() {
+                    format!("listener {} is for containers", listener.name)
+                } else {
+                    describe(listener)
+                });
                 unserved.retain(|other| other.name != listener.name);
                 if position == 0 && !project.is_secured {
-                    node.port = Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
+                    node.port =
+                        Some(if port == 0 { PortChoice::Auto } else { PortChoice::From(port) });
                     continue;
                 }
                 project.listeners.push(PublishedListener {
@@ -68,50 +99,77 @@ impl Translation<'_> {
             for listener in unserved {
                 notes.push(format!("listener {} is not served", listener.name));
                 if listener.audience == Audience::Network {
-                    let can_expose = for_containers(brokers, &served[..on_loopback_count]).iter().any(|other| other.name == listener.name);
+                    let can_expose = for_containers(brokers, &served[..on_loopback_count])
+                        .iter()
+                        .any(|other| other.name == listener.name);
                     self.warn_unserved(broker, listener, can_expose);
                 }
             }
             self.warn_about_edited_properties(&broker.service);
-            let has_command = !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
-            notes.extend((has_command && !is_redpanda(&broker.service)).then(|| "its command is read, not run".to_owned()));
-            self.add_row(&broker.service, "started", Some((Target::Node(id), addresses.join(" "))), notes.join("; "));
+            let has_command =
+                !(broker.service.entrypoint.is_empty() && broker.service.command.is_empty());
+            notes.extend(
+                (has_command && !is_redpanda(&broker.service))
+                    .then(|| "its command is read, not run".to_owned()),
+            );
+            self.add_row(
+                &broker.service,
+                "started",
+                Some((Target::Node(id), addresses.join(" "))),
+                notes.join("; "),
+            );
             nodes.push(node);
         }
         if brokers.len() > 1 && brokers.iter().any(Broker::has_inter_broker_security) {
-            let note = "instead of the inter-broker listener's protocol, klog's nodes use loopback and authenticate with their own secret";
+            let note = "instead of the inter-broker listener's protocol, klog's nodes use \
+                 loopback and authenticate with their own secret";
             self.setup.warnings.insert(note.to_owned());
         }
         // Shared configs also reach nodes that are added later.
         let mut settings: Settings = nodes[0].settings.clone();
-        settings.retain(|key, value| nodes.iter().all(|node| node.settings.get(key) == Some(&*value)));
-        nodes.iter_mut().for_each(|node| node.settings.retain(|key, _| !settings.contains_key(key)));
+        settings
+            .retain(|key, value| nodes.iter().all(|node| node.settings.get(key) == Some(&*value)));
+        nodes
+            .iter_mut()
+            .for_each(|node| node.settings.retain(|key, _| !settings.contains_key(key)));
         nodes.sort_by_key(|node| node.id);
         Ok(Description { nodes: Some(nodes), settings, ..Description::default() })
     }
 
-    /// Warns if a broker's command or init script seems to edit a properties file. The configs that it would add are unknown.
+    /// Warns if a broker's command or init script seems to edit a properties file. The configs that
+    /// it would add are unknown.
     fn warn_about_edited_properties(&mut self, service: &Service) {
         let init_script = service.variable("CUSTOM_INIT_SCRIPT").unwrap_or_default();
-        let text = [&service.entrypoint.join(" "), &service.command.join(" "), init_script].join("\n");
+        let text =
+            [&service.entrypoint.join(" "), &service.command.join(" "), init_script].join("\n");
         if text.split(['\n', ';', '&']).any(edits_properties) {
-            let reason = "its command edits a properties file, and klog does not apply those configs; pass them with --set";
+            let reason = "its command edits a properties file, and klog does not apply those \
+                 configs; pass them with --set";
             self.setup.warnings.insert(service.error_at(&service.location, reason).message);
         }
     }
 
     fn warn_unserved(&mut self, broker: &Broker, listener: &Listener, can_expose: bool) {
-        let Listener { name, advertised_host: host, port: Some(port), .. } = listener else { return };
+        let Listener { name, advertised_host: host, port: Some(port), .. } = listener else {
+            return;
+        };
         let fix = match can_expose {
             true => "add --expose HOST to serve it",
-            false => "--expose serves it only if every broker publishes it on a port of its own, with SASL if the project is secured",
+            false => {
+                "--expose serves it only if every broker publishes it on a port of its own, with \
+                 SASL if the project is secured"
+            }
         };
-        let reason = format!("listener {name} is not served, because it advertises {host} and klog binds only loopback; {fix}");
+        let reason = format!(
+            "listener {name} is not served, because it advertises {host} and klog binds only \
+             loopback; {fix}"
+        );
         self.setup.warnings.insert(broker.service.error_at(&port.location, &reason).message);
     }
 }
 
-/// Returns whether a shell command redirects to a properties file or its template, or passes one to `sed` or `tee`.
+/// Returns whether a shell command redirects to a properties file or its template, or passes one to
+/// `sed` or `tee`.
 fn edits_properties(command: &str) -> bool {
     let is_properties = |word: &str| word.contains(".properties");
     let target = command.rsplit_once('>').and_then(|(_, rest)| rest.split_whitespace().next());
@@ -121,19 +179,36 @@ fn edits_properties(command: &str) -> bool {
 }
 
 fn is_secured(brokers: &[Broker], served: &[&Listener]) -> bool {
-    served.iter().any(|listener| listener.protocol != "PLAINTEXT") || brokers.iter().any(Broker::has_authorizer)
+    served.iter().any(|listener| listener.protocol != "PLAINTEXT")
+        || brokers.iter().any(Broker::has_authorizer)
 }
 
-/// Returns the listeners that `--expose` adds to `on_loopback`: those that advertise the host by a name such as `host.docker.internal`.
+/// Returns the listeners that `--expose` adds to `on_loopback`: those that advertise the host by a
+/// name such as `host.docker.internal`.
 fn for_containers<'a>(brokers: &'a [Broker], on_loopback: &[&'a Listener]) -> Vec<&'a Listener> {
-    let number = |listener: &Listener| listener.port.as_ref().map(|port| port.number).filter(|number| *number != 0);
-    let has_free_counterpart = |broker: &Broker, model: &Listener| {
-        let taken: Vec<&Listener> = on_loopback.iter().filter_map(|served| counterpart(broker, served).ok()).collect();
-        let is_free =
-            |own: &Listener| taken.iter().all(|other| other.name != own.name && (number(own).is_none() || number(other) != number(own)));
-        broker.listeners.iter().any(|own| own.name == model.name && own.protocol == model.protocol && own.port.is_some() && is_free(own))
+    let number = |listener: &Listener| {
+        listener.port.as_ref().map(|port| port.number).filter(|number| *number != 0)
     };
-    let mut listeners: Vec<&Listener> = brokers[0].listeners.iter().filter(|listener| listener.audience == Audience::Network).collect();
+    let has_free_counterpart = |broker: &Broker, model: &Listener| {
+        let taken: Vec<&Listener> =
+            on_loopback.iter().filter_map(|served| counterpart(broker, served).ok()).collect();
+        let is_free = |own: &Listener| {
+            taken.iter().all(|other| {
+                other.name != own.name && (number(own).is_none() || number(other) != number(own))
+            })
+        };
+        broker.listeners.iter().any(|own| {
+            own.name == model.name
+                && own.protocol == model.protocol
+                && own.port.is_some()
+                && is_free(own)
+        })
+    };
+    let mut listeners: Vec<&Listener> = brokers[0]
+        .listeners
+        .iter()
+        .filter(|listener| listener.audience == Audience::Network)
+        .collect();
     listeners.retain(|model| brokers.iter().all(|broker| has_free_counterpart(broker, model)));
     // Other machines must authenticate to a secured cluster, as on its own exposed listener.
     if is_secured(brokers, &[on_loopback, &listeners].concat()) {
@@ -145,14 +220,24 @@ fn for_containers<'a>(brokers: &'a [Broker], on_loopback: &[&'a Listener]) -> Ve
 /// A broker without an id gets the lowest free one.
 fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
     let first = i32::from(!brokers.iter().any(|broker| is_redpanda(&broker.service)));
-    let mut free = (first..).map_while(BrokerId::new).filter(|id| brokers.iter().all(|broker| broker.id != Some(*id)));
+    let mut free = (first..)
+        .map_while(BrokerId::new)
+        .filter(|id| brokers.iter().all(|broker| broker.id != Some(*id)));
     for (index, broker) in brokers.iter().enumerate() {
-        let differ = |(own, other): (String, String)| !own.is_empty() && !other.is_empty() && own != other;
-        let is_apart = |other: &&Broker| broker.cluster_identity().into_iter().zip(other.cluster_identity()).any(differ);
-        let reason = if let Some((twin, id)) = brokers[..index].iter().find(|other| other.id == broker.id).zip(broker.id) {
+        let differ =
+            |(own, other): (String, String)| !own.is_empty() && !other.is_empty() && own != other;
+        let is_apart = |other: &&Broker| {
+            broker.cluster_identity().into_iter().zip(other.cluster_identity()).any(differ)
+        };
+        let reason = if let Some((twin, id)) =
+            brokers[..index].iter().find(|other| other.id == broker.id).zip(broker.id)
+        {
             format!("service '{}' also has id {id} (node.id or broker.id)", twin.service.name)
         } else if let Some(other) = brokers[..index].iter().find(is_apart) {
-            format!("service '{}' has another cluster.id or other controller.quorum.voters", other.service.name)
+            format!(
+                "service '{}' has another cluster.id or other controller.quorum.voters",
+                other.service.name
+            )
         } else if index == NODES_MAX {
             format!("a cluster has at most {NODES_MAX} nodes")
         } else {
@@ -166,21 +251,36 @@ fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
 /// Returns the broker's listener that serves the same clients as `model`.
 fn counterpart<'a>(broker: &'a Broker, model: &Listener) -> Result<&'a Listener, Failure> {
     let used = used_by_host(&broker.listeners);
-    let by_name = broker.listeners.iter().find(|own| own.name == model.name && (own.port.is_some() || used[0].port.is_none()));
-    by_name.into_iter().chain(used.iter().copied()).find(|own| own.protocol == model.protocol).ok_or_else(|| {
-        let reason = format!("its listeners have no {} listener {} like the other brokers", model.protocol, model.name);
-        broker.service.blame(Failure::usage(reason))
-    })
+    let by_name = broker
+        .listeners
+        .iter()
+        .find(|own| own.name == model.name && (own.port.is_some() || used[0].port.is_none()));
+    by_name
+        .into_iter()
+        .chain(used.iter().copied())
+        .find(|own| own.protocol == model.protocol)
+        .ok_or_else(|| {
+            let reason = format!(
+                "its listeners have no {} listener {} like the other brokers",
+                model.protocol, model.name
+            );
+            broker.service.blame(Failure::usage(reason))
+        })
 }
 
 /// Names a listener, and says what klog changes about it.
 fn describe(listener: &Listener) -> String {
     let Listener { name, protocol, advertised_host: host, advertised_port, port, .. } = listener;
-    let mut text =
-        if protocol == "PLAINTEXT" || protocol == name { format!("listener {name}") } else { format!("listener {name} ({protocol})") };
+    let mut text = if protocol == "PLAINTEXT" || protocol == name {
+        format!("listener {name}")
+    } else {
+        format!("listener {name} ({protocol})")
+    };
     match (port, advertised_port) {
         (None, _) => text += " is not published",
-        (Some(HostPort { number, .. }), Some(advertised)) if !host.is_empty() && (!is_loopback(host) || number != advertised) => {
+        (Some(HostPort { number, .. }), Some(advertised))
+            if !host.is_empty() && (!is_loopback(host) || number != advertised) =>
+        {
             text += &format!(" advertises loopback instead of {host}:{advertised}");
         }
         (Some(_), _) => {}

@@ -10,14 +10,16 @@ use super::yaml;
 const YAML_EXTENSIONS: [&str; 3] = ["yml", "yaml", "json"];
 const PROPERTIES_EXTENSIONS: [&str; 2] = ["properties", "conf"];
 /// The variables that hold a whole config file. Others may, if the command writes them to one.
-const DOCUMENT_VARIABLES: [&str; 3] = ["AKHQ_CONFIGURATION", "SPRING_APPLICATION_JSON", "CONSOLE_CONFIG_FILE"];
+const DOCUMENT_VARIABLES: [&str; 3] =
+    ["AKHQ_CONFIGURATION", "SPRING_APPLICATION_JSON", "CONSOLE_CONFIG_FILE"];
 /// The ends of the names of variables that hold flags.
 const FLAG_VARIABLE_SUFFIXES: [&str; 3] = ["_OPTS", "_OPTIONS", "_ARGS"];
 
 /// The settings of a program in a container.
 #[derive(Default)]
 pub struct ProgramConfig {
-    /// In rising precedence. One file does not override another, because klog cannot know which of them the program reads.
+    /// In rising precedence. One file does not override another, because klog cannot know which of
+    /// them the program reads.
     settings: Vec<Setting>,
     /// The configs that could not be read, each with the reason.
     pub unreadable: Vec<String>,
@@ -39,10 +41,16 @@ impl ProgramConfig {
                 Err(reason) => config.unreadable.push(format!("{}: {reason}", path.display())),
             }
         }
-        for (name, text) in service.environment.iter().filter(|(_, value)| value.contains('\n') || value.starts_with('{')) {
+        for (name, text) in service
+            .environment
+            .iter()
+            .filter(|(_, value)| value.contains('\n') || value.starts_with('{'))
+        {
             match yaml::parse_flat("", text) {
                 Ok(entries) => config.add_document(service, &location_of(service, name), entries),
-                Err(_) if DOCUMENT_VARIABLES.contains(&name.as_str()) => config.unreadable.push(format!("{name}: it is not valid YAML")),
+                Err(_) if DOCUMENT_VARIABLES.contains(&name.as_str()) => {
+                    config.unreadable.push(format!("{name}: it is not valid YAML"))
+                }
                 Err(_) => {}
             }
         }
@@ -81,7 +89,11 @@ impl ProgramConfig {
     fn add_flags(&mut self, text: &str, location: &str) {
         for word in text.split_whitespace() {
             let word = word.replace(['"', '\''], "");
-            if let Some((name, value)) = word.strip_prefix("-D").or(word.strip_prefix("--")).and_then(|flag| flag.split_once('=')) {
+            if let Some((name, value)) = word
+                .strip_prefix("-D")
+                .or(word.strip_prefix("--"))
+                .and_then(|flag| flag.split_once('='))
+            {
                 self.set(name, value, location.to_owned());
             }
         }
@@ -89,19 +101,25 @@ impl ProgramConfig {
 
     fn set(&mut self, name: &str, value: &str, location: String) {
         self.settings.retain(|setting| !alphanumerics(&setting.name).eq(alphanumerics(name)));
-        self.settings.push(Setting { name: name.to_owned(), value: value.trim().to_owned(), location });
+        self.settings.push(Setting {
+            name: name.to_owned(),
+            value: value.trim().to_owned(),
+            location,
+        });
     }
 }
 
-/// Compares whole names, without regard to case, separators and list indexes. These programs take `kafka.clusters[0].read-only` and
-/// `KAFKA_CLUSTERS_0_READONLY` for one setting.
+/// Compares whole names, without regard to case, separators and list indexes. These programs take
+/// `kafka.clusters[0].read-only` and `KAFKA_CLUSTERS_0_READONLY` for one setting.
 pub fn is_one_of(name: &str, names: &[&str]) -> bool {
     let letters = |name| alphanumerics(name).filter(|c| !c.is_ascii_digit());
     names.iter().any(|other| letters(name).eq(letters(other)))
 }
 
 pub fn is_off(value: &str) -> bool {
-    ["", "false", "no", "off", "0", "none", "disabled"].iter().any(|off| value.eq_ignore_ascii_case(off))
+    ["", "false", "no", "off", "0", "none", "disabled"]
+        .iter()
+        .any(|off| value.eq_ignore_ascii_case(off))
 }
 
 fn alphanumerics(name: &str) -> impl Iterator<Item = char> {
@@ -112,13 +130,21 @@ fn location_of(service: &Service, variable: &str) -> String {
     service.variable_locations.get(variable).unwrap_or(&service.location).clone()
 }
 
-/// Returns the mounted files that have a config's extension, and those without an extension that a variable or flag names.
+/// Returns the mounted files that have a config's extension, and those without an extension that a
+/// variable or flag names.
 fn config_files(service: &Service) -> Vec<PathBuf> {
-    let is_config = |path: &PathBuf| has_extension(path, &YAML_EXTENSIONS) || has_extension(path, &PROPERTIES_EXTENSIONS);
+    let is_config = |path: &PathBuf| {
+        has_extension(path, &YAML_EXTENSIONS) || has_extension(path, &PROPERTIES_EXTENSIONS)
+    };
     let texts = service.environment.values().chain(&service.entrypoint).chain(&service.command);
-    let words = texts.flat_map(|text| text.split([' ', ',', '=', ':', '"', '\''])).filter(|word| word.starts_with('/'));
-    let named = words.map(PathBuf::from).filter(|path| service.mounts.may_exist(path) && (is_config(path) || path.extension().is_none()));
-    let mut files: Vec<PathBuf> = service.mounts.files().into_iter().filter(is_config).chain(named).collect();
+    let words = texts
+        .flat_map(|text| text.split([' ', ',', '=', ':', '"', '\'']))
+        .filter(|word| word.starts_with('/'));
+    let named = words.map(PathBuf::from).filter(|path| {
+        service.mounts.may_exist(path) && (is_config(path) || path.extension().is_none())
+    });
+    let mut files: Vec<PathBuf> =
+        service.mounts.files().into_iter().filter(is_config).chain(named).collect();
     files.sort();
     files.dedup();
     files
@@ -134,20 +160,29 @@ fn read_file(service: &Service, path: &Path) -> Result<Vec<(String, String)>, St
         let is_yaml = has_extension(path, &YAML_EXTENSIONS);
         match service.mounts.read_text(path).map(|text| yaml::parse_flat("", &text)) {
             // A properties file is one string in YAML.
-            Ok(Ok(entries)) if is_yaml || entries.iter().all(|(name, _)| !name.is_empty()) => return Ok(entries),
+            Ok(Ok(entries)) if is_yaml || entries.iter().all(|(name, _)| !name.is_empty()) => {
+                return Ok(entries);
+            }
             Ok(_) if is_yaml => return Err("it is not valid YAML".to_owned()),
             Err(error) if is_yaml => return Err(error.to_string()),
             Ok(_) | Err(_) => {}
         }
     }
-    let entries = service.mounts.read(path).and_then(|bytes| properties::decode(&bytes)).map_err(|error| error.to_string())?;
+    let entries = service
+        .mounts
+        .read(path)
+        .and_then(|bytes| properties::decode(&bytes))
+        .map_err(|error| error.to_string())?;
     Ok(entries.into_iter().map(|property| (property.key, property.value)).collect())
 }
 
-/// Resolves a value of the form `${NAME}`, `${NAME:DEFAULT}` or `${?NAME}` from the container's variables.
+/// Resolves a value of the form `${NAME}`, `${NAME:DEFAULT}` or `${?NAME}` from the container's
+/// variables.
 fn resolve_placeholder<'a>(service: &'a Service, value: &'a str) -> &'a str {
     let value = value.trim().trim_matches('"');
-    let Some(reference) = value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) else { return value };
+    let Some(reference) = value.strip_prefix("${").and_then(|rest| rest.strip_suffix('}')) else {
+        return value;
+    };
     let (name, default) = match reference.strip_prefix('?') {
         Some(name) => (name, ""),
         None => reference.split_once(':').unwrap_or((reference, value)),

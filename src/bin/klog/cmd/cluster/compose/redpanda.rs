@@ -27,11 +27,14 @@ const EQUIVALENTS: [(&str, &str); 12] = [
     ("kafka_sasl_max_reauth_ms", "CONNECTIONS_MAX_REAUTH_MS"),
     ("sasl_mechanisms", "SASL_ENABLED_MECHANISMS"),
 ];
-/// Prefixes of properties that are read separately, or that belong to servers which klog does not run.
-const OTHER_PREFIXES: &str = "kafka_api. advertised_ seed_servers superusers enable_sasl kafka_enable_authorization admin rpc_server \
-    pandaproxy rpk. audit schema_registry_client data_directory developer_mode";
+/// Prefixes of properties that are read separately, or that belong to servers which klog does not
+/// run.
+const OTHER_PREFIXES: &str = "kafka_api. advertised_ seed_servers superusers enable_sasl \
+     kafka_enable_authorization admin rpc_server pandaproxy rpk. audit schema_registry_client \
+     data_directory developer_mode";
 /// The properties that protect the Kafka listeners, and that klog cannot apply.
-const BROKER_SECURITY: [&str; 2] = ["kafka_api_tls.enabled", "sasl_mechanisms_overrides.sasl_mechanisms"];
+const BROKER_SECURITY: [&str; 2] =
+    ["kafka_api_tls.enabled", "sasl_mechanisms_overrides.sasl_mechanisms"];
 /// Those that protect the built-in schema registry.
 const REGISTRY_SECURITY: [&str; 3] = [
     "schema_registry.schema_registry_api.authentication_method",
@@ -63,35 +66,65 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
     let get = |key: &str| properties.get(key).map(String::as_str);
     let mut variables = Settings::new();
     let mut ignored = Vec::new();
-    let mut set = |name: &str, value: &str| _ = variables.insert(format!("KAFKA_{name}"), value.to_owned());
+    let mut set =
+        |name: &str, value: &str| _ = variables.insert(format!("KAFKA_{name}"), value.to_owned());
 
     let addresses = |flag: &str, variable: &str, key: &str| {
-        let list = Some(arguments.all(flag).join(",")).filter(|list| !list.is_empty()).or(service.variable(variable).map(str::to_owned));
-        list.map_or_else(|| listeners_in(&properties, key), |list| items(&list).map(listener).collect())
+        let list = Some(arguments.all(flag).join(","))
+            .filter(|list| !list.is_empty())
+            .or(service.variable(variable).map(str::to_owned));
+        list.map_or_else(
+            || listeners_in(&properties, key),
+            |list| items(&list).map(listener).collect(),
+        )
     };
     let mut bound = addresses("kafka-addr", "REDPANDA_KAFKA_ADDRESS", "kafka_api");
-    let advertised = addresses("advertise-kafka-addr", "REDPANDA_ADVERTISE_KAFKA_ADDRESS", "advertised_kafka_api");
+    let advertised = addresses(
+        "advertise-kafka-addr",
+        "REDPANDA_ADVERTISE_KAFKA_ADDRESS",
+        "advertised_kafka_api",
+    );
     if bound.is_empty() {
-        bound.push((advertised.first().map_or("PLAINTEXT", |(name, _)| name.as_str()).to_owned(), ":9092".to_owned()));
+        bound.push((
+            advertised.first().map_or("PLAINTEXT", |(name, _)| name.as_str()).to_owned(),
+            ":9092".to_owned(),
+        ));
     }
     let mut protocols = Vec::new();
     for (index, (name, _)) in bound.iter().enumerate() {
         let default = if get("enable_sasl") == Some("true") { "sasl" } else { "none" };
         protocols.push(
-            match get(&format!("kafka_api.{index}.authentication_method")).or(get("kafka_api.authentication_method")).unwrap_or(default) {
+            match get(&format!("kafka_api.{index}.authentication_method"))
+                .or(get("kafka_api.authentication_method"))
+                .unwrap_or(default)
+            {
                 "none" => format!("{name}:PLAINTEXT"),
                 "sasl" => format!("{name}:SASL_PLAINTEXT"),
-                other => return Err(unsupported(service, &format!("authentication_method {other}"))),
+                other => {
+                    return Err(unsupported(service, &format!("authentication_method {other}")));
+                }
             },
         );
     }
     for (variable, listeners) in [("LISTENERS", &bound), ("ADVERTISED_LISTENERS", &advertised)] {
-        set(variable, &listeners.iter().map(|(name, address)| format!("{name}://{address}")).collect::<Vec<_>>().join(","));
+        set(
+            variable,
+            &listeners
+                .iter()
+                .map(|(name, address)| format!("{name}://{address}"))
+                .collect::<Vec<_>>()
+                .join(","),
+        );
     }
     set("LISTENER_SECURITY_PROTOCOL_MAP", &protocols.join(","));
     if get("kafka_enable_authorization").or(get("enable_sasl")) == Some("true") {
         set("AUTHORIZER_CLASS_NAME", "StandardAuthorizer");
-        set("SUPER_USERS", &items(get("superusers").unwrap_or_default()).map(|user| format!("User:{user};")).collect::<String>());
+        set(
+            "SUPER_USERS",
+            &items(get("superusers").unwrap_or_default())
+                .map(|user| format!("User:{user};"))
+                .collect::<String>(),
+        );
     }
     if let Some(key) = enabled(&properties, &BROKER_SECURITY) {
         return Err(unsupported(service, &key));
@@ -105,61 +138,117 @@ pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Red
         }
     }
     arguments.last("node-id").into_iter().for_each(|id| set("NODE_ID", id));
-    let mechanisms = variables.remove("KAFKA_SASL_ENABLED_MECHANISMS").unwrap_or("SCRAM".to_owned());
+    let mechanisms =
+        variables.remove("KAFKA_SASL_ENABLED_MECHANISMS").unwrap_or("SCRAM".to_owned());
     if protocols.iter().any(|protocol| protocol.ends_with(":SASL_PLAINTEXT")) {
-        variables.insert("KAFKA_SASL_ENABLED_MECHANISMS".to_owned(), mechanisms.replace("SCRAM", "SCRAM-SHA-256,SCRAM-SHA-512"));
+        variables.insert(
+            "KAFKA_SASL_ENABLED_MECHANISMS".to_owned(),
+            mechanisms.replace("SCRAM", "SCRAM-SHA-256,SCRAM-SHA-512"),
+        );
     }
-    let mut credential = service.variable("RP_BOOTSTRAP_USER").unwrap_or_default().split(':').map(str::to_owned);
+    let mut credential =
+        service.variable("RP_BOOTSTRAP_USER").unwrap_or_default().split(':').map(str::to_owned);
     setup.users.extend(credential.next().zip(credential.next()));
 
-    let registries = addresses("schema-registry-addr", "REDPANDA_SCHEMA_REGISTRY_ADDRESS", "schema_registry.schema_registry_api");
-    let ports = registries.iter().filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
-    let registry = ports.chain(registries.is_empty().then_some(8081)).filter_map(|port| service.host_port(port)).next_back();
-    let registry = registry.map(|port| BuiltinRegistry { port, security: enabled(&properties, &REGISTRY_SECURITY) });
-    let has_seeds = arguments.last("seeds").is_some() || properties.keys().any(|key| key.starts_with("seed_servers."));
-    let variable_locations = variables.keys().map(|name| (name.clone(), service.command_location.clone())).collect();
-    Ok(Redpanda { service: Service { environment: variables, variable_locations, ..service.clone() }, registry, has_seeds, ignored })
+    let registries = addresses(
+        "schema-registry-addr",
+        "REDPANDA_SCHEMA_REGISTRY_ADDRESS",
+        "schema_registry.schema_registry_api",
+    );
+    let ports = registries
+        .iter()
+        .filter_map(|(_, address)| address.rsplit(':').next()?.parse::<u16>().ok());
+    let registry = ports
+        .chain(registries.is_empty().then_some(8081))
+        .filter_map(|port| service.host_port(port))
+        .next_back();
+    let registry = registry
+        .map(|port| BuiltinRegistry { port, security: enabled(&properties, &REGISTRY_SECURITY) });
+    let has_seeds = arguments.last("seeds").is_some()
+        || properties.keys().any(|key| key.starts_with("seed_servers."));
+    let variable_locations =
+        variables.keys().map(|name| (name.clone(), service.command_location.clone())).collect();
+    Ok(Redpanda {
+        service: Service { environment: variables, variable_locations, ..service.clone() },
+        registry,
+        has_seeds,
+        ignored,
+    })
 }
 
 /// Returns the first of these properties that is turned on.
 fn enabled(properties: &Settings, names: &[&str]) -> Option<String> {
-    properties.iter().find(|(key, value)| is_one_of(key, names) && !is_off(value)).map(|(key, _)| key.clone())
+    properties
+        .iter()
+        .find(|(key, value)| is_one_of(key, names) && !is_off(value))
+        .map(|(key, _)| key.clone())
 }
 
 fn unsupported(service: &Service, setting: &str) -> Failure {
-    service.error_at(&service.command_location, &format!("klog cannot apply Redpanda's security setting {setting}"))
+    service.error_at(
+        &service.command_location,
+        &format!("klog cannot apply Redpanda's security setting {setting}"),
+    )
 }
 
-/// Merges the mounted config files, `--set` and `rpk cluster config set`. Keys are dotted paths without `redpanda.`.
-fn properties(service: &Service, arguments: &Arguments<'_>, setup: &Setup) -> Result<Settings, Failure> {
+/// Merges the mounted config files, `--set` and `rpk cluster config set`. Keys are dotted paths
+/// without `redpanda.`.
+fn properties(
+    service: &Service,
+    arguments: &Arguments<'_>,
+    setup: &Setup,
+) -> Result<Settings, Failure> {
     let mut entries = Vec::new();
-    for path in CONFIG_FILES.into_iter().chain(arguments.last("config")).filter(|path| service.mounts.may_exist(Path::new(path))) {
+    for path in CONFIG_FILES
+        .into_iter()
+        .chain(arguments.last("config"))
+        .filter(|path| service.mounts.may_exist(Path::new(path)))
+    {
         let text = service.mounts.read_text(Path::new(path)).map_err(|error| error.to_string());
         let parsed = text.and_then(|text| yaml::parse_flat("", &text));
-        entries.extend(parsed.map_err(|reason| service.error_at(&service.location, &format!("cannot read {path}: {reason}")))?);
+        entries.extend(parsed.map_err(|reason| {
+            service.error_at(&service.location, &format!("cannot read {path}: {reason}"))
+        })?);
     }
     let flags = arguments.all("set");
-    let flags = flags.iter().map(|flag| flag.trim_matches(['"', '\'']).split_once('=').unwrap_or((flag, "?")));
-    for (key, value) in flags.chain(setup.redpanda_configs.iter().map(|(key, value)| (key.as_str(), value.as_str()))) {
+    let flags = flags
+        .iter()
+        .map(|flag| flag.trim_matches(['"', '\'']).split_once('=').unwrap_or((flag, "?")));
+    for (key, value) in flags
+        .chain(setup.redpanda_configs.iter().map(|(key, value)| (key.as_str(), value.as_str())))
+    {
         let key = key.replace('[', ".").replace(']', "");
         let parsed = yaml::parse_flat(&key, value);
-        entries.extend(parsed.map_err(|_| service.error_at(&service.command_location, &format!("cannot read the value of {key}")))?);
+        entries.extend(parsed.map_err(|_| {
+            service.error_at(&service.command_location, &format!("cannot read the value of {key}"))
+        })?);
     }
-    Ok(entries.into_iter().map(|(key, value)| (key.trim_start_matches("redpanda.").to_owned(), value)).collect())
+    Ok(entries
+        .into_iter()
+        .map(|(key, value)| (key.trim_start_matches("redpanda.").to_owned(), value))
+        .collect())
 }
 
 /// Parses `[NAME://]HOST[:PORT]`.
 fn listener(text: &str) -> (String, String) {
-    let (name, address) = text.trim_matches(['"', '\'']).split_once("://").unwrap_or(("PLAINTEXT", text));
-    (name.to_ascii_uppercase(), if address.contains(':') { address.to_owned() } else { format!("{address}:9092") })
+    let (name, address) =
+        text.trim_matches(['"', '\'']).split_once("://").unwrap_or(("PLAINTEXT", text));
+    (
+        name.to_ascii_uppercase(),
+        if address.contains(':') { address.to_owned() } else { format!("{address}:9092") },
+    )
 }
 
-/// Returns the listeners of a property that is a mapping with `name`, `address` and `port`, or a list of them.
+/// Returns the listeners of a property that is a mapping with `name`, `address` and `port`, or a
+/// list of them.
 fn listeners_in(properties: &Settings, key: &str) -> Vec<(String, String)> {
-    let ports = properties.iter().filter_map(|(own, port)| Some((own.strip_suffix("port").filter(|own| own.starts_with(key))?, port)));
+    let ports = properties.iter().filter_map(|(own, port)| {
+        Some((own.strip_suffix("port").filter(|own| own.starts_with(key))?, port))
+    });
     let field = |prefix: &str, name: &str| properties.get(&format!("{prefix}{name}")).cloned();
     let listener = |(prefix, port): (&str, &String)| {
-        let name = field(prefix, "name").map_or("PLAINTEXT".to_owned(), |name| name.to_ascii_uppercase());
+        let name =
+            field(prefix, "name").map_or("PLAINTEXT".to_owned(), |name| name.to_ascii_uppercase());
         (name, format!("{}:{port}", field(prefix, "address").unwrap_or_default()))
     };
     ports.filter(|(prefix, _)| !prefix.contains("_tls")).map(listener).collect()

@@ -10,7 +10,8 @@ use super::yaml::{Merge, Node, Value};
 use crate::cmd::serve::mounts::{Mount, Mounts};
 use crate::error::Failure;
 
-/// A service. Reading one never fails, because a mistake in a service that klog skips does not matter.
+/// A service. Reading one never fails, because a mistake in a service that klog skips does not
+/// matter.
 #[derive(Clone, Default)]
 pub struct Service {
     pub name: String,
@@ -59,22 +60,47 @@ pub struct HostPort {
 }
 
 impl Service {
-    /// `layers` are the service's definitions and `documents` the project's files, both in rising precedence.
-    pub fn read(name: &str, layers: &[Node], documents: &[Node], active_profiles: &[&str]) -> Service {
+    /// `layers` are the service's definitions and `documents` the project's files, both in rising
+    /// precedence.
+    pub fn read(
+        name: &str,
+        layers: &[Node],
+        documents: &[Node],
+        active_profiles: &[&str],
+    ) -> Service {
         let all = |key: &str| values(layers, key);
         let last = |key: &str| all(key).pop();
         let items = |key: &str| all(key).into_iter().flat_map(Node::items).collect::<Vec<_>>();
-        let location = layers.iter().rfind(|layer| layer.get("image").is_some()).or(layers.last()).map(Node::location).unwrap_or_default();
-        let mut service = Service { name: name.to_owned(), location, host_names: vec![name.to_owned()], ..Service::default() };
+        let location = layers
+            .iter()
+            .rfind(|layer| layer.get("image").is_some())
+            .or(layers.last())
+            .map(Node::location)
+            .unwrap_or_default();
+        let mut service = Service {
+            name: name.to_owned(),
+            location,
+            host_names: vec![name.to_owned()],
+            ..Service::default()
+        };
 
         let image = service.optional_text(last("image")).to_ascii_lowercase();
         let tag_start = image.rfind('/').map_or(0, |slash| slash + 1);
-        service.image = image[..image[tag_start..].find([':', '@']).map_or(image.len(), |end| tag_start + end)].to_owned();
-        service.entrypoint = last("entrypoint").map(|node| service.arguments(node)).unwrap_or_default();
+        service.image = image
+            [..image[tag_start..].find([':', '@']).map_or(image.len(), |end| tag_start + end)]
+            .to_owned();
+        service.entrypoint =
+            last("entrypoint").map(|node| service.arguments(node)).unwrap_or_default();
         service.command = last("command").map(|node| service.arguments(node)).unwrap_or_default();
-        service.command_location = last("command").or(last("entrypoint")).map_or_else(|| service.location.clone(), Node::location);
-        service.hooks = items("post_start").into_iter().filter_map(|hook| Some(service.arguments(hook.get("command")?))).collect();
-        if let Some(test) = all("healthcheck").into_iter().rev().find_map(|check| check.get("test")) {
+        service.command_location = last("command")
+            .or(last("entrypoint"))
+            .map_or_else(|| service.location.clone(), Node::location);
+        service.hooks = items("post_start")
+            .into_iter()
+            .filter_map(|hook| Some(service.arguments(hook.get("command")?)))
+            .collect();
+        if let Some(test) = all("healthcheck").into_iter().rev().find_map(|check| check.get("test"))
+        {
             service.health_check = service.health_check_arguments(test);
         }
         service.working_dir = service.optional_text(last("working_dir")).into();
@@ -82,9 +108,15 @@ impl Service {
         let replicas = all("deploy").into_iter().rev().find_map(|deploy| deploy.get("replicas"));
         service.replicas = service.optional_text(replicas.or(last("scale"))).parse().ok();
 
-        let profiles: Vec<String> = items("profiles").into_iter().map(|profile| service.text(profile)).collect();
-        if !profiles.is_empty() && !active_profiles.iter().any(|active| *active == "*" || profiles.iter().any(|own| own == active)) {
-            service.inactive = Some(format!("COMPOSE_PROFILES does not include {}", profiles.join(" or ")));
+        let profiles: Vec<String> =
+            items("profiles").into_iter().map(|profile| service.text(profile)).collect();
+        if !profiles.is_empty()
+            && !active_profiles
+                .iter()
+                .any(|active| *active == "*" || profiles.iter().any(|own| own == active))
+        {
+            service.inactive =
+                Some(format!("COMPOSE_PROFILES does not include {}", profiles.join(" or ")));
         } else if service.replicas == Some(0) {
             service.inactive = Some("it has 0 replicas".to_owned());
         }
@@ -94,16 +126,27 @@ impl Service {
         items("ports").into_iter().for_each(|entry| service.add_port(entry));
         items("volumes").into_iter().for_each(|entry| service.add_volume(entry));
         for (kind, directory) in [("secrets", "/run/secrets"), ("configs", "/")] {
-            items(kind).into_iter().for_each(|entry| service.add_file(entry, &values(documents, kind), directory));
+            items(kind)
+                .into_iter()
+                .for_each(|entry| service.add_file(entry, &values(documents, kind), directory));
         }
-        let aliases = all("networks").into_iter().flat_map(Node::entries).filter_map(|(_, network)| network.get("aliases"));
-        for node in aliases.flat_map(Node::items).chain(last("hostname")).chain(last("container_name")) {
+        let aliases = all("networks")
+            .into_iter()
+            .flat_map(Node::entries)
+            .filter_map(|(_, network)| network.get("aliases"));
+        for node in
+            aliases.flat_map(Node::items).chain(last("hostname")).chain(last("container_name"))
+        {
             let name = service.text(node);
             service.host_names.push(name);
         }
         for entry in items("depends_on") {
             service.depends_on.extend(entry.entries().iter().map(|(name, _)| name.clone()));
-            service.depends_on.extend(if let Value::Text(name) = &entry.value { Some(name.clone()) } else { None });
+            service.depends_on.extend(if let Value::Text(name) = &entry.value {
+                Some(name.clone())
+            } else {
+                None
+            });
         }
         service
     }
@@ -123,29 +166,54 @@ impl Service {
             return Some(HostPort { number: container, location: self.location.clone() });
         }
         let mapping = self.ports.iter().rfind(|mapping| mapping.container.contains(&container))?;
-        let number = if mapping.host == 0 { 0 } else { mapping.host.checked_add(container - mapping.container.start())? };
+        let number = if mapping.host == 0 {
+            0
+        } else {
+            mapping.host.checked_add(container - mapping.container.start())?
+        };
         Some(HostPort { number, location: mapping.location.clone() })
     }
 
     /// Returns this port of the host, if the service publishes it.
     pub fn published(&self, number: u16) -> Option<HostPort> {
         let has_port = |mapping: &&PortMapping| {
-            mapping.host != 0 && number.checked_sub(mapping.host).is_some_and(|offset| usize::from(offset) < mapping.container.len())
+            mapping.host != 0
+                && number
+                    .checked_sub(mapping.host)
+                    .is_some_and(|offset| usize::from(offset) < mapping.container.len())
         };
-        self.ports.iter().rfind(has_port).map(|mapping| HostPort { number, location: mapping.location.clone() })
+        self.ports
+            .iter()
+            .rfind(has_port)
+            .map(|mapping| HostPort { number, location: mapping.location.clone() })
     }
 
-    /// Adds the service and a line to an error: that of the variable which the message is about, or else that of the service.
+    /// Adds the service and a line to an error: that of the variable which the message is about, or
+    /// else that of the service.
     pub fn blame(&self, failure: Failure) -> Failure {
         let message = failure.message.to_ascii_uppercase().replace(['.', '-'], "_");
         let rank = |name: &str| {
             let key = name.trim_start_matches("KAFKA_").trim_start_matches("CFG_");
             // Prefer the first full name in the message, and otherwise the longest config key.
-            let by_name = failure.message.find(name).map(|position| (usize::MAX - position, name.len()));
-            by_name.or_else(|| (key.len() < name.len() && key.len() > 4 && message.contains(key)).then_some((0, key.len())))
+            let by_name =
+                failure.message.find(name).map(|position| (usize::MAX - position, name.len()));
+            by_name.or_else(|| {
+                (key.len() < name.len() && key.len() > 4 && message.contains(key))
+                    .then_some((0, key.len()))
+            })
         };
-        let variable = self.variable_locations.iter().filter_map(|(name, location)| Some((rank(name)?, location))).max();
-        Failure { hint: failure.hint.clone(), ..self.error_at(variable.map_or(&self.location, |(_, location)| location), &failure.message) }
+        let variable = self
+            .variable_locations
+            .iter()
+            .filter_map(|(name, location)| Some((rank(name)?, location)))
+            .max();
+        Failure {
+            hint: failure.hint.clone(),
+            ..self.error_at(
+                variable.map_or(&self.location, |(_, location)| location),
+                &failure.message,
+            )
+        }
     }
 
     pub fn error_at(&self, location: &str, reason: &str) -> Failure {
@@ -170,7 +238,9 @@ impl Service {
         match &node.value {
             Value::Text(text) => return self.interpolate(text, node),
             Value::Null => {}
-            Value::List(_) | Value::Map(_) => self.fail(node, "expected a string; put the value in quotes"),
+            Value::List(_) | Value::Map(_) => {
+                self.fail(node, "expected a string; put the value in quotes")
+            }
         }
         String::new()
     }
@@ -188,7 +258,10 @@ impl Service {
             self.fail(node, "a quote in the command is not closed");
             return Vec::new();
         };
-        words.into_iter().take_while(|word| !["&&", "||", ";", "|", "&"].contains(&word.as_str())).collect()
+        words
+            .into_iter()
+            .take_while(|word| !["&&", "||", ";", "|", "&"].contains(&word.as_str()))
+            .collect()
     }
 
     fn health_check_arguments(&mut self, test: &Node) -> Vec<String> {
@@ -215,7 +288,9 @@ impl Service {
             return;
         }
         match entry.source.variables.read_env_file(&path) {
-            Ok(all) => all.into_iter().for_each(|(name, value, line)| self.set_variable(name, Some(value), super::location(&path, line))),
+            Ok(all) => all.into_iter().for_each(|(name, value, line)| {
+                self.set_variable(name, Some(value), super::location(&path, line))
+            }),
             Err(failure) => self.fail(entry, &failure.message),
         }
     }
@@ -225,17 +300,30 @@ impl Service {
         let inherited = |name: &str| environment.source.variables.get(name).map(str::to_owned);
         match &environment.value {
             Value::Null => {}
-            Value::Text(_) => self.fail(environment, "'environment' must be a mapping, or a list of NAME=VALUE"),
+            Value::Text(_) => {
+                self.fail(environment, "'environment' must be a mapping, or a list of NAME=VALUE")
+            }
             Value::Map(entries) => {
                 for (name, node) in entries.iter() {
-                    let value = if matches!(node.value, Value::Null) { inherited(name) } else { Some(self.text(node)) };
-                    self.set_variable(name.clone(), value.filter(|_| node.merge != Merge::Reset), node.location());
+                    let value = if matches!(node.value, Value::Null) {
+                        inherited(name)
+                    } else {
+                        Some(self.text(node))
+                    };
+                    self.set_variable(
+                        name.clone(),
+                        value.filter(|_| node.merge != Merge::Reset),
+                        node.location(),
+                    );
                 }
             }
             Value::List(items) => {
                 for node in items.iter() {
                     let text = self.text(node);
-                    let (name, value) = text.split_once('=').map_or((&*text, inherited(&text)), |(name, value)| (name, Some(value.into())));
+                    let (name, value) =
+                        text.split_once('=').map_or((&*text, inherited(&text)), |(name, value)| {
+                            (name, Some(value.into()))
+                        });
                     self.set_variable(name.trim().to_owned(), value, node.location());
                 }
             }
@@ -246,7 +334,8 @@ impl Service {
     fn add_port(&mut self, entry: &Node) {
         let text = match entry.value {
             Value::Map(_) => {
-                let [host, container, protocol] = ["published", "target", "protocol"].map(|key| self.optional_text(entry.get(key)));
+                let [host, container, protocol] = ["published", "target", "protocol"]
+                    .map(|key| self.optional_text(entry.get(key)));
                 format!("{host}:{container}/{protocol}")
             }
             Value::Null | Value::Text(_) | Value::List(_) => self.text(entry),
@@ -257,37 +346,57 @@ impl Service {
             let (first, last) = text.split_once('-').unwrap_or((text, text));
             Some(first.parse::<u16>().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty())
         };
-        match (parts.next().and_then(range), range(parts.next().filter(|host| !host.is_empty()).unwrap_or("0"))) {
+        match (
+            parts.next().and_then(range),
+            range(parts.next().filter(|host| !host.is_empty()).unwrap_or("0")),
+        ) {
             _ if protocol.eq_ignore_ascii_case("udp") => {}
-            (Some(container), Some(host)) => self.ports.push(PortMapping { container, host: *host.start(), location: entry.location() }),
-            _ => self.fail(entry, &format!("invalid port '{ports}': expected HOST_PORT:CONTAINER_PORT")),
+            (Some(container), Some(host)) => self.ports.push(PortMapping {
+                container,
+                host: *host.start(),
+                location: entry.location(),
+            }),
+            _ => self
+                .fail(entry, &format!("invalid port '{ports}': expected HOST_PORT:CONTAINER_PORT")),
         }
     }
 
     fn add_volume(&mut self, entry: &Node) {
         let (source, target, is_bind) = if matches!(entry.value, Value::Map(_)) {
-            let [source, target, kind] = ["source", "target", "type"].map(|key| self.optional_text(entry.get(key)));
+            let [source, target, kind] =
+                ["source", "target", "type"].map(|key| self.optional_text(entry.get(key)));
             (source, target, kind == "bind")
         } else {
             let text = self.text(entry);
             let (source, rest) = text.split_once(':').unwrap_or(("", &text));
-            (source.to_owned(), rest.split(':').next().unwrap_or_default().to_owned(), source.starts_with(['.', '/', '~']))
+            (
+                source.to_owned(),
+                rest.split(':').next().unwrap_or_default().to_owned(),
+                source.starts_with(['.', '/', '~']),
+            )
         };
         let mount = if is_bind { Mount::Bind(host_path(entry, &source)) } else { Mount::Opaque };
         self.mounts.0.push((target.into(), mount));
     }
 
-    /// Mounts a secret or config, whose top-level definition has a file, the content, or a variable that holds it.
+    /// Mounts a secret or config, whose top-level definition has a file, the content, or a variable
+    /// that holds it.
     fn add_file(&mut self, entry: &Node, definitions: &[&Node], directory: &str) {
         let name = self.text(entry.get("source").unwrap_or(entry));
-        let target = Path::new(directory).join(entry.get("target").map_or_else(|| name.clone(), |target| self.text(target)));
-        let attribute = |key: &str| definitions.iter().rev().find_map(|all| all.get(&name)?.get(key));
+        let target = Path::new(directory)
+            .join(entry.get("target").map_or_else(|| name.clone(), |target| self.text(target)));
+        let attribute =
+            |key: &str| definitions.iter().rev().find_map(|all| all.get(&name)?.get(key));
         let mount = if let Some(file) = attribute("file") {
             Mount::Bind(host_path(file, &self.text(file)))
         } else if let Some(content) = attribute("content") {
             Mount::Inline(self.text(content).into())
         } else if let Some(variable) = attribute("environment") {
-            variable.source.variables.get(&self.text(variable)).map_or(Mount::Opaque, |value| Mount::Inline(value.into()))
+            variable
+                .source
+                .variables
+                .get(&self.text(variable))
+                .map_or(Mount::Opaque, |value| Mount::Inline(value.into()))
         } else {
             Mount::Opaque
         };

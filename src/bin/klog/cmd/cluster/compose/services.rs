@@ -1,6 +1,8 @@
-//! Replaces a project's schema registry and UI with klog's, and carries over or reports the settings that protect them.
+//! Replaces a project's schema registry and UI with klog's, and carries over or reports the
+//! settings that protect them.
 //!
-//! A setting counts only by its whole name. Parts of names mislead: these programs also have logins and TLS for reaching the brokers.
+//! A setting counts only by its whole name. Parts of names mislead: these programs also have logins
+//! and TLS for reaching the brokers.
 
 use klog::cluster::{self, ComposeProject, OptionChange, PortChoice};
 
@@ -44,7 +46,8 @@ const UI_LOGIN: &[&str] = &[
 ];
 /// Spring Boot uses TLS if it has a certificate, unless this is off.
 const SPRING_TLS_SWITCH: [&str; 1] = ["server.ssl.enabled"];
-const SPRING_TLS: [&str; 4] = ["server.ssl.enabled", "server.ssl.key-store", "server.ssl.certificate", "server.ssl.bundle"];
+const SPRING_TLS: [&str; 4] =
+    ["server.ssl.enabled", "server.ssl.key-store", "server.ssl.certificate", "server.ssl.bundle"];
 const UI_TLS: [&str; 6] = [
     "micronaut.ssl.enabled",
     "micronaut.server.ssl.enabled",
@@ -53,7 +56,8 @@ const UI_TLS: [&str; 6] = [
     "platform.https.cert.path",
     "enable.https",
 ];
-const UI_LISTENERS: [&str; 2] = ["control.center.rest.listeners", "confluent.controlcenter.rest.listeners"];
+const UI_LISTENERS: [&str; 2] =
+    ["control.center.rest.listeners", "confluent.controlcenter.rest.listeners"];
 const KAFKA_UI_READ_ONLY: [&str; 1] = ["kafka.clusters.readOnly"];
 const KAFKA_UI_MASKING: [&str; 1] = ["kafka.clusters.masking.type"];
 const AKHQ_DEFAULT_GROUP: [&str; 1] = ["akhq.security.default-group"];
@@ -64,9 +68,14 @@ const KAFDROP_WRITES: [&str; 2] = ["topic.deleteEnabled", "topic.createEnabled"]
 const REGISTRY_LISTENERS: [&str; 2] = ["schema.registry.listeners", "listeners"];
 const REGISTRY_TOPIC: [&str; 2] = ["schema.registry.kafkastore.topic", "kafkastore.topic"];
 /// A registry that can never be the leader accepts no writes of its own.
-const REGISTRY_MAY_LEAD: [&str; 4] =
-    ["schema.registry.leader.eligibility", "leader.eligibility", "schema.registry.master.eligibility", "master.eligibility"];
-const REGISTRY_PROTOCOL_MAP: [&str; 2] = ["schema.registry.listener.protocol.map", "listener.protocol.map"];
+const REGISTRY_MAY_LEAD: [&str; 4] = [
+    "schema.registry.leader.eligibility",
+    "leader.eligibility",
+    "schema.registry.master.eligibility",
+    "master.eligibility",
+];
+const REGISTRY_PROTOCOL_MAP: [&str; 2] =
+    ["schema.registry.listener.protocol.map", "listener.protocol.map"];
 const REGISTRY_SECURITY: &[&str] = &[
     // Confluent
     "authentication.method",
@@ -115,7 +124,12 @@ impl Translation<'_> {
             } else if let Some(name) = &registry.security {
                 return Err(unsupported_in_registry(service, &service.command_location, name));
             } else {
-                self.add_service(service, cluster::Service::Registry, Some(&registry.port), "its schema registry, by klog's")?;
+                self.add_service(
+                    service,
+                    cluster::Service::Registry,
+                    Some(&registry.port),
+                    "its schema registry, by klog's",
+                )?;
             }
         }
         Ok(())
@@ -128,28 +142,61 @@ impl Translation<'_> {
         }
         self.require(service)?;
         let config = ProgramConfig::read(service);
-        let https = config.all(&REGISTRY_LISTENERS).chain(config.all(&REGISTRY_PROTOCOL_MAP)).find(|setting| uses_https(setting));
+        let https = config
+            .all(&REGISTRY_LISTENERS)
+            .chain(config.all(&REGISTRY_PROTOCOL_MAP))
+            .find(|setting| uses_https(setting));
         if let Some(setting) = config.enabled(REGISTRY_SECURITY).or(https) {
             return Err(unsupported_in_registry(service, &setting.location, &setting.name));
         }
         for problem in &config.unreadable {
-            self.warn_at(service, &service.location, &format!("any login or TLS in its config is not applied: cannot read {problem}"));
+            self.warn_at(
+                service,
+                &service.location,
+                &format!("any login or TLS in its config is not applied: cannot read {problem}"),
+            );
         }
-        if let Some(level) = config.all(REGISTRY_COMPATIBILITY).find(|level| !level.value.eq_ignore_ascii_case("backward")) {
-            self.warn_at(service, &level.location, &format!("{} is not applied; set it with 'klog schema compatibility'", level.name));
+        if let Some(level) = config
+            .all(REGISTRY_COMPATIBILITY)
+            .find(|level| !level.value.eq_ignore_ascii_case("backward"))
+        {
+            self.warn_at(
+                service,
+                &level.location,
+                &format!("{} is not applied; set it with 'klog schema compatibility'", level.name),
+            );
         }
         if let Some(topic) = config.all(&REGISTRY_TOPIC).find(|topic| topic.value != "_schemas") {
-            self.warn_at(service, &topic.location, &format!("{} is not applied; the registry uses the topic _schemas", topic.name));
+            self.warn_at(
+                service,
+                &topic.location,
+                &format!("{} is not applied; the registry uses the topic _schemas", topic.name),
+            );
         }
-        if let Some(setting) = config.all(&REGISTRY_MAY_LEAD).find(|setting| is_off(&setting.value)) {
-            self.warn_at(service, &setting.location, &format!("{} is not applied; the registry accepts writes", setting.name));
+        if let Some(setting) = config.all(&REGISTRY_MAY_LEAD).find(|setting| is_off(&setting.value))
+        {
+            self.warn_at(
+                service,
+                &setting.location,
+                &format!("{} is not applied; the registry accepts writes", setting.name),
+            );
         }
-        let configured = config.all(&REGISTRY_LISTENERS).next().map_or("8081", |setting| &setting.value);
+        let configured =
+            config.all(&REGISTRY_LISTENERS).next().map_or("8081", |setting| &setting.value);
         let port = host_port(service, configured);
-        self.add_service(service, cluster::Service::Registry, port.as_ref(), "by klog's schema registry")
+        self.add_service(
+            service,
+            cluster::Service::Registry,
+            port.as_ref(),
+            "by klog's schema registry",
+        )
     }
 
-    fn add_console(&mut self, service: &Service, saved: &mut ComposeProject) -> Result<(), Failure> {
+    fn add_console(
+        &mut self,
+        service: &Service,
+        saved: &mut ComposeProject,
+    ) -> Result<(), Failure> {
         if let Some(reason) = self.reason_to_skip(cluster::Service::Console) {
             self.add_row(service, "skipped", None, reason);
             return Ok(());
@@ -162,16 +209,29 @@ impl Translation<'_> {
         };
         self.require(service)?;
         for problem in &config.unreadable {
-            self.warn_at(service, &service.location, &format!("the console requires a token, because klog cannot read {problem}"));
+            self.warn_at(
+                service,
+                &service.location,
+                &format!("the console requires a token, because klog cannot read {problem}"),
+            );
         }
         if let Some(masking) = config.enabled(&KAFKA_UI_MASKING) {
-            self.warn_at(service, &masking.location, &format!("{} is not applied; the console shows whole records", masking.name));
+            self.warn_at(
+                service,
+                &masking.location,
+                &format!("{} is not applied; the console shows whole records", masking.name),
+            );
         }
-        saved.console_needs_token = config.enabled(UI_LOGIN).is_some() || !config.unreadable.is_empty();
+        saved.console_needs_token =
+            config.enabled(UI_LOGIN).is_some() || !config.unreadable.is_empty();
         saved.console_is_read_only = is_read_only(&config);
         if let Some(setting) = ui_tls(&config) {
             let reason = format!("klog cannot apply its TLS setting {}", setting.name);
-            self.warn_at(service, &setting.location, &format!("{reason}; add --with console for a console over plain HTTP"));
+            self.warn_at(
+                service,
+                &setting.location,
+                &format!("{reason}; add --with console for a console over plain HTTP"),
+            );
             self.add_row(service, "skipped", None, reason);
             return Ok(());
         }
@@ -193,21 +253,40 @@ impl Translation<'_> {
         if self.flags.changes.contains(&OptionChange::Without(kind)) {
             return Some(format!("--without {kind}"));
         }
-        let first = self.rows.iter().find(|row| matches!(row.target, Some((Target::Service(other), _)) if other == kind))?;
+        let first = self
+            .rows
+            .iter()
+            .find(|row| matches!(row.target, Some((Target::Service(other), _)) if other == kind))?;
         Some(format!("klog runs one {kind}, in place of {}", first.service))
     }
 
-    fn add_service(&mut self, service: &Service, kind: cluster::Service, port: Option<&HostPort>, detail: &str) -> Result<(), Failure> {
+    fn add_service(
+        &mut self,
+        service: &Service,
+        kind: cluster::Service,
+        port: Option<&HostPort>,
+        detail: &str,
+    ) -> Result<(), Failure> {
         let by_flag = self.flags.changes.iter().find_map(|change| match change {
             OptionChange::With(other, port) if *other == kind => *port,
             _ => None,
         });
-        let port = match by_flag.or(self.flags.port.filter(|choice| *choice == PortChoice::Auto).map(|_| 0)) {
+        let port = match by_flag.or(self
+            .flags
+            .port
+            .filter(|choice| *choice == PortChoice::Auto)
+            .map(|_| 0))
+        {
             Some(port) => port,
             None => self.reserve(port, service)?,
         };
         self.changes.push(OptionChange::With(kind, Some(port)));
-        self.add_row(service, "replaced", Some((Target::Service(kind), planned_address("http://127.0.0.1", port))), detail);
+        self.add_row(
+            service,
+            "replaced",
+            Some((Target::Service(kind), planned_address("http://127.0.0.1", port))),
+            detail,
+        );
         Ok(())
     }
 }
@@ -220,25 +299,39 @@ fn is_read_only(config: &ProgramConfig) -> bool {
 
 /// Returns the setting with which a UI serves HTTPS.
 fn ui_tls(config: &ProgramConfig) -> Option<&Setting> {
-    let is_switched_off = config.all(&SPRING_TLS_SWITCH).next().is_some_and(|switch| is_off(&switch.value));
+    let is_switched_off =
+        config.all(&SPRING_TLS_SWITCH).next().is_some_and(|switch| is_off(&switch.value));
     let spring = if is_switched_off { None } else { config.enabled(&SPRING_TLS) };
-    spring.or(config.enabled(&UI_TLS)).or(config.all(&UI_LISTENERS).find(|setting| uses_https(setting)))
+    spring
+        .or(config.enabled(&UI_TLS))
+        .or(config.all(&UI_LISTENERS).find(|setting| uses_https(setting)))
 }
 
 /// Takes a list of `https://HOST:PORT` or `NAME:https`.
 fn uses_https(setting: &Setting) -> bool {
     let value = setting.value.to_ascii_lowercase();
-    value.split(',').map(str::trim).any(|item| item.starts_with("https://") || item.ends_with(":https"))
+    value
+        .split(',')
+        .map(str::trim)
+        .any(|item| item.starts_with("https://") || item.ends_with(":https"))
 }
 
 fn unsupported_in_registry(service: &Service, location: &str, name: &str) -> Failure {
-    let failure = service.error_at(location, &format!("klog cannot apply the security setting {name}"));
-    failure.hint("skip the registry with --without registry, and secure one with 'klog schema serve'")
+    let failure =
+        service.error_at(location, &format!("klog cannot apply the security setting {name}"));
+    failure
+        .hint("skip the registry with --without registry, and secure one with 'klog schema serve'")
 }
 
-/// Returns where the service publishes the port at the end of `configured`, or else its most likely port.
+/// Returns where the service publishes the port at the end of `configured`, or else its most likely
+/// port.
 fn host_port(service: &Service, configured: &str) -> Option<HostPort> {
-    let configured = configured.trim_end_matches('/').rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
-    let others = UI_PORTS.into_iter().chain(service.ports.iter().map(|mapping| *mapping.container.start()));
+    let configured = configured
+        .trim_end_matches('/')
+        .rsplit(':')
+        .next()
+        .and_then(|port| port.parse::<u16>().ok());
+    let others =
+        UI_PORTS.into_iter().chain(service.ports.iter().map(|mapping| *mapping.container.start()));
     configured.into_iter().chain(others).find_map(|port| service.host_port(port))
 }

@@ -1,4 +1,5 @@
-//! Collects the topics and users that a project creates, from the images' variables and from calls of Kafka's tools and rpk.
+//! Collects the topics and users that a project creates, from the images' variables and from calls
+//! of Kafka's tools and rpk.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +16,9 @@ const TOPICS_MAX: usize = 10_000;
 const TOPICS_VARIABLE: &str = "KAFKA_CREATE_TOPICS";
 const DEBEZIUM_TOPICS_VARIABLE: &str = "CREATE_TOPICS";
 /// The options of these tools that take no value.
-const SWITCHES: &str = "create alter delete list describe if-not-exists if-exists force disable-rack-aware add remove no-confirm verbose v \
-    dry d compact ignore-cluster-id ignore-formatted standalone";
+const SWITCHES: &str = "create alter delete list describe if-not-exists if-exists force \
+     disable-rack-aware add remove no-confirm verbose v dry d compact ignore-cluster-id \
+     ignore-formatted standalone";
 const NOT_KNOWN: &str = "an argument is known only when the script runs";
 
 /// The set-up that the project applies after its brokers have started.
@@ -51,14 +53,27 @@ impl Setup {
         }
     }
 
-    /// Warns about the variables and mounted scripts of a service that look like set-up, but that klog has not applied.
-    /// `scripts` are those of all services, which may share a directory.
+    /// Warns about the variables and mounted scripts of a service that look like set-up, but that
+    /// klog has not applied. `scripts` are those of all services, which may share a directory.
     pub fn warn_unapplied(&mut self, service: &Service, scripts: &[&Script]) {
         for name in [TOPICS_VARIABLE, DEBEZIUM_TOPICS_VARIABLE] {
-            let (Some(list), Some(location)) = (service.variable(name), service.variable_locations.get(name)) else { continue };
-            let first = list.trim_matches(['"', '\'']).split([':', ',', ';', ' ', '\n']).next().unwrap_or_default();
-            if self.topics.iter().all(|topic| topic.name != first) && !self.read_variables.contains(&(service.name.clone(), name)) {
-                let reason = format!("klog does not know what this service does with {name}, so topics may be missing");
+            let (Some(list), Some(location)) =
+                (service.variable(name), service.variable_locations.get(name))
+            else {
+                continue;
+            };
+            let first = list
+                .trim_matches(['"', '\''])
+                .split([':', ',', ';', ' ', '\n'])
+                .next()
+                .unwrap_or_default();
+            if self.topics.iter().all(|topic| topic.name != first)
+                && !self.read_variables.contains(&(service.name.clone(), name))
+            {
+                let reason = format!(
+                    "klog does not know what this service does with {name}, so topics may be \
+                     missing"
+                );
                 self.warnings.insert(service.error_at(location, &reason).message);
             }
         }
@@ -68,33 +83,61 @@ impl Setup {
             }
             let Ok(text) = service.mounts.read_text(&path) else { continue };
             if mentions_setup(&text) && scripts.iter().all(|script| !script.files.contains(&text)) {
-                let reason = format!("klog finds no command that runs {}, so topics or users may be missing", path.display());
+                let reason = format!(
+                    "klog finds no command that runs {}, so topics or users may be missing",
+                    path.display()
+                );
                 self.warnings.insert(service.error_at(&service.command_location, &reason).message);
             }
         }
     }
 
     fn add_variable(&mut self, service: &Service, name: &'static str) {
-        let (Some(list), Some(location)) = (service.variable(name), service.variable_locations.get(name)) else { return };
+        let (Some(list), Some(location)) =
+            (service.variable(name), service.variable_locations.get(name))
+        else {
+            return;
+        };
         self.read_variables.insert((service.name.clone(), name));
-        let separator = service.environment.get("KAFKA_CREATE_TOPICS_SEPARATOR").filter(|separator| !separator.is_empty());
-        let separator = separator.map_or(",", |separator| if separator.contains("\\n") { "\n" } else { separator.as_str() });
-        for entry in list.trim_matches(['"', '\'']).split(separator).map(str::trim).filter(|entry| !entry.is_empty()) {
+        let separator = service
+            .environment
+            .get("KAFKA_CREATE_TOPICS_SEPARATOR")
+            .filter(|separator| !separator.is_empty());
+        let separator = separator.map_or(",", |separator| {
+            if separator.contains("\\n") { "\n" } else { separator.as_str() }
+        });
+        for entry in list
+            .trim_matches(['"', '\''])
+            .split(separator)
+            .map(str::trim)
+            .filter(|entry| !entry.is_empty())
+        {
             let fields: Vec<&str> = entry.splitn(4, ':').map(str::trim).collect();
             let field = |index: usize| fields.get(index).copied().filter(|field| !field.is_empty());
             let policy = Vec::from_iter(field(3).map(|policy| format!("cleanup.policy={policy}")));
             if let Err(reason) = self.create(fields[0], field(1), field(2), &policy) {
-                self.warnings.insert(service.error_at(location, &format!("skipped an entry of {name}: {reason}")).message);
+                self.warnings.insert(
+                    service
+                        .error_at(location, &format!("skipped an entry of {name}: {reason}"))
+                        .message,
+                );
             }
         }
     }
 
-    /// Applies the tools that a script calls. `expects_tools` is whether a script that cannot be opened deserves a warning.
-    pub fn add_script(&mut self, service: &Service, script: &Script, expects_tools: bool) -> Contribution {
+    /// Applies the tools that a script calls. `expects_tools` is whether a script that cannot be
+    /// opened deserves a warning.
+    pub fn add_script(
+        &mut self,
+        service: &Service,
+        script: &Script,
+        expects_tools: bool,
+    ) -> Contribution {
         let mut contribution = Contribution::default();
         let mut problems = Vec::new();
         for command in &script.commands {
-            let words: Vec<&str> = command.iter().map(|word| word.trim()).filter(|word| !word.is_empty()).collect();
+            let words: Vec<&str> =
+                command.iter().map(|word| word.trim()).filter(|word| !word.is_empty()).collect();
             problems.extend(self.add_command(service, &words, &mut contribution).err());
         }
         if script.skipped.iter().any(|text| mentions_setup(text)) {
@@ -102,33 +145,68 @@ impl Setup {
         }
         if expects_tools {
             let is_in_image = |path: &&String| {
-                ["kafka-", "start-kafka.sh", "/run.sh", "/entrypoint.sh"].iter().any(|start| path.starts_with(start))
+                ["kafka-", "start-kafka.sh", "/run.sh", "/entrypoint.sh"]
+                    .iter()
+                    .any(|start| path.starts_with(start))
                     || ["bin/", "/docker/", "/opt/bitnami/"].iter().any(|part| path.contains(part))
             };
-            problems.extend(script.missing.iter().filter(|path| !is_in_image(path)).map(|reason| format!("cannot open {reason}")));
+            problems.extend(
+                script
+                    .missing
+                    .iter()
+                    .filter(|path| !is_in_image(path))
+                    .map(|reason| format!("cannot open {reason}")),
+            );
         }
         if script.is_too_long && (expects_tools || !contribution.topics.is_empty()) {
             problems.push("it is too long or nested too deeply".to_owned());
         }
         let is_reached = script.commands.iter().any(|words| mentions_setup(&words.join(" ")));
-        if expects_tools && problems.is_empty() && !is_reached && mentions_setup(&service.command.join(" ")) {
-            problems.push("as written, the command never calls the tool that it names; check its quotes".to_owned());
+        if expects_tools
+            && problems.is_empty()
+            && !is_reached
+            && mentions_setup(&service.command.join(" "))
+        {
+            problems.push(
+                "as written, the command never calls the tool that it names; check its quotes"
+                    .to_owned(),
+            );
         }
         contribution.is_incomplete = !problems.is_empty();
         for problem in problems {
-            let reason = format!("klog skips part of the script, so topics or users may be missing: {}", problem.replace(UNKNOWN, "…"));
+            let reason = format!(
+                "klog skips part of the script, so topics or users may be missing: {}",
+                problem.replace(UNKNOWN, "…")
+            );
             self.warnings.insert(service.error_at(&service.command_location, &reason).message);
         }
         contribution
     }
 
-    fn add_command(&mut self, service: &Service, words: &[&str], contribution: &mut Contribution) -> Result<(), String> {
-        let tools = ["kafka-topics", "kafka-configs", "kafka-acls", "kafka-storage", "kafka-console-producer", "rpk"];
+    fn add_command(
+        &mut self,
+        service: &Service,
+        words: &[&str],
+        contribution: &mut Contribution,
+    ) -> Result<(), String> {
+        let tools = [
+            "kafka-topics",
+            "kafka-configs",
+            "kafka-acls",
+            "kafka-storage",
+            "kafka-console-producer",
+            "rpk",
+        ];
         // The tool may follow a wrapper such as `timeout 60`.
         let Some(start) = words.iter().position(|word| tools.contains(&program_name(word))) else {
-            let is_hidden =
-                mentions_setup(&words.join(" ")) || words.first().is_some_and(|name| name.contains(UNKNOWN)) && words.contains(&"--create");
-            return if is_hidden { Err(format!("it calls a Kafka tool through {}", program_name(words[0]))) } else { Ok(()) };
+            let is_hidden = mentions_setup(&words.join(" "))
+                || words.first().is_some_and(|name| name.contains(UNKNOWN))
+                    && words.contains(&"--create");
+            return if is_hidden {
+                Err(format!("it calls a Kafka tool through {}", program_name(words[0])))
+            } else {
+                Ok(())
+            };
         };
         let arguments = Arguments::parse(&words[start + 1..]);
         let partitions = arguments.last("partitions p");
@@ -136,39 +214,64 @@ impl Setup {
         match (program_name(words[start]), arguments.operands.as_slice()) {
             ("kafka-topics", operands) if arguments.has("create") => {
                 if arguments.all("topic").len() > 1 {
-                    return Err("one command has --topic twice; separate commands with ';' or '&&'".to_owned());
+                    return Err(
+                        "one command has --topic twice; separate commands with ';' or '&&'"
+                            .to_owned(),
+                    );
                 }
                 if arguments.has("replica-assignment") {
                     return Err("--replica-assignment is not supported".to_owned());
                 }
-                let name = arguments.last("topic").filter(|_| !operands.iter().any(|word| word.contains(UNKNOWN))).ok_or(NOT_KNOWN)?;
+                let name = arguments
+                    .last("topic")
+                    .filter(|_| !operands.iter().any(|word| word.contains(UNKNOWN)))
+                    .ok_or(NOT_KNOWN)?;
                 self.create(name, partitions, arguments.last("replication-factor"), &configs)?;
                 contribution.topics.insert(name.to_owned());
             }
             ("kafka-topics", _) if arguments.has("alter") => {
                 self.alter(arguments.last("topic").unwrap_or(UNKNOWN), partitions, &configs)?
             }
-            ("kafka-topics", _) if arguments.has("delete") => self.delete(&Vec::from_iter(arguments.last("topic")), contribution),
+            ("kafka-topics", _) if arguments.has("delete") => {
+                self.delete(&Vec::from_iter(arguments.last("topic")), contribution)
+            }
             ("kafka-configs", _) if arguments.has("alter") => {
                 let lists = arguments.all("add-config");
-                let kind = arguments.last("entity-type").unwrap_or(if arguments.has("user") { "users" } else { "topics" });
+                let kind = arguments.last("entity-type").unwrap_or(if arguments.has("user") {
+                    "users"
+                } else {
+                    "topics"
+                });
                 let name = arguments.last("entity-name topic user").unwrap_or(UNKNOWN);
                 match kind {
-                    "topics" => self.alter(name, None, &lists.iter().flat_map(|list| split_configs(list)).collect::<Vec<_>>())?,
+                    "topics" => self.alter(
+                        name,
+                        None,
+                        &lists.iter().flat_map(|list| split_configs(list)).collect::<Vec<_>>(),
+                    )?,
                     "users" if lists.concat().contains("SCRAM") => {
                         self.add_user(name, scram_field(&lists.concat(), "password"), contribution)?
                     }
-                    _ => return Err(format!("it changes the configs of {kind}; use 'klog config' or 'klog quota'")),
+                    _ => {
+                        return Err(format!(
+                            "it changes the configs of {kind}; use 'klog config' or 'klog quota'"
+                        ));
+                    }
                 }
             }
             ("kafka-storage", _) => {
                 for user in arguments.all("add-scram S") {
-                    self.add_user(scram_field(&user, "name").unwrap_or(UNKNOWN), scram_field(&user, "password"), contribution)?;
+                    self.add_user(
+                        scram_field(&user, "name").unwrap_or(UNKNOWN),
+                        scram_field(&user, "password"),
+                        contribution,
+                    )?;
                 }
             }
             ("rpk", ["topic", "create", names @ ..]) => {
                 let mut configs = arguments.all("topic-config c");
-                configs.extend(arguments.has("compact").then(|| "cleanup.policy=compact".to_owned()));
+                configs
+                    .extend(arguments.has("compact").then(|| "cleanup.policy=compact".to_owned()));
                 for name in if names.is_empty() { &[UNKNOWN][..] } else { names } {
                     self.create(name, partitions, arguments.last("replicas r"), &configs)?;
                     contribution.topics.insert((*name).to_owned());
@@ -178,25 +281,50 @@ impl Setup {
                 names.iter().try_for_each(|name| self.alter(name, None, &arguments.all("set s")))?
             }
             ("rpk", ["topic", "delete", names @ ..]) => self.delete(names, contribution),
-            ("rpk", ["cluster", "config", "set", key, value]) => self.redpanda_configs.push(((*key).to_owned(), (*value).to_owned())),
-            ("rpk", ["security" | "acl", "user", "create", name]) => {
-                self.add_user(name, arguments.last("new-password").or(arguments.last("p")).or(arguments.last("password")), contribution)?;
+            ("rpk", ["cluster", "config", "set", key, value]) => {
+                self.redpanda_configs.push(((*key).to_owned(), (*value).to_owned()))
             }
-            ("kafka-acls", _) | ("rpk", ["acl", "create", ..] | ["security", "acl", "create", ..]) if !arguments.has("list") => {
-                let failure = service.error_at(&service.command_location, "klog cannot apply the ACLs that this script creates");
-                self.acl_error = Some(failure.hint("give the service a profile so that klog skips it, then use 'klog acl add'"));
+            ("rpk", ["security" | "acl", "user", "create", name]) => {
+                self.add_user(
+                    name,
+                    arguments
+                        .last("new-password")
+                        .or(arguments.last("p"))
+                        .or(arguments.last("password")),
+                    contribution,
+                )?;
+            }
+            ("kafka-acls", _)
+            | ("rpk", ["acl", "create", ..] | ["security", "acl", "create", ..])
+                if !arguments.has("list") =>
+            {
+                let failure = service.error_at(
+                    &service.command_location,
+                    "klog cannot apply the ACLs that this script creates",
+                );
+                self.acl_error = Some(failure.hint(
+                    "give the service a profile so that klog skips it, then use 'klog acl add'",
+                ));
             }
             ("kafka-console-producer", _) | ("rpk", ["topic", "produce", ..]) => {
                 return Err("it produces records; use 'klog produce'".into());
             }
-            ("rpk", ["topic", "add-partitions", ..]) => return Err("rpk topic add-partitions is not supported".to_owned()),
+            ("rpk", ["topic", "add-partitions", ..]) => {
+                return Err("rpk topic add-partitions is not supported".to_owned());
+            }
             _ => {}
         }
         Ok(())
     }
 
     /// As with `--if-not-exists`, the first definition of a topic wins.
-    fn create(&mut self, name: &str, partitions: Option<&str>, replicas: Option<&str>, configs: &[String]) -> Result<(), String> {
+    fn create(
+        &mut self,
+        name: &str,
+        partitions: Option<&str>,
+        replicas: Option<&str>,
+        configs: &[String],
+    ) -> Result<(), String> {
         if name.contains(UNKNOWN) {
             return Err(NOT_KNOWN.to_owned());
         }
@@ -204,19 +332,32 @@ impl Setup {
         if self.topics.len() == TOPICS_MAX {
             return Err(format!("there are more than {TOPICS_MAX} topics"));
         }
-        let replicas = count(name, replicas)?.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX));
-        let topic = Topic { name: name.to_owned(), partitions: count(name, partitions)?, replicas, configs: self.configs(name, configs)? };
+        let replicas =
+            count(name, replicas)?.map(|replicas| i16::try_from(replicas).unwrap_or(i16::MAX));
+        let topic = Topic {
+            name: name.to_owned(),
+            partitions: count(name, partitions)?,
+            replicas,
+            configs: self.configs(name, configs)?,
+        };
         if self.topics.iter().all(|known| known.name != name) {
             self.topics.push(topic);
         }
         Ok(())
     }
 
-    fn alter(&mut self, name: &str, partitions: Option<&str>, configs: &[String]) -> Result<(), String> {
+    fn alter(
+        &mut self,
+        name: &str,
+        partitions: Option<&str>,
+        configs: &[String],
+    ) -> Result<(), String> {
         let partitions = count(name, partitions)?;
         let configs = self.configs(name, configs)?;
         let topic = self.topics.iter_mut().find(|topic| topic.name == name);
-        let topic = topic.ok_or_else(|| format!("it alters topic '{name}', which the project has not created"))?;
+        let topic = topic.ok_or_else(|| {
+            format!("it alters topic '{name}', which the project has not created")
+        })?;
         topic.partitions = topic.partitions.max(partitions);
         topic.configs.extend(configs);
         Ok(())
@@ -231,21 +372,31 @@ impl Setup {
     fn configs(&mut self, topic: &str, assignments: &[String]) -> Result<Settings, String> {
         let mut configs = Settings::new();
         for assignment in assignments {
-            let Some((key, value)) = assignment.split_once('=').filter(|_| !assignment.contains(UNKNOWN)) else {
+            let Some((key, value)) =
+                assignment.split_once('=').filter(|_| !assignment.contains(UNKNOWN))
+            else {
                 return Err(format!("topic '{topic}' has a config that is not a known KEY=VALUE"));
             };
             if config::key(Scope::Topic, key).is_none() {
                 self.warnings.insert(format!("the topic config {key} has no effect in klog"));
                 continue;
             }
-            config::check(Scope::Topic, key, value).map_err(|error| format!("topic '{topic}': {error}"))?;
+            config::check(Scope::Topic, key, value)
+                .map_err(|error| format!("topic '{topic}': {error}"))?;
             configs.insert(key.to_owned(), value.to_owned());
         }
         Ok(configs)
     }
 
-    fn add_user(&mut self, name: &str, password: Option<&str>, contribution: &mut Contribution) -> Result<(), String> {
-        let password = password.filter(|password| !password.is_empty() && !password.contains(UNKNOWN) && !name.contains(UNKNOWN));
+    fn add_user(
+        &mut self,
+        name: &str,
+        password: Option<&str>,
+        contribution: &mut Contribution,
+    ) -> Result<(), String> {
+        let password = password.filter(|password| {
+            !password.is_empty() && !password.contains(UNKNOWN) && !name.contains(UNKNOWN)
+        });
         self.users.insert(name.to_owned(), password.ok_or(NOT_KNOWN)?.to_owned());
         contribution.users.insert(name.to_owned());
         Ok(())
@@ -266,14 +417,19 @@ impl<'a> Arguments<'a> {
             let name = word.trim_start_matches('-');
             if name.len() == word.len() {
                 arguments.operands.push(word);
-            } else if !word.starts_with("--") && name.get(1..).is_some_and(|digits| digits.parse::<u32>().is_ok()) {
+            } else if !word.starts_with("--")
+                && name.get(1..).is_some_and(|digits| digits.parse::<u32>().is_ok())
+            {
                 // As in `-p3`.
                 arguments.options.push(name.split_at(1));
             } else if let Some(option) = name.split_once('=') {
                 arguments.options.push(option);
             } else {
                 let is_switch = SWITCHES.split(' ').any(|switch| switch == name);
-                arguments.options.push((name, words.next_if(|next| !is_switch && !next.starts_with("--")).unwrap_or_default()));
+                arguments.options.push((
+                    name,
+                    words.next_if(|next| !is_switch && !next.starts_with("--")).unwrap_or_default(),
+                ));
             }
         }
         arguments
@@ -281,11 +437,18 @@ impl<'a> Arguments<'a> {
 
     /// `names` are the spellings of one option, separated by spaces.
     pub fn last(&self, names: &str) -> Option<&'a str> {
-        self.options.iter().rfind(|(name, _)| names.split(' ').any(|own| own == *name)).map(|(_, value)| *value)
+        self.options
+            .iter()
+            .rfind(|(name, _)| names.split(' ').any(|own| own == *name))
+            .map(|(_, value)| *value)
     }
 
     pub fn all(&self, names: &str) -> Vec<String> {
-        self.options.iter().filter(|(name, _)| names.split(' ').any(|own| own == *name)).map(|(_, value)| (*value).to_owned()).collect()
+        self.options
+            .iter()
+            .filter(|(name, _)| names.split(' ').any(|own| own == *name))
+            .map(|(_, value)| (*value).to_owned())
+            .collect()
     }
 
     fn has(&self, names: &str) -> bool {
@@ -306,7 +469,14 @@ fn count(topic: &str, text: Option<&str>) -> Result<Option<i32>, String> {
 /// Whether a command or script appears to create topics, users or ACLs.
 pub fn mentions_setup(text: &str) -> bool {
     let has_all = |parts: [&str; 2]| parts.iter().all(|part| text.contains(part));
-    [["kafka-topics", "--create"], ["rpk", " create"], ["kafka-configs", "--alter"], ["kafka-acls", "--add"]].into_iter().any(has_all)
+    [
+        ["kafka-topics", "--create"],
+        ["rpk", " create"],
+        ["kafka-configs", "--alter"],
+        ["kafka-acls", "--add"],
+    ]
+    .into_iter()
+    .any(has_all)
 }
 
 /// Splits `a=1,b=[x,y]`.
@@ -323,5 +493,7 @@ fn split_configs(list: &str) -> Vec<String> {
 
 /// Returns a field of `SCRAM-SHA-256=[name=alice,password=secret]`.
 fn scram_field<'a>(credential: &'a str, name: &str) -> Option<&'a str> {
-    credential.split(['[', ']', ',']).find_map(|field| Some(field.trim().strip_prefix(name)?.strip_prefix('=')?.trim_matches('"')))
+    credential.split(['[', ']', ',']).find_map(|field| {
+        Some(field.trim().strip_prefix(name)?.strip_prefix('=')?.trim_matches('"'))
+    })
 }

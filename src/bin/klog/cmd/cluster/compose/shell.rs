@@ -1,4 +1,5 @@
-//! Parses the part of the shell language that init scripts use. Words keep their quotes, for `script` to expand.
+//! Parses the part of the shell language that init scripts use. Words keep their quotes, for
+//! `script` to expand.
 
 use std::rc::Rc;
 
@@ -53,11 +54,14 @@ pub fn parse(text: &str) -> Option<Vec<Step>> {
     Parser { tokens: &tokens(text)?, depth: 0 }.block(&[])
 }
 
-/// Returns the end of the quote, escape or substitution that starts at `start`, or else of the byte there.
+/// Returns the end of the quote, escape or substitution that starts at `start`, or else of the byte
+/// there.
 pub fn construct_end(text: &[u8], start: usize, depth: usize) -> Option<usize> {
     let (mut position, closer) = match text.get(start..).filter(|_| depth < NESTING_MAX)? {
         [b'\\', _, ..] => return Some(start + 2),
-        [quote @ (b'\'' | b'`'), rest @ ..] => return Some(start + 2 + rest.iter().position(|byte| byte == quote)?),
+        [quote @ (b'\'' | b'`'), rest @ ..] => {
+            return Some(start + 2 + rest.iter().position(|byte| byte == quote)?);
+        }
         [b'"', ..] => (start + 1, b'"'),
         [b'(', ..] => (start + 1, b')'),
         [b'$' | b'<', b'(', ..] => (start + 2, b')'),
@@ -79,7 +83,8 @@ fn tokens(mut text: &str) -> Option<Vec<&str>> {
     let mut redirection = "";
     loop {
         text = text.trim_start_matches([' ', '\t']);
-        let after_descriptor = text.trim_start_matches(|c: char| c.is_ascii_digit()).trim_start_matches('&');
+        let after_descriptor =
+            text.trim_start_matches(|c: char| c.is_ascii_digit()).trim_start_matches('&');
         if text.is_empty() {
             return Some(tokens);
         } else if let Some(rest) = text.strip_prefix("\\\n") {
@@ -87,12 +92,17 @@ fn tokens(mut text: &str) -> Option<Vec<&str>> {
         } else if text.starts_with('#') {
             text = &text[text.find('\n').unwrap_or(text.len())..];
         } else if after_descriptor.starts_with(['<', '>']) && !text.starts_with("<(") {
-            let len = after_descriptor.bytes().take_while(|byte| b"<>&".contains(byte)).count().min(3);
+            let len =
+                after_descriptor.bytes().take_while(|byte| b"<>&".contains(byte)).count().min(3);
             (redirection, text) = after_descriptor.split_at(len);
-        } else if let Some(operator) = OPERATORS.into_iter().find(|operator| text.starts_with(operator) && !text.starts_with("((")) {
+        } else if let Some(operator) = OPERATORS
+            .into_iter()
+            .find(|operator| text.starts_with(operator) && !text.starts_with("(("))
+        {
             tokens.push(operator);
             text = &text[operator.len()..];
-            for delimiter in delimiters.drain(..if operator == "\n" { delimiters.len() } else { 0 }) {
+            for delimiter in delimiters.drain(..if operator == "\n" { delimiters.len() } else { 0 })
+            {
                 let lines = text.split_inclusive('\n').take_while(|line| line.trim() != delimiter);
                 let (body, rest) = text.split_at(lines.map(str::len).sum());
                 tokens.extend([HERE_DOCUMENT, body]);
@@ -107,7 +117,9 @@ fn tokens(mut text: &str) -> Option<Vec<&str>> {
             match std::mem::take(&mut redirection) {
                 "" => tokens.push(word),
                 "<<<" => tokens.extend(["<<<", word]),
-                "<<" => delimiters.push(word.trim_start_matches('-').replace(['"', '\'', '\\'], "")),
+                "<<" => {
+                    delimiters.push(word.trim_start_matches('-').replace(['"', '\'', '\\'], ""))
+                }
                 _ => {}
             }
             text = rest;
@@ -130,12 +142,15 @@ impl<'a> Parser<'a> {
     }
 
     fn words(&mut self) -> Vec<String> {
-        let (words, rest) = self.tokens.split_at(self.tokens.iter().take_while(|token| !OPERATORS.contains(token)).count());
+        let (words, rest) = self
+            .tokens
+            .split_at(self.tokens.iter().take_while(|token| !OPERATORS.contains(token)).count());
         self.tokens = rest;
         words.iter().map(|word| (*word).to_owned()).collect()
     }
 
-    /// Parses statements up to one of `ends`, which stays unread, or up to the end of the text if there are none.
+    /// Parses statements up to one of `ends`, which stays unread, or up to the end of the text if
+    /// there are none.
     fn block(&mut self, ends: &[&str]) -> Option<Vec<Step>> {
         let mut steps = Vec::new();
         let mut link = Link::Sequence;
@@ -147,7 +162,10 @@ impl<'a> Parser<'a> {
                 "||" => link = Link::Or,
                 "|" => link = Link::Pipe,
                 _ => {
-                    steps.push(Step { link: std::mem::replace(&mut link, Link::Sequence), statement: self.statement()? });
+                    steps.push(Step {
+                        link: std::mem::replace(&mut link, Link::Sequence),
+                        statement: self.statement()?,
+                    });
                     continue;
                 }
             }
@@ -167,7 +185,8 @@ impl<'a> Parser<'a> {
             "{" => Statement::Group(self.block_until("}")?),
             "(" => Statement::Group(self.block_until(")")?),
             "if" | "elif" => {
-                let (condition, then) = (self.block_until("then")?, self.block(&["elif", "else", "fi"])?);
+                let (condition, then) =
+                    (self.block_until("then")?, self.block(&["elif", "else", "fi"])?);
                 let otherwise = match self.tokens.first() == Some(&"elif") {
                     true => vec![Step { link: Link::Sequence, statement: self.statement()? }],
                     false if self.next()? == "else" => self.block_until("fi")?,
@@ -175,16 +194,24 @@ impl<'a> Parser<'a> {
                 };
                 Statement::If { condition, then, otherwise }
             }
-            "while" | "until" => Statement::Loop(self.block_until("do")?.into_iter().chain(self.block_until("done")?).collect()),
+            "while" | "until" => Statement::Loop(
+                self.block_until("do")?.into_iter().chain(self.block_until("done")?).collect(),
+            ),
             "for" => {
                 let variable = self.next()?.to_owned();
-                let items = if self.accept("in") { self.words() } else { vec!["\"$@\"".to_owned()] };
+                let items =
+                    if self.accept("in") { self.words() } else { vec!["\"$@\"".to_owned()] };
                 self.block_until("do")?;
                 let body = self.block_until("done")?;
-                if variable.starts_with("((") { Statement::Loop(body) } else { Statement::For { variable, items, body } }
+                if variable.starts_with("((") {
+                    Statement::Loop(body)
+                } else {
+                    Statement::For { variable, items, body }
+                }
             }
             "case" => {
-                let (inside, rest) = self.tokens.split_at(self.tokens.iter().position(|token| *token == "esac")?);
+                let (inside, rest) =
+                    self.tokens.split_at(self.tokens.iter().position(|token| *token == "esac")?);
                 self.tokens = &rest[1..];
                 Statement::Opaque(inside.join(" "))
             }
@@ -204,7 +231,9 @@ impl<'a> Parser<'a> {
             return Some(Statement::Function(name.to_owned(), Rc::new(body)));
         }
         let words: Vec<String> = std::iter::once(first.to_owned()).chain(self.words()).collect();
-        let Some(name) = words.last()?.strip_suffix('=').filter(|_| self.accept("(")) else { return Some(Statement::Command(words)) };
+        let Some(name) = words.last()?.strip_suffix('=').filter(|_| self.accept("(")) else {
+            return Some(Statement::Command(words));
+        };
         let mut items = self.words();
         while self.accept("\n") {
             items.extend(self.words());

@@ -37,8 +37,10 @@ impl Summary {
         self.ports.iter().try_for_each(|(port, service)| {
             let failure = |error: ClusterError| {
                 let Failure { code, message, .. } = Failure::from(error);
-                Failure::failed(code, format!("{}: {message}", port.location))
-                    .hint("stop what uses it (for containers: docker compose down), or pick free ports with --port auto")
+                Failure::failed(code, format!("{}: {message}", port.location)).hint(
+                    "stop what uses it (for containers: docker compose down), or pick free ports \
+                     with --port auto",
+                )
             };
             home.check_port(port.number, &format!("service '{service}'")).map_err(failure)
         })
@@ -48,11 +50,21 @@ impl Summary {
     pub fn set_addresses(&mut self, home: &Home, state: &ClusterState) {
         for (target, address) in self.rows.iter_mut().filter_map(|row| row.target.as_mut()) {
             match *target {
-                Target::Service(service) => *address = home.service_url(service).unwrap_or_default(),
+                Target::Service(service) => {
+                    *address = home.service_url(service).unwrap_or_default()
+                }
                 Target::Node(id) => {
                     let Ok(node) = state.node(id) else { continue };
-                    let published = state.published_listeners(node).into_iter().map(|listener| listener.address());
-                    *address = (!self.is_secured).then(|| node.address()).into_iter().chain(published).collect::<Vec<_>>().join(" ");
+                    let published = state
+                        .published_listeners(node)
+                        .into_iter()
+                        .map(|listener| listener.address());
+                    *address = (!self.is_secured)
+                        .then(|| node.address())
+                        .into_iter()
+                        .chain(published)
+                        .collect::<Vec<_>>()
+                        .join(" ");
                 }
             }
         }
@@ -66,20 +78,31 @@ impl Summary {
         self.rows.iter().map(object).collect()
     }
 
-    /// Prints the table. If a script reads stdout for the broker addresses, the table goes to stderr.
+    /// Prints the table. If a script reads stdout for the broker addresses, the table goes to
+    /// stderr.
     pub fn print(&self, out: Output) -> io::Result<()> {
         let cells = |row: &Row| {
             let address = row.target.as_ref().map_or("-", |(_, address)| address.as_str());
-            [row.service.as_str(), row.action, address, row.detail.as_str()].map(str::to_owned).to_vec()
+            [row.service.as_str(), row.action, address, row.detail.as_str()]
+                .map(str::to_owned)
+                .to_vec()
         };
         let rows: Vec<Vec<String>> = self.rows.iter().map(cells).collect();
         if out.dry_run || io::stdout().is_terminal() && !out.quiet {
             return out.table(&HEADERS, &rows);
         }
-        let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0).min(u16::MAX.into());
+        let width = |column: usize| {
+            rows.iter()
+                .map(|row| row[column].chars().count())
+                .max()
+                .unwrap_or(0)
+                .min(u16::MAX.into())
+        };
         let service = width(0);
         let address = width(2);
-        rows.iter().for_each(|row| out.info(format!("{:service$}  {:8}  {:address$}  {}", row[0], row[1], row[2], row[3])));
+        rows.iter().for_each(|row| {
+            out.info(format!("{:service$}  {:8}  {:address$}  {}", row[0], row[1], row[2], row[3]))
+        });
         Ok(())
     }
 }
@@ -90,11 +113,17 @@ pub fn check_owner(home: &Home, directory: &Path) -> Result<(), Failure> {
     let owner = match &state.options().compose {
         _ if state.nodes.is_empty() => return Ok(()),
         Some(project) if project.directory == directory => return Ok(()),
-        Some(project) => format!("belongs to the compose project in {}", project.directory.display()),
+        Some(project) => {
+            format!("belongs to the compose project in {}", project.directory.display())
+        }
         None => "was not started from a compose file".to_owned(),
     };
     let name = home.name();
-    let hint =
-        format!("choose another name with --name or COMPOSE_PROJECT_NAME, or delete it: klog cluster rm --name {}", shell_quote(&name));
-    Err(Failure::failed("different", format!("cluster '{name}' already exists and {owner}")).hint(hint))
+    let hint = format!(
+        "choose another name with --name or COMPOSE_PROJECT_NAME, or delete it: klog cluster rm \
+         --name {}",
+        shell_quote(&name)
+    );
+    Err(Failure::failed("different", format!("cluster '{name}' already exists and {owner}"))
+        .hint(hint))
 }

@@ -29,7 +29,9 @@ pub struct Variables {
 
 impl Variables {
     pub fn of_process() -> Variables {
-        let values = std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+        let values = std::env::vars_os().filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        });
         Variables { values: values.collect(), ..Variables::default() }
     }
 
@@ -40,7 +42,8 @@ impl Variables {
         if path.is_file() { self.with_defaults(&[path]) } else { Ok(self) }
     }
 
-    /// Adds the variables of these files that are not set yet. A later file overrides earlier ones, and may refer to them.
+    /// Adds the variables of these files that are not set yet. A later file overrides earlier ones,
+    /// and may refer to them.
     pub fn with_defaults(mut self, paths: &[PathBuf]) -> Result<Variables, Failure> {
         let fixed = self.values.clone();
         for path in paths {
@@ -66,7 +69,10 @@ impl Variables {
         self.spent_bytes.set(self.spent_bytes.get().saturating_add(bytes + VALUE_BYTES));
         match self.spent_bytes.get() <= PROJECT_BYTES_MAX {
             true => Ok(()),
-            false => Err(format!("the project exceeds {} MiB with its aliases and variables expanded", PROJECT_BYTES_MAX >> 20)),
+            false => Err(format!(
+                "the project exceeds {} MiB with its aliases and variables expanded",
+                PROJECT_BYTES_MAX >> 20
+            )),
         }
     }
 
@@ -82,24 +88,36 @@ impl Variables {
         text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
     }
 
-    /// Replaces the references in `text`. Adds to `unset` the variables that have neither a value nor a default.
+    /// Replaces the references in `text`. Adds to `unset` the variables that have neither a value
+    /// nor a default.
     pub fn interpolate(&self, text: &str, unset: &mut Vec<String>) -> Result<String, String> {
         self.expand(text, &Settings::new(), unset, 0)
     }
 
-    fn expand(&self, mut text: &str, fallback: &Settings, unset: &mut Vec<String>, depth: usize) -> Result<String, String> {
-        const SYNTAX: &str = "invalid variable reference: expected ${NAME} or ${NAME:-DEFAULT}; write $$ for a literal $";
+    fn expand(
+        &self,
+        mut text: &str,
+        fallback: &Settings,
+        unset: &mut Vec<String>,
+        depth: usize,
+    ) -> Result<String, String> {
+        const SYNTAX: &str = "invalid variable reference: expected ${NAME} or ${NAME:-DEFAULT}; \
+             write $$ for a literal $";
         let mut expanded = String::new();
         self.spend(text.len())?;
         while let Some((before, after)) = text.split_once('$') {
             expanded += before;
             let (name, modifier, rest) = match after.strip_prefix('{') {
                 Some(braced) => {
-                    let end = closing_brace(braced).filter(|_| name_len(braced) > 0 && depth < NESTING_MAX).ok_or(SYNTAX)?;
+                    let end = closing_brace(braced)
+                        .filter(|_| name_len(braced) > 0 && depth < NESTING_MAX)
+                        .ok_or(SYNTAX)?;
                     let (name, modifier) = braced[..end].split_at(name_len(braced));
                     (name, modifier, &braced[end + 1..])
                 }
-                None if name_len(after) > 0 => (&after[..name_len(after)], "", &after[name_len(after)..]),
+                None if name_len(after) > 0 => {
+                    (&after[..name_len(after)], "", &after[name_len(after)..])
+                }
                 None => {
                     expanded.push('$');
                     text = after.strip_prefix('$').unwrap_or(after);
@@ -110,20 +128,27 @@ impl Variables {
             let value = self.get(name).or(fallback.get(name).map(String::as_str));
             // With a colon, an empty variable counts as unset.
             let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
-            let replacement = match (modifier.strip_prefix(':').unwrap_or(modifier).split_at_checked(1), value) {
-                (_, None) if modifier.is_empty() => {
-                    unset.push(name.to_owned());
-                    String::new()
-                }
-                (_, Some(value)) if modifier.is_empty() => value.to_owned(),
-                (Some(("-" | "?", _)), Some(value)) => value.to_owned(),
-                (Some(("-", word)), None) | (Some(("+", word)), Some(_)) => self.expand(word, fallback, unset, depth + 1)?,
-                (Some(("+", _)), None) => String::new(),
-                (Some(("?", message)), None) => {
-                    return Err(format!("the required variable {name} has no value: {message}").trim_end_matches([':', ' ']).to_owned());
-                }
-                _ => return Err(SYNTAX.to_owned()),
-            };
+            let replacement =
+                match (modifier.strip_prefix(':').unwrap_or(modifier).split_at_checked(1), value) {
+                    (_, None) if modifier.is_empty() => {
+                        unset.push(name.to_owned());
+                        String::new()
+                    }
+                    (_, Some(value)) if modifier.is_empty() => value.to_owned(),
+                    (Some(("-" | "?", _)), Some(value)) => value.to_owned(),
+                    (Some(("-", word)), None) | (Some(("+", word)), Some(_)) => {
+                        self.expand(word, fallback, unset, depth + 1)?
+                    }
+                    (Some(("+", _)), None) => String::new(),
+                    (Some(("?", message)), None) => {
+                        return Err(format!(
+                            "the required variable {name} has no value: {message}"
+                        )
+                        .trim_end_matches([':', ' '])
+                        .to_owned());
+                    }
+                    _ => return Err(SYNTAX.to_owned()),
+                };
             self.spend(replacement.len())?;
             expanded += &replacement;
         }
@@ -142,8 +167,13 @@ impl Variables {
                 continue;
             }
             let invalid = |reason: &str| error_at(&location(path, line), reason);
-            let statement = statement.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])).unwrap_or(statement);
-            let (name, written) = statement.split_once(['=', ':']).map_or((statement, None), |(name, value)| (name, Some(value)));
+            let statement = statement
+                .strip_prefix("export")
+                .filter(|rest| rest.starts_with([' ', '\t']))
+                .unwrap_or(statement);
+            let (name, written) = statement
+                .split_once(['=', ':'])
+                .map_or((statement, None), |(name, value)| (name, Some(value)));
             let name = name.trim();
             if !name.chars().all(|c| c.is_alphanumeric() || "_.-[]".contains(c)) {
                 return Err(invalid("expected NAME=VALUE"));
@@ -151,13 +181,22 @@ impl Variables {
             let template = match written.map(str::trim_start) {
                 None => self.get(name).map(|value| value.replace('$', "$$")),
                 Some(quoted) if quoted.starts_with(['"', '\'']) => {
-                    let mut following = lines.by_ref().flat_map(|(_, line)| std::iter::once('\n').chain(line.chars()));
-                    Some(unquote(&mut quoted.chars().chain(&mut following)).ok_or_else(|| invalid("the quote is not closed"))?)
+                    let mut following = lines
+                        .by_ref()
+                        .flat_map(|(_, line)| std::iter::once('\n').chain(line.chars()));
+                    Some(
+                        unquote(&mut quoted.chars().chain(&mut following))
+                            .ok_or_else(|| invalid("the quote is not closed"))?,
+                    )
                 }
-                Some(plain) => Some(plain.split(" #").next().unwrap_or_default().trim_end().to_owned()),
+                Some(plain) => {
+                    Some(plain.split(" #").next().unwrap_or_default().trim_end().to_owned())
+                }
             };
             if let Some(template) = template {
-                let value = self.expand(&template, &earlier, &mut Vec::new(), 0).map_err(|reason| invalid(&reason))?;
+                let value = self
+                    .expand(&template, &earlier, &mut Vec::new(), 0)
+                    .map_err(|reason| invalid(&reason))?;
                 earlier.insert(name.to_owned(), value.clone());
                 entries.push((name.to_owned(), value, line));
             }

@@ -1,6 +1,8 @@
-//! Parses a Compose file into a tree in which every value knows its file and line. Aliases and merge keys are expanded.
+//! Parses a Compose file into a tree in which every value knows its file and line. Aliases and
+//! merge keys are expanded.
 //!
-//! serde_yaml reports no positions, but it lends most strings from the input, and the address of such a string gives its line.
+//! serde_yaml reports no positions, but it lends most strings from the input, and the address of
+//! such a string gives its line.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -8,7 +10,9 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use serde::de::{DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
 
 use super::location;
 use super::variables::Variables;
@@ -77,15 +81,28 @@ impl Node {
 }
 
 /// Reads the documents of a file.
-pub fn read(path: &Path, directory: &Path, variables: &Rc<Variables>) -> Result<Vec<Node>, Failure> {
+pub fn read(
+    path: &Path,
+    directory: &Path,
+    variables: &Rc<Variables>,
+) -> Result<Vec<Node>, Failure> {
     let text = variables.read(path)?;
-    let source = Rc::new(Source { path: path.to_owned(), directory: directory.to_owned(), variables: Rc::clone(variables) });
+    let source = Rc::new(Source {
+        path: path.to_owned(),
+        directory: directory.to_owned(),
+        variables: Rc::clone(variables),
+    });
     parse(&text, &source).map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))
 }
 
-/// Parses the config of a program into dotted keys below `key`, and their values. A list of strings becomes one comma-separated value.
+/// Parses the config of a program into dotted keys below `key`, and their values. A list of strings
+/// becomes one comma-separated value.
 pub fn parse_flat(key: &str, text: &str) -> Result<Vec<(String, String)>, String> {
-    let source = Rc::new(Source { path: PathBuf::new(), directory: PathBuf::new(), variables: Rc::default() });
+    let source = Rc::new(Source {
+        path: PathBuf::new(),
+        directory: PathBuf::new(),
+        variables: Rc::default(),
+    });
     let mut entries = Vec::new();
     for document in parse(text, &source)? {
         flatten(key, &document, &mut entries)?;
@@ -96,7 +113,8 @@ pub fn parse_flat(key: &str, text: &str) -> Result<Vec<(String, String)>, String
 fn flatten(key: &str, node: &Node, entries: &mut Vec<(String, String)>) -> Result<(), String> {
     let key = key.trim_start_matches('.');
     node.source.variables.spend(key.len())?;
-    let text = |node: &Node| if let Value::Text(text) = &node.value { Some(text.clone()) } else { None };
+    let text =
+        |node: &Node| if let Value::Text(text) = &node.value { Some(text.clone()) } else { None };
     match node.items().iter().map(text).collect::<Option<Vec<_>>>() {
         Some(texts) if texts.is_empty() => {}
         Some(texts) => entries.push((key.to_owned(), texts.join(","))),
@@ -118,18 +136,24 @@ pub fn parse(text: &str, source: &Rc<Source>) -> Result<Vec<Node>, String> {
     let mut open = 0_usize;
     for (line, number) in text.lines().zip(1..) {
         for byte in line.bytes() {
-            open = (open + usize::from(b"[{".contains(&byte))).saturating_sub(usize::from(b"]}".contains(&byte)));
+            open = (open + usize::from(b"[{".contains(&byte)))
+                .saturating_sub(usize::from(b"]}".contains(&byte)));
             if open > OPEN_BRACKETS_MAX {
-                return Err(format!("more than {OPEN_BRACKETS_MAX} brackets are open at line {number}"));
+                return Err(format!(
+                    "more than {OPEN_BRACKETS_MAX} brackets are open at line {number}"
+                ));
             }
         }
     }
     let line_ends: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let seed = NodeSeed { text, line_ends: &line_ends, line: &Cell::new(1), source };
     let explain = |error: serde_yaml::Error| {
-        klog::config::yaml::problem(text, &error).replace("repetition limit exceeded", "the aliases expand too often")
+        klog::config::yaml::problem(text, &error)
+            .replace("repetition limit exceeded", "the aliases expand too often")
     };
-    serde_yaml::Deserializer::from_str(text).map(|document| seed.deserialize(document).map_err(explain)).collect()
+    serde_yaml::Deserializer::from_str(text)
+        .map(|document| seed.deserialize(document).map_err(explain))
+        .collect()
 }
 
 #[derive(Clone, Copy)]
@@ -169,7 +193,12 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
     }
 
     fn visit_borrowed_str<E: Error>(self, text: &'de str) -> Result<Node, E> {
-        if let Some(offset) = text.as_ptr().addr().checked_sub(self.text.as_ptr().addr()).filter(|offset| *offset < self.text.len()) {
+        if let Some(offset) = text
+            .as_ptr()
+            .addr()
+            .checked_sub(self.text.as_ptr().addr())
+            .filter(|offset| *offset < self.text.len())
+        {
             self.line.set(self.line_ends.partition_point(|end| *end < offset) + 1);
         }
         self.visit_str(text)
@@ -235,10 +264,18 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
         while let Some(Node { value: key, line, .. }) = map.next_key_seed(self)? {
             let node = Node { line, ..map.next_value_seed(self)? };
             match key {
-                Value::Text(name) if name == "<<" => merged.extend(node.items().iter().flat_map(Node::entries).cloned()),
+                Value::Text(name) if name == "<<" => {
+                    merged.extend(node.items().iter().flat_map(Node::entries).cloned())
+                }
                 Value::Text(name) if names.insert(name.clone()) => entries.push((name, node)),
-                Value::Text(name) => return Err(A::Error::custom(format!("line {line} repeats the key '{name}' of the mapping"))),
-                Value::Null | Value::List(_) | Value::Map(_) => return Err(A::Error::custom("a key is not a string")),
+                Value::Text(name) => {
+                    return Err(A::Error::custom(format!(
+                        "line {line} repeats the key '{name}' of the mapping"
+                    )));
+                }
+                Value::Null | Value::List(_) | Value::Map(_) => {
+                    return Err(A::Error::custom("a key is not a string"));
+                }
             }
         }
         // The mapping's own keys win, then the earlier of the merged mappings.

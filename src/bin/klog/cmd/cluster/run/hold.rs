@@ -1,10 +1,14 @@
-//! `klog cluster run --hold`: describes a temporary cluster as JSON, and keeps it for the test fixture that started this process.
+//! `klog cluster run --hold`: describes a temporary cluster as JSON, and keeps it for the test
+//! fixture that started this process.
 
 use std::io::{self, IsTerminal as _, Read as _};
 use std::time::Duration;
 
 use klog::client::StoreSource;
-use klog::cluster::{Change, ClusterState, CommandOutcome, Died, Home, Process, Service, ShutdownSignal, ShutdownSignals, Watch};
+use klog::cluster::{
+    Change, ClusterState, CommandOutcome, Died, Home, Process, Service, ShutdownSignal,
+    ShutdownSignals, Watch,
+};
 use klog::toolkit::properties;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -12,8 +16,10 @@ use tokio::sync::mpsc;
 use crate::output::Output;
 use crate::process::signals;
 
-/// The user's values of these variables are meant for another cluster. klog treats an empty value as unset.
-const CLEARED_VARIABLES: [&str; 3] = ["KLOG_SASL_PASSWORD", "KLOG_SCHEMA_REGISTRY_URL", "KLOG_SCHEMA_REGISTRY_USER_INFO"];
+/// The user's values of these variables are meant for another cluster. klog treats an empty value
+/// as unset.
+const CLEARED_VARIABLES: [&str; 3] =
+    ["KLOG_SASL_PASSWORD", "KLOG_SCHEMA_REGISTRY_URL", "KLOG_SCHEMA_REGISTRY_USER_INFO"];
 
 /// Prints the cluster's details and waits until it is released or a signal arrives.
 pub async fn hold(
@@ -32,7 +38,8 @@ pub async fn hold(
             changes = watch.changes() => (changes, None),
             _ = released.recv() => (watch.look(), Some(0)),
             signal = shutdown.next() => {
-                // Ctrl-C also reached the test process, which may need the cluster in its debugger or its teardown.
+                // Ctrl-C also reached the test process, which may need the cluster in its debugger
+                // or its teardown.
                 let is_for_owner = signal == ShutdownSignal::Interrupt && !io::stdin().is_terminal() && signals::take_ctrl_c();
                 (Vec::new(), (!is_for_owner).then_some(signal.code()))
             }
@@ -49,7 +56,8 @@ pub async fn hold(
     }
 }
 
-/// Returns a channel that receives a message when stdin has input or is closed, or when the parent process exits.
+/// Returns a channel that receives a message when stdin has input or is closed, or when the parent
+/// process exits.
 ///
 /// The end of stdin alone is not enough: a process that the parent forked keeps the pipe open.
 fn watch_owner() -> io::Result<mpsc::Receiver<()>> {
@@ -73,14 +81,18 @@ fn watch_owner() -> io::Result<mpsc::Receiver<()>> {
 fn details(home: &Home, state: &ClusterState) -> io::Result<Value> {
     let options = state.options();
     let security = state.security();
-    let mut java = json!({ "bootstrap.servers": state.brokers(), "security.protocol": options.protocol() });
+    let mut java =
+        json!({ "bootstrap.servers": state.brokers(), "security.protocol": options.protocol() });
     let mut librdkafka = java.clone();
     if let Some([java_file, librdkafka_file]) = state.client_files() {
         for property in properties::read(java_file)? {
             java[property.key] = property.value.into();
         }
         // librdkafka's format has no escapes.
-        for (key, value) in std::fs::read_to_string(librdkafka_file)?.lines().filter_map(|line| line.split_once('=')) {
+        for (key, value) in std::fs::read_to_string(librdkafka_file)?
+            .lines()
+            .filter_map(|line| line.split_once('='))
+        {
             librdkafka[key] = value.into();
         }
     }

@@ -1,4 +1,5 @@
-//! `--exec`: runs a command for each record, and acknowledges the record according to the exit status.
+//! `--exec`: runs a command for each record, and acknowledges the record according to the exit
+//! status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -24,24 +25,38 @@ use crate::output::report::count_of;
 
 const SHELL: &str = "/bin/sh";
 const NO_SHELL: &str = "cannot start /bin/sh for --exec";
-/// Records choose the names of header variables, so the prefix keeps them away from `PATH` and the like.
+/// Records choose the names of header variables, so the prefix keeps them away from `PATH` and the
+/// like.
 const PREFIX: &str = "KLOG_RECORD_";
 /// The space for key and headers. Linux guarantees 128 KiB for all arguments and variables.
 const VARIABLE_BYTES_MAX: usize = 64 << 10;
 /// The retry delay does not grow beyond this.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
-/// Has the shell parse the command without running it. A syntax error would otherwise fail every record until it is archived.
+/// Has the shell parse the command without running it. A syntax error would otherwise fail every
+/// record until it is archived.
 pub fn check_syntax(command: &str) -> anyhow::Result<()> {
-    let output = std::process::Command::new(SHELL).args(["-n", "-c", "--", command]).output().context(NO_SHELL)?;
+    let output = std::process::Command::new(SHELL)
+        .args(["-n", "-c", "--", command])
+        .output()
+        .context(NO_SHELL)?;
     if !output.status.success() {
-        return Err(Failure::usage(format!("invalid command for --exec: {}", String::from_utf8_lossy(&output.stderr).trim())).into());
+        return Err(Failure::usage(format!(
+            "invalid command for --exec: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        ))
+        .into());
     }
     Ok(())
 }
 
 /// Runs up to `-j` commands at a time. Always waits for the running ones before it returns.
-pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, options: &ShareOptions) -> anyhow::Result<()> {
+pub async fn run(
+    queue: &mut Queue<'_>,
+    printer: Printer<'_>,
+    command: &str,
+    options: &ShareOptions,
+) -> anyhow::Result<()> {
     let mut workers = Workers {
         command,
         printer,
@@ -77,7 +92,10 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, opt
     }
     let mut can_poll = true;
     while !workers.running.is_empty() {
-        queue.consumer.acknowledge(&Vec::from_iter(workers.delayed.drain(..).map(|job| job.delivery)), AcknowledgeType::Release);
+        queue.consumer.acknowledge(
+            &Vec::from_iter(workers.delayed.drain(..).map(|job| job.delivery)),
+            AcknowledgeType::Release,
+        );
         tokio::select! {
             Some(job) = workers.running.join_next() => {
                 let result = workers.finish(queue, job?);
@@ -89,9 +107,15 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>, command: &str, opt
     match (workers.error, workers.failed.len()) {
         (Some(error), _) => Err(error),
         (None, 0) => Ok(()),
-        (None, count) => Err(Failure::failed("exec_failed", format!("the command failed for {}", count_of(count as u64, "record")))
-            .hint("a record that reached the delivery limit is not delivered again; 'klog group reset' replays it")
-            .into()),
+        (None, count) => Err(Failure::failed(
+            "exec_failed",
+            format!("the command failed for {}", count_of(count as u64, "record")),
+        )
+        .hint(
+            "a record that reached the delivery limit is not delivered again; 'klog group reset' \
+             replays it",
+        )
+        .into()),
     }
 }
 
@@ -114,7 +138,8 @@ struct FinishedJob {
     status: io::Result<ExitStatus>,
 }
 
-/// A failed record keeps its lock and its slot for a while. Otherwise a short outage would use up the attempts of the whole backlog.
+/// A failed record keeps its lock and its slot for a while. Otherwise a short outage would use up
+/// the attempts of the whole backlog.
 struct DelayedRelease {
     delivery: ShareDelivery,
     since: Instant,
@@ -135,31 +160,48 @@ impl Workers<'_> {
         Ok(())
     }
 
-    /// Must run on the main thread: the runtime's threads block signals, and a child would inherit that mask.
-    fn spawn(&mut self, records: &ShareRecords, record: &ConsumerRecord<'_>, delivery: ShareDelivery) -> anyhow::Result<()> {
+    /// Must run on the main thread: the runtime's threads block signals, and a child would inherit
+    /// that mask.
+    fn spawn(
+        &mut self,
+        records: &ShareRecords,
+        record: &ConsumerRecord<'_>,
+        delivery: ShareDelivery,
+    ) -> anyhow::Result<()> {
         let tp = records.fetched().tp().clone();
         let mut input = Vec::new();
         super::format(&mut self.printer, &mut input, records.fetched(), record)?;
         let mut command = Command::new(SHELL);
         command.args(["-c", "--", self.command]).stdin(Stdio::piped());
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(PREFIX.as_bytes())) {
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(PREFIX.as_bytes()))
+        {
             command.env_remove(name);
         }
         set_variables(&mut command, &tp, record, delivery);
         let child = command.spawn().context(NO_SHELL)?;
-        self.running.spawn(async move { FinishedJob { tp, delivery, status: feed(child, input).await } });
+        self.running
+            .spawn(async move { FinishedJob { tp, delivery, status: feed(child, input).await } });
         Ok(())
     }
 
-    fn finish(&mut self, queue: &mut Queue<'_>, FinishedJob { tp, delivery, status }: FinishedJob) -> anyhow::Result<()> {
+    fn finish(
+        &mut self,
+        queue: &mut Queue<'_>,
+        FinishedJob { tp, delivery, status }: FinishedJob,
+    ) -> anyhow::Result<()> {
         let status = status.context("cannot run the command of --exec")?;
         let offset = delivery.offset();
         queue.record_activity();
-        // These are the shell's statuses for "not executable" and "not found". Retrying would archive the whole queue.
-        // Closing the consumer releases the record.
+        // These are the shell's statuses for "not executable" and "not found". Retrying would
+        // archive the whole queue. Closing the consumer releases the record.
         if matches!(status.code(), Some(126 | 127)) {
-            let message = format!("the command of --exec cannot be run ({status}); released {tp}, offset {offset}");
-            return Err(Failure::failed("exec_failed", message).hint("check the program's path and permissions").into());
+            let message = format!(
+                "the command of --exec cannot be run ({status}); released {tp}, offset {offset}"
+            );
+            return Err(Failure::failed("exec_failed", message)
+                .hint("check the program's path and permissions")
+                .into());
         }
         if status.success() {
             queue.consumer.acknowledge(&[delivery], AcknowledgeType::Accept);
@@ -168,9 +210,15 @@ impl Workers<'_> {
         } else {
             self.consecutive_failures = self.consecutive_failures.saturating_add(1);
             let failures = self.consecutive_failures.max(delivery.count().unsigned_abs().into());
-            let delay = self.retry_delay.saturating_mul(2_u32.saturating_pow(failures - 1)).min(RETRY_DELAY_MAX.max(self.retry_delay));
+            let delay = self
+                .retry_delay
+                .saturating_mul(2_u32.saturating_pow(failures - 1))
+                .min(RETRY_DELAY_MAX.max(self.retry_delay));
             self.delayed.push(DelayedRelease { delivery, since: Instant::now(), delay });
-            queue.out.warn(format!("the command failed ({status}) on delivery {} of {tp}, offset {offset}", delivery.count()));
+            queue.out.warn(format!(
+                "the command failed ({status}) on delivery {} of {tp}, offset {offset}",
+                delivery.count()
+            ));
             self.failed.extend(queue.is_bounded().then_some((tp, offset)));
         }
         Ok(())
@@ -186,11 +234,21 @@ async fn feed(mut child: Child, input: Vec<u8>) -> io::Result<ExitStatus> {
     };
     drop(stdin);
     let status = child.wait().await;
-    written.or_else(|error| if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) }).and(status)
+    written
+        .or_else(
+            |error| if error.kind() == io::ErrorKind::BrokenPipe { Ok(()) } else { Err(error) },
+        )
+        .and(status)
 }
 
-/// Omits a key or header that is null, contains NUL or does not fit. Of repeated headers, the last one counts.
-fn set_variables(command: &mut Command, tp: &TopicPartition, record: &ConsumerRecord<'_>, delivery: ShareDelivery) {
+/// Omits a key or header that is null, contains NUL or does not fit. Of repeated headers, the last
+/// one counts.
+fn set_variables(
+    command: &mut Command,
+    tp: &TopicPartition,
+    record: &ConsumerRecord<'_>,
+    delivery: ShareDelivery,
+) {
     let metadata = [
         ("TOPIC", tp.topic.to_string()),
         ("PARTITION", tp.partition.to_string()),
@@ -199,14 +257,23 @@ fn set_variables(command: &mut Command, tp: &TopicPartition, record: &ConsumerRe
         ("DELIVERY_COUNT", delivery.count().to_string()),
     ];
     command.envs(metadata.map(|(name, value)| (format!("{PREFIX}{name}"), value)));
-    let letter = |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' };
+    let letter = |byte: &u8| {
+        if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' }
+    };
     let headers: BTreeMap<String, Option<&[u8]>> = record
         .headers
-        .map(|header| (format!("{PREFIX}HEADER_{}", String::from_iter(header.key.iter().map(letter))), header.value))
+        .map(|header| {
+            (
+                format!("{PREFIX}HEADER_{}", String::from_iter(header.key.iter().map(letter))),
+                header.value,
+            )
+        })
         .collect_map();
     let mut free = VARIABLE_BYTES_MAX;
     for (name, value) in [(format!("{PREFIX}KEY"), record.key)].into_iter().chain(headers) {
-        if let Some(value) = value.filter(|value| name.len() + value.len() <= free && !value.contains(&0)) {
+        if let Some(value) =
+            value.filter(|value| name.len() + value.len() <= free && !value.contains(&0))
+        {
             free -= name.len() + value.len();
             command.env(name, OsStr::from_bytes(value));
         }

@@ -25,7 +25,10 @@ pub struct ShareOptions {
 
 impl ShareOptions {
     /// Returns `None` without `--share`.
-    pub fn new(args: &ConsumeArgs, connection: &ConnectionArgs) -> Result<Option<ShareOptions>, Failure> {
+    pub fn new(
+        args: &ConsumeArgs,
+        connection: &ConnectionArgs,
+    ) -> Result<Option<ShareOptions>, Failure> {
         let missing = [
             ("--jobs requires --exec", args.jobs.is_some() && args.exec.is_none()),
             ("--retry-delay requires --exec", args.retry_delay.is_some() && args.exec.is_none()),
@@ -44,28 +47,45 @@ impl ShareOptions {
             ("tail", args.tail.is_some(), "the broker selects the records"),
             ("order", args.order.is_some(), "the broker selects the records"),
             ("control", args.control, "share groups do not deliver transaction markers"),
-            ("grep", !args.grep.is_empty(), "records that do not match would be lost to the whole group"),
+            (
+                "grep",
+                !args.grep.is_empty(),
+                "records that do not match would be lost to the whole group",
+            ),
         ];
         if let Some((flag, _, reason)) = conflicts.into_iter().find(|(_, is_given, _)| *is_given) {
             return Err(Failure::usage(format!("cannot use --{flag} with --share: {reason}")));
         }
         if args.isolation.is_some() || connection.property("isolation.level").is_some() {
-            return Err(Failure::usage("cannot set the isolation level with --share: it is a config of the group")
-                .hint(format!("run: klog group config set {} share.isolation.level=read_committed", shell_quote(group))));
+            return Err(Failure::usage(
+                "cannot set the isolation level with --share: it is a config of the group",
+            )
+            .hint(format!(
+                "run: klog group config set {} share.isolation.level=read_committed",
+                shell_quote(group)
+            )));
         }
         if connection.property("enable.auto.commit").is_some() {
-            return Err(Failure::usage("cannot use enable.auto.commit with --share: every record is acknowledged")
-                .hint("to read records without removing them from the queue, omit --share"));
+            return Err(Failure::usage(
+                "cannot use enable.auto.commit with --share: every record is acknowledged",
+            )
+            .hint("to read records without removing them from the queue, omit --share"));
         }
         let is_unsupported = |text: &&String| {
-            text.starts_with("e@") || parse_offset(text).is_ok_and(|range| range.to.is_some() || range.from == Some(OffsetExpr::Stored))
+            text.starts_with("e@")
+                || parse_offset(text)
+                    .is_ok_and(|range| range.to.is_some() || range.from == Some(OffsetExpr::Stored))
         };
         if let Some(text) = args.offset.iter().find(is_unsupported) {
-            return Err(Failure::usage(format!("cannot use -o {text} with --share: -o only sets where a new group starts"))
-                .hint("use start, end, N, +N, -N or @TIME, and -e or -c to stop"));
+            return Err(Failure::usage(format!(
+                "cannot use -o {text} with --share: -o only sets where a new group starts"
+            ))
+            .hint("use start, end, N, +N, -N or @TIME, and -e or -c to stop"));
         }
         if args.exec.as_ref().is_some_and(|command| command.trim().is_empty()) {
-            return Err(Failure::usage("the command of --exec is empty, so it would accept every record"));
+            return Err(Failure::usage(
+                "the command of --exec is empty, so it would accept every record",
+            ));
         }
         let jobs = args.jobs.unwrap_or(1);
         if !(1..=JOBS_MAX).contains(&jobs) {
@@ -79,10 +99,12 @@ impl ShareOptions {
         }))
     }
 
-    /// Adapts the printer's options. It must not skip records before `-o N`, and a command gets the exact bytes.
+    /// Adapts the printer's options. It must not skip records before `-o N`, and a command gets the
+    /// exact bytes.
     pub fn adapt(&self, args: &ConsumeArgs, options: &mut Options) {
         options.range.to = None;
-        // Automatic decoding on a terminal tolerates errors, and would make a command's input depend on klog's stdout.
+        // Automatic decoding on a terminal tolerates errors, and would make a command's input
+        // depend on klog's stdout.
         options.decoding.take_if(|_| args.deserializer.is_empty());
         if self.command.is_none() {
             return;
@@ -92,7 +114,9 @@ impl ShareOptions {
             Layout::Plain { key, null, .. } if args.delimiter.is_none() && options.jq.is_none() => {
                 Layout::Plain { key, end: Vec::new(), null }
             }
-            Layout::Format(format) => Layout::Format(Box::new(format.with_rendering(Rendering::Raw))),
+            Layout::Format(format) => {
+                Layout::Format(Box::new(format.with_rendering(Rendering::Raw)))
+            }
             layout @ (Layout::Plain { .. } | Layout::Json | Layout::Csv) => layout,
         };
     }

@@ -14,12 +14,14 @@ use crate::cmd::consume::stdout::{FlushProgress, FlushUntil, TrackedStdout, UNME
 
 /// The most records that are acquired at a time. It is the Java consumer's default.
 const WINDOW_MAX: usize = 500;
-/// The window holds as many records as the reader takes in this time, which leaves the rest to other members.
+/// The window holds as many records as the reader takes in this time, which leaves the rest to
+/// other members.
 const WINDOW_TIME: Duration = Duration::from_millis(200);
 
 /// Prints records until the queue closes or one cannot be printed.
 pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>) -> anyhow::Result<()> {
-    let mut writer = RecordWriter { stdout: TrackedStdout::open(true)?, printer, unread: Vec::new() };
+    let mut writer =
+        RecordWriter { stdout: TrackedStdout::open(true)?, printer, unread: Vec::new() };
     // Records that are never accepted would use up their delivery attempts.
     anyhow::ensure!(writer.stdout.is_measurable(), "cannot acknowledge records: {UNMEASURABLE}");
     let mut window = 1;
@@ -36,8 +38,10 @@ pub async fn run(queue: &mut Queue<'_>, printer: Printer<'_>) -> anyhow::Result<
         writer.accept_read(queue, records.fetched().tp());
         result?;
         queue.record_activity();
-        // Records left over after `| head` lose a delivery attempt, so the window also stays well below the number printed.
-        let by_speed = records.deliveries().len() as f64 * WINDOW_TIME.div_duration_f64(started.elapsed());
+        // Records left over after `| head` lose a delivery attempt, so the window also stays well
+        // below the number printed.
+        let by_speed =
+            records.deliveries().len() as f64 * WINDOW_TIME.div_duration_f64(started.elapsed());
         window = (by_speed as usize).min(writer.printer.printed as usize / 4).clamp(1, WINDOW_MAX);
     }
     Ok(())
@@ -60,20 +64,32 @@ impl RecordWriter<'_> {
         let index = self.stdout.index(tp);
         let mut failure = None;
         let flow = records.for_each(|record, delivery| {
-            // Continue after a bad record, or each rerun would also use up a delivery attempt of the records behind it.
-            if let Err(error) = super::format(&mut self.printer, self.stdout.buffer(), fetched, record) {
+            // Continue after a bad record, or each rerun would also use up a delivery attempt of
+            // the records behind it.
+            if let Err(error) =
+                super::format(&mut self.printer, self.stdout.buffer(), fetched, record)
+            {
                 failure.get_or_insert(error);
                 return ControlFlow::Continue(());
             }
             self.unread.push(delivery);
-            let result = if self.stdout.end_record(index, record.offset.next()) { self.flush(queue, tp) } else { Ok(()) };
-            if result.is_err() || queue.shutdown.is_requested() { ControlFlow::Break(result) } else { ControlFlow::Continue(()) }
+            let result = if self.stdout.end_record(index, record.offset.next()) {
+                self.flush(queue, tp)
+            } else {
+                Ok(())
+            };
+            if result.is_err() || queue.shutdown.is_requested() {
+                ControlFlow::Break(result)
+            } else {
+                ControlFlow::Continue(())
+            }
         })?;
         let written = flow.break_value().unwrap_or(Ok(())).and_then(|()| self.flush(queue, tp));
         failure.map_or(written.map_err(Into::into), |failure| Err(failure.into()))
     }
 
-    /// Blocks until the reader has read all output, or until a signal. The consumer's tasks renew the locks meanwhile.
+    /// Blocks until the reader has read all output, or until a signal. The consumer's tasks renew
+    /// the locks meanwhile.
     fn flush(&mut self, queue: &Queue<'_>, tp: &TopicPartition) -> io::Result<()> {
         let started = Instant::now();
         let bytes_len = self.stdout.buffered_len();

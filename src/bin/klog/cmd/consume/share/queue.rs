@@ -18,7 +18,8 @@ use crate::process::signals::Shutdown;
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Errors that last for less than this, as in a leader change, are not reported.
 const WARN_AFTER: Duration = Duration::from_secs(2);
-/// With `-e`, a partition without a stored start offset counts as finished after fetches have been empty for this long.
+/// With `-e`, a partition without a stored start offset counts as finished after fetches have been
+/// empty for this long.
 const UNKNOWN_LAG_WAIT: Duration = Duration::from_secs(2);
 
 pub struct Queue<'a> {
@@ -94,11 +95,17 @@ impl<'a> Queue<'a> {
         Ok(())
     }
 
-    async fn next_records(&mut self, records_max: usize) -> Result<Option<ShareRecords>, ClientError> {
+    async fn next_records(
+        &mut self,
+        records_max: usize,
+    ) -> Result<Option<ShareRecords>, ClientError> {
         match self.consumer.poll(records_max, POLL_TIMEOUT).await? {
             Some(ShareEvent::Records(records)) => return Ok(Some(records)),
             Some(ShareEvent::Unconfirmed { tp, count, error }) => {
-                self.out.warn(format!("{} of {tp} may be delivered again: {error}", count_of(count as u64, "record")));
+                self.out.warn(format!(
+                    "{} of {tp} may be delivered again: {error}",
+                    count_of(count as u64, "record")
+                ));
             }
             _ => {}
         }
@@ -115,12 +122,21 @@ impl<'a> Queue<'a> {
     /// Applies `-e` and `--timeout`. Call it when no record is being processed.
     pub async fn check_end(&mut self) -> anyhow::Result<()> {
         let mut error = self.consumer.retriable_error();
-        let idle_for = self.consumer.is_idle().then(|| self.idle_since.get_or_insert_with(Instant::now).elapsed());
+        let idle_for = self
+            .consumer
+            .is_idle()
+            .then(|| self.idle_since.get_or_insert_with(Instant::now).elapsed());
         if let Some(idle_for) = idle_for.filter(|_| self.options.exit) {
             if Instant::now() < self.next_lag_check {
                 return Ok(());
             }
-            match self.shutdown.clone().run_until_requested(self.is_drained(idle_for)).await.unwrap_or(Ok(false)) {
+            match self
+                .shutdown
+                .clone()
+                .run_until_requested(self.is_drained(idle_for))
+                .await
+                .unwrap_or(Ok(false))
+            {
                 Ok(is_drained) => self.is_finished = is_drained,
                 Err(cause) if cause.is_retriable() => error = Some(cause),
                 Err(cause) => return Err(cause.into()),
@@ -130,12 +146,18 @@ impl<'a> Queue<'a> {
         // Joining the group does not count as idle time.
         let is_joining = self.received == 0 && self.idle_since.is_none() && error.is_none();
         let grace = if is_joining { self.client.config().api_timeout } else { Duration::ZERO };
-        let has_timed_out = self.options.timeout.is_some_and(|timeout| self.last_activity.elapsed() >= timeout.saturating_add(grace));
+        let has_timed_out = self
+            .options
+            .timeout
+            .is_some_and(|timeout| self.last_activity.elapsed() >= timeout.saturating_add(grace));
         match error {
             _ if self.is_finished => Ok(()),
             Some(error) => self.on_error(error, has_timed_out),
             None if has_timed_out && (self.has_goal() || is_joining) => {
-                let message = format!("timed out before the end (--timeout), after {}", count_of(self.received, "record"));
+                let message = format!(
+                    "timed out before the end (--timeout), after {}",
+                    count_of(self.received, "record")
+                );
                 Err(Failure::failed("timeout", message).into())
             }
             None => {
@@ -150,12 +172,19 @@ impl<'a> Queue<'a> {
     /// Sends the last acknowledgements, leaves the group and returns the result of the run.
     pub async fn close(self, result: anyhow::Result<()>) -> anyhow::Result<()> {
         let is_interrupted = self.shutdown.is_requested() && self.has_goal() && !self.is_complete();
-        let closed = self.consumer.close().await.context("the last acknowledgements failed, so records may be delivered again");
+        let closed = self
+            .consumer
+            .close()
+            .await
+            .context("the last acknowledgements failed, so records may be delivered again");
         let records = count_of(self.received, "record");
         self.out.debug(&records);
         match result {
             Err(error) if !error::is_broken_pipe(&error) => Err(error),
-            _ if is_interrupted => closed.and(Err(Failure::interrupted(format!("interrupted before the end, after {records}")).into())),
+            _ if is_interrupted => closed.and(Err(Failure::interrupted(format!(
+                "interrupted before the end, after {records}"
+            ))
+            .into())),
             result => closed.and(result),
         }
     }
@@ -184,9 +213,12 @@ impl<'a> Queue<'a> {
         let ends = start::watermarks(self.client, &self.topics).await?;
         let offsets = self.client.admin().share_group_offsets(self.group).await?;
         let is_drained = |tp: &TopicPartition| {
-            let (start, lag) = offsets.get(tp).map_or((None, None), |offset| (offset.start, offset.lag));
+            let (start, lag) =
+                offsets.get(tp).map_or((None, None), |offset| (offset.start, offset.lag));
             lag == Some(0)
-                || ends.of(tp).is_some_and(|(log_start, end)| start.max(Some(log_start)) >= Some(end))
+                || ends
+                    .of(tp)
+                    .is_some_and(|(log_start, end)| start.max(Some(log_start)) >= Some(end))
                 || (start.is_none() && idle_for >= UNKNOWN_LAG_WAIT)
         };
         Ok(ends.partitions().all(is_drained))

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use klog::client::{Admin, AlterConfig, AlterOp, Client, ClientError, ConfigSource, ErrorCode, GroupKind, Isolation, try_concurrently};
+use klog::client::{
+    Admin, AlterConfig, AlterOp, Client, ClientError, ConfigSource, ErrorCode, GroupKind,
+    Isolation, try_concurrently,
+};
 use klog::toolkit::format::offset_expr::{OffsetExpr, OffsetRange};
 use klog::toolkit::groups::GroupState;
 use klog::toolkit::offsets::{self, Watermarks};
@@ -16,16 +19,30 @@ use crate::output::report::list_of;
 
 const RESET_CONFIG: &str = "share.auto.offset.reset";
 
-/// Stores start offsets for the group's new topics, unless the group's config already decides where they start.
-pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from: Option<OffsetExpr>, out: Output) -> anyhow::Result<()> {
+/// Stores start offsets for the group's new topics, unless the group's config already decides where
+/// they start.
+pub async fn initialize(
+    client: &Client,
+    group: &str,
+    topics: &[TopicName],
+    from: Option<OffsetExpr>,
+    out: Output,
+) -> anyhow::Result<()> {
     let admin = client.admin();
     let cluster = client.cluster();
     let known = admin.share_group_offsets(group).await.map_err(explain_unsupported)?;
-    let (old, new): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(|topic| known.keys().any(|tp| tp.topic == *topic));
+    let (old, new): (Vec<_>, Vec<_>) =
+        topics.iter().cloned().partition(|topic| known.keys().any(|tp| tp.topic == *topic));
     if from.is_some() && !old.is_empty() {
-        out.info(format!("resuming share group '{group}'; -o applies only to topics that it has not consumed before"));
+        out.info(format!(
+            "resuming share group '{group}'; -o applies only to topics that it has not consumed \
+             before"
+        ));
     }
-    let partitions = old.iter().filter_map(|name| cluster.topics.get(name)).flat_map(|topic| topic.partitions.iter().map(|p| topic.tp(p)));
+    let partitions = old
+        .iter()
+        .filter_map(|name| cluster.topics.get(name))
+        .flat_map(|topic| topic.partitions.iter().map(|p| topic.tp(p)));
     let added: Vec<_> = partitions.filter(|tp| !known.contains_key(tp)).collect();
     if new.is_empty() && added.is_empty() {
         return Ok(());
@@ -40,14 +57,19 @@ pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from
         _ => None,
     };
     if !added.is_empty() && configured != Some(OffsetExpr::Start) {
-        out.warn(format!("the group skips existing records in new partitions unless {RESET_CONFIG} is earliest: {}", list_of(added)));
+        out.warn(format!(
+            "the group skips existing records in new partitions unless {RESET_CONFIG} is \
+             earliest: {}",
+            list_of(added)
+        ));
     }
     if new.is_empty() {
         return Ok(());
     }
     let is_new_group = check_type(&admin, group).await?;
     let is_set = config.as_ref().map(|entry| entry.source == ConfigSource::Group);
-    let start = start_offset(OffsetRange { from, to: None }, client.config().consumer.offset_reset, false);
+    let start =
+        start_offset(OffsetRange { from, to: None }, client.config().consumer.offset_reset, false);
     if from.is_none() && start == OffsetExpr::Start && is_set == Some(true) {
         return Ok(());
     }
@@ -58,20 +80,35 @@ pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from
             if missing.is_empty() || configured == Some(start) {
                 return Ok(());
             }
-            let message = format!("cannot set the start offsets of {}: share group '{group}' has active members", list_of(missing));
-            let hint = format!("stop them, or omit -o after running: klog group config set {} {RESET_CONFIG}=earliest", shell_quote(group));
+            let message = format!(
+                "cannot set the start offsets of {}: share group '{group}' has active members",
+                list_of(missing)
+            );
+            let hint = format!(
+                "stop them, or omit -o after running: klog group config set {} \
+                 {RESET_CONFIG}=earliest",
+                shell_quote(group)
+            );
             return Err(Failure::failed("group_active", message).hint(hint).into());
         }
         result => result?,
     }
     if is_set.is_none() {
-        out.warn(format!("set the start offsets without regard to {RESET_CONFIG}: reading it needs DescribeConfigs on the group"));
+        out.warn(format!(
+            "set the start offsets without regard to {RESET_CONFIG}: reading it needs \
+             DescribeConfigs on the group"
+        ));
     }
-    // With the broker's default, `latest`, the group would skip the first records of partitions that are added later.
+    // With the broker's default, `latest`, the group would skip the first records of partitions
+    // that are added later.
     if is_new_group && is_set == Some(false) {
-        let change = AlterConfig { name: RESET_CONFIG.to_owned(), op: AlterOp::Set("earliest".to_owned()) };
+        let change =
+            AlterConfig { name: RESET_CONFIG.to_owned(), op: AlterOp::Set("earliest".to_owned()) };
         if let Err(error) = admin.alter_group_configs(group, &[change], false).await {
-            out.warn(format!("cannot set {RESET_CONFIG}, so partitions that are added later start at their end: {error}"));
+            out.warn(format!(
+                "cannot set {RESET_CONFIG}, so partitions that are added later start at their \
+                 end: {error}"
+            ));
         }
     }
     Ok(())
@@ -80,43 +117,71 @@ pub async fn initialize(client: &Client, group: &str, topics: &[TopicName], from
 /// Fails if the group has another type. Returns whether it has yet to be created.
 async fn check_type(admin: &Admin, group: &str) -> anyhow::Result<bool> {
     let state = match GroupState::fetch(admin, group).await {
-        // Other members use topics that this principal may not describe. The broker still checks the type.
-        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => return Ok(false),
+        // Other members use topics that this principal may not describe. The broker still checks
+        // the type.
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+            return Ok(false);
+        }
         result => result?,
     };
     if state.exists() && state.info.kind != GroupKind::Share {
-        let message = format!("group '{group}' is a {} group, not a share group", state.info.kind.as_str());
-        return Err(Failure::failed("group_type", message).hint("choose another name for --share").into());
+        let message =
+            format!("group '{group}' is a {} group, not a share group", state.info.kind.as_str());
+        return Err(Failure::failed("group_type", message)
+            .hint("choose another name for --share")
+            .into());
     }
     Ok(!state.exists())
 }
 
 /// Fetches the start and end offsets of all partitions of `topics`.
 pub async fn watermarks(client: &Client, topics: &[TopicName]) -> Result<Watermarks, ClientError> {
-    let tps = try_concurrently(topics.iter().map(|topic| offsets::list_partitions(client, topic.as_str(), None))).await?.concat();
+    let tps = try_concurrently(
+        topics.iter().map(|topic| offsets::list_partitions(client, topic.as_str(), None)),
+    )
+    .await?
+    .concat();
     Watermarks::fetch(&client.admin(), &tps, Isolation::ReadUncommitted).await?.require_all()
 }
 
-async fn new_topics(admin: &Admin, group: &str, topics: &[TopicName]) -> Result<Vec<TopicName>, ClientError> {
-    let known: BTreeSet<TopicName> = admin.share_group_offsets(group).await?.into_keys().map(|tp| tp.topic).collect();
+async fn new_topics(
+    admin: &Admin,
+    group: &str,
+    topics: &[TopicName],
+) -> Result<Vec<TopicName>, ClientError> {
+    let known: BTreeSet<TopicName> =
+        admin.share_group_offsets(group).await?.into_keys().map(|tp| tp.topic).collect();
     Ok(topics.iter().filter(|topic| !known.contains(*topic)).cloned().collect())
 }
 
-async fn store(client: &Client, group: &str, topics: &[TopicName], start: OffsetExpr) -> Result<(), ClientError> {
+async fn store(
+    client: &Client,
+    group: &str,
+    topics: &[TopicName],
+    start: OffsetExpr,
+) -> Result<(), ClientError> {
     let admin = client.admin();
     let mut starts = offsets::resolve(&admin, start, &watermarks(client, topics).await?).await?;
-    // The request is unconditional, so check again as late as possible: another member may have come and gone.
+    // The request is unconditional, so check again as late as possible: another member may have
+    // come and gone.
     let new = new_topics(&admin, group, topics).await?;
     starts.retain(|(tp, _)| new.contains(&tp.topic));
     if starts.is_empty() {
         return Ok(());
     }
-    admin.alter_share_group_offsets(group, &starts).await?.into_iter().try_for_each(|(_, result)| result)
+    admin
+        .alter_share_group_offsets(group, &starts)
+        .await?
+        .into_iter()
+        .try_for_each(|(_, result)| result)
 }
 
 fn explain_unsupported(error: ClientError) -> anyhow::Error {
-    match matches!(error, ClientError::Unsupported { .. }) || error.code() == Some(ErrorCode::UnsupportedVersion) {
-        true => anyhow::Error::from(error).context("--share requires brokers with share groups (Kafka 4.2 or later)"),
+    match matches!(error, ClientError::Unsupported { .. })
+        || error.code() == Some(ErrorCode::UnsupportedVersion)
+    {
+        true => anyhow::Error::from(error)
+            .context("--share requires brokers with share groups (Kafka 4.2 or later)"),
         false => error.into(),
     }
 }

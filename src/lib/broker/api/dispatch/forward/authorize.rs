@@ -1,7 +1,8 @@
-//! Authorizes a request on the node that received it, before it is forwarded. The controller may have no authorizer, or a laxer one.
+//! Authorizes a request on the node that received it, before it is forwarded. The controller may
+//! have no authorizer, or a laxer one.
 //!
-//! The denied part of a request goes to the local handler, which checks it again, logs the denial and builds the usual error. So does a
-//! config value that only this node can find invalid.
+//! The denied part of a request goes to the local handler, which checks it again, logs the denial
+//! and builds the usual error. So does a config value that only this node can find invalid.
 
 use bytes::Bytes;
 
@@ -29,40 +30,68 @@ pub struct AuthorizedParts {
 }
 
 /// Splits a request by what this node's authorizer allows.
-pub fn split_by_permission(cx: &Context, responder: Responder, frame: &Bytes) -> Result<AuthorizedParts, Close> {
-    let all =
-        |is_allowed: bool| Ok(AuthorizedParts { allowed: is_allowed.then(|| frame.clone()), denied: (!is_allowed).then(|| frame.clone()) });
+pub fn split_by_permission(
+    cx: &Context,
+    responder: Responder,
+    frame: &Bytes,
+) -> Result<AuthorizedParts, Close> {
+    let all = |is_allowed: bool| {
+        Ok(AuthorizedParts {
+            allowed: is_allowed.then(|| frame.clone()),
+            denied: (!is_allowed).then(|| frame.clone()),
+        })
+    };
     let on_cluster = |operation| cx.has_right(operation, AclResource::Cluster);
     let may_configure = |kind, name: &str| cx.has_right(AlterConfigs, config_resource(kind, name));
     let may_delete = |name: &str| cx.has_right(Delete, AclResource::Topic(name));
-    let may_delete_named = |name: &String| may_delete(name) && cx.has_right(Describe, AclResource::Topic(name));
+    let may_delete_named =
+        |name: &String| may_delete(name) && cx.has_right(Describe, AclResource::Topic(name));
     let may_delete_topic = |topic: &RequestTopic| match &topic.name {
         Some(name) => may_delete_named(name),
-        None => cx.node.image().topic_by_id(topic.topic_id).is_some_and(|topic| may_delete(topic.name.as_str())),
+        None => cx
+            .node
+            .image()
+            .topic_by_id(topic.topic_id)
+            .is_some_and(|topic| may_delete(topic.name.as_str())),
     };
     let may_replace = |r: &k33_alter_configs::RequestResource| {
         let values = r.configs.iter().map(|config| (&config.name, &config.value));
-        may_configure(r.resource_type, &r.resource_name) && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
+        may_configure(r.resource_type, &r.resource_name)
+            && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
     };
     let may_alter = |r: &k44_incremental_alter_configs::RequestResource| {
-        let added = r.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
+        let added =
+            r.configs.iter().filter(|config| matches!(config.config_operation, SET | APPEND));
         let values = added.map(|config| (&config.name, &config.value));
-        may_configure(r.resource_type, &r.resource_name) && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
+        may_configure(r.resource_type, &r.resource_name)
+            && check_cordon(cx, r.resource_type, &r.resource_name, values).is_ok()
     };
     match responder.api {
-        Api::AlterConfigs => split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, may_replace),
-        Api::IncrementalAlterConfigs => split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, may_alter),
+        Api::AlterConfigs => {
+            split(frame, |r: &mut AlterConfigsRequest| &mut r.resources, may_replace)
+        }
+        Api::IncrementalAlterConfigs => {
+            split(frame, |r: &mut IncrementalAlterConfigsRequest| &mut r.resources, may_alter)
+        }
         _ if cx.inside || cx.node.authorizer.is_none() => all(true),
         Api::CreateTopics if on_cluster(Create) => all(true),
-        Api::CreateTopics => {
-            split(frame, |r: &mut CreateTopicsRequest| &mut r.topics, |topic| cx.has_right(Create, AclResource::Topic(&topic.name)))
-        }
+        Api::CreateTopics => split(
+            frame,
+            |r: &mut CreateTopicsRequest| &mut r.topics,
+            |topic| cx.has_right(Create, AclResource::Topic(&topic.name)),
+        ),
         Api::DeleteTopics if on_cluster(Delete) => all(true),
-        Api::DeleteTopics if responder.version < 6 => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topic_names, may_delete_named),
-        Api::DeleteTopics => split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic),
-        Api::CreatePartitions => {
-            split(frame, |r: &mut CreatePartitionsRequest| &mut r.topics, |topic| cx.has_right(Alter, AclResource::Topic(&topic.name)))
+        Api::DeleteTopics if responder.version < 6 => {
+            split(frame, |r: &mut DeleteTopicsRequest| &mut r.topic_names, may_delete_named)
         }
+        Api::DeleteTopics => {
+            split(frame, |r: &mut DeleteTopicsRequest| &mut r.topics, may_delete_topic)
+        }
+        Api::CreatePartitions => split(
+            frame,
+            |r: &mut CreatePartitionsRequest| &mut r.topics,
+            |topic| cx.has_right(Alter, AclResource::Topic(&topic.name)),
+        ),
         Api::AlterClientQuotas => all(on_cluster(AlterConfigs)),
         Api::ListPartitionReassignments | Api::DescribeQuorum => all(on_cluster(Describe)),
         _ => all(on_cluster(Alter)),
@@ -85,27 +114,50 @@ fn split<R: ApiRequest, T>(
         *items(&mut request) = part;
         Bytes::from(encode_request(&header, &request).bytes)
     };
-    Ok(AuthorizedParts { allowed: (!allowed.is_empty()).then(|| encode(allowed)), denied: Some(encode(denied)) })
+    Ok(AuthorizedParts {
+        allowed: (!allowed.is_empty()).then(|| encode(allowed)),
+        denied: Some(encode(denied)),
+    })
 }
 
-/// Adds the response for the denied part to the controller's, and removes what the client may not see.
-pub fn merge(cx: &Context, responder: Responder, allowed: ResponseBuffer, denied: Option<ResponseBuffer>) -> Result<ResponseBuffer, Close> {
+/// Adds the response for the denied part to the controller's, and removes what the client may not
+/// see.
+pub fn merge(
+    cx: &Context,
+    responder: Responder,
+    allowed: ResponseBuffer,
+    denied: Option<ResponseBuffer>,
+) -> Result<ResponseBuffer, Close> {
     let version = responder.version;
     match responder.api {
-        Api::CreateTopics if cx.node.authorizer.is_some() => combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
-            let hidden = all
-                .topics
-                .iter_mut()
-                .filter(|topic| topic.error_code == 0 && !cx.has_right(DescribeConfigs, AclResource::Topic(&topic.name)));
-            hidden.for_each(|topic| *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id));
-            all.topics.extend(denied.topics);
-        }),
+        Api::CreateTopics if cx.node.authorizer.is_some() => {
+            combine::<CreateTopicsRequest>(version, allowed, denied, |all, denied| {
+                let hidden = all.topics.iter_mut().filter(|topic| {
+                    topic.error_code == 0
+                        && !cx.has_right(DescribeConfigs, AclResource::Topic(&topic.name))
+                });
+                hidden.for_each(|topic| {
+                    *topic = k19_create_topics::without_configs(topic.name.clone(), topic.topic_id)
+                });
+                all.topics.extend(denied.topics);
+            })
+        }
         _ if denied.is_none() => Ok(allowed),
-        Api::DeleteTopics => combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
-        Api::CreatePartitions => combine::<CreatePartitionsRequest>(version, allowed, denied, |all, r| all.results.extend(r.results)),
-        Api::AlterConfigs => combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses)),
+        Api::DeleteTopics => combine::<DeleteTopicsRequest>(version, allowed, denied, |all, r| {
+            all.responses.extend(r.responses)
+        }),
+        Api::CreatePartitions => {
+            combine::<CreatePartitionsRequest>(version, allowed, denied, |all, r| {
+                all.results.extend(r.results)
+            })
+        }
+        Api::AlterConfigs => combine::<AlterConfigsRequest>(version, allowed, denied, |all, r| {
+            all.responses.extend(r.responses)
+        }),
         Api::IncrementalAlterConfigs => {
-            combine::<IncrementalAlterConfigsRequest>(version, allowed, denied, |all, r| all.responses.extend(r.responses))
+            combine::<IncrementalAlterConfigsRequest>(version, allowed, denied, |all, r| {
+                all.responses.extend(r.responses)
+            })
         }
         // No other request is split.
         _ => Err(Close),
@@ -120,7 +172,9 @@ fn combine<R: ApiRequest>(
 ) -> Result<ResponseBuffer, Close> {
     let mut out = ResponseBuffer::default();
     out.throttle(allowed.throttle_ms());
-    let decode = |encoded: ResponseBuffer| decode_response::<R>(version, encoded.into_frame()).map_err(|_| Close);
+    let decode = |encoded: ResponseBuffer| {
+        decode_response::<R>(version, encoded.into_frame()).map_err(|_| Close)
+    };
     let (correlation_id, mut response) = decode(allowed)?;
     extend(&mut response, denied.map(decode).transpose()?.unwrap_or_default().1);
     out.put(R::API, version, correlation_id, &response, &[]);

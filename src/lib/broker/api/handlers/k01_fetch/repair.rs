@@ -1,18 +1,26 @@
-//! A Fetch from a broker that repairs its replica. Any replica serves it, up to its log end. It does not count as a follower's progress.
+//! A Fetch from a broker that repairs its replica. Any replica serves it, up to its log end. It
+//! does not count as a follower's progress.
 
 use std::sync::Arc;
 
 use crate::broker::api::context::Context;
 use crate::broker::runtime::supervisor::spawn_blocking_isolated;
 use crate::types::Offset;
-use crate::wire::api::k01_fetch::{FetchRequest, FetchResponse, ResponsePartition, ResponseTopic, VERIFIED_READ};
+use crate::wire::api::k01_fetch::{
+    FetchRequest, FetchResponse, ResponsePartition, ResponseTopic, VERIFIED_READ,
+};
 use crate::wire::codec::Records;
 use crate::wire::error::ErrorCode;
 
 /// Serves the request's first partition.
 pub(super) async fn handle(cx: &Context, request: FetchRequest) -> FetchResponse {
-    let Some((topic, wanted)) = request.topics.first().and_then(|topic| Some((topic, topic.partitions.first()?))) else {
-        return FetchResponse { error_code: ErrorCode::InvalidRequest.code(), ..FetchResponse::default() };
+    let Some((topic, wanted)) =
+        request.topics.first().and_then(|topic| Some((topic, topic.partitions.first()?)))
+    else {
+        return FetchResponse {
+            error_code: ErrorCode::InvalidRequest.code(),
+            ..FetchResponse::default()
+        };
     };
     let table = cx.node.partitions.table();
     let known = table.topic_by_id(topic.topic_id).or_else(|| table.topic(&topic.topic));
@@ -31,6 +39,10 @@ pub(super) async fn handle(cx: &Context, request: FetchRequest) -> FetchResponse
             super::error_partition(wanted.partition, ErrorCode::KafkaStorageError)
         }
     };
-    let topic = ResponseTopic { topic: topic.topic.clone(), topic_id: topic.topic_id, partitions: vec![response] };
+    let topic = ResponseTopic {
+        topic: topic.topic.clone(),
+        topic_id: topic.topic_id,
+        partitions: vec![response],
+    };
     FetchResponse { responses: vec![topic], ..FetchResponse::default() }
 }

@@ -1,7 +1,8 @@
 //! Finds the programs that a service's command would run, and their arguments. Nothing is executed.
 //!
-//! Variables, loops, functions and mounted scripts are followed. Text that only running the script would reveal becomes [`UNKNOWN`],
-//! which spreads to every value that is computed from it. If a condition is unknown, both branches are read.
+//! Variables, loops, functions and mounted scripts are followed. Text that only running the script
+//! would reveal becomes [`UNKNOWN`], which spreads to every value that is computed from it. If a
+//! condition is unknown, both branches are read.
 
 mod words;
 
@@ -107,7 +108,8 @@ impl Reader<'_> {
     }
 
     fn shadow(&mut self, name: &str, value: &str) {
-        self.shadowed.push((name.to_owned(), self.variables.insert(name.to_owned(), value.to_owned())));
+        self.shadowed
+            .push((name.to_owned(), self.variables.insert(name.to_owned(), value.to_owned())));
     }
 
     /// Restores the variables that were shadowed after the first `count`.
@@ -138,7 +140,8 @@ impl Reader<'_> {
             match (step.link, self.status) {
                 (Link::And, Some(false)) | (Link::Or, Some(true)) => {}
                 (Link::Or, None) => self.perhaps(&mut |reader| reader.step(step)),
-                // The commands in a chain of `&&` are expected to succeed, but not the test before a jump.
+                // The commands in a chain of `&&` are expected to succeed, but not the test before
+                // a jump.
                 (Link::And, None) => {
                     self.step(step);
                     self.status = None;
@@ -162,12 +165,20 @@ impl Reader<'_> {
     fn step(&mut self, step: &Step) {
         let input = std::mem::replace(&mut self.output, UNKNOWN.to_owned());
         match &step.statement {
-            Statement::Command(words) => return self.command(words, if step.link == Link::Pipe { &input } else { UNKNOWN }),
+            Statement::Command(words) => {
+                return self.command(words, if step.link == Link::Pipe { &input } else { UNKNOWN });
+            }
             Statement::Array { name, items } => {
                 let items = self.fields(items).join(SEPARATOR);
                 // `NAME+=(…)` appends.
-                match name.strip_suffix('+').map(|name| (name, self.variables.get(name).cloned().unwrap_or_default())) {
-                    Some((name, old)) => self.set(name, format!("{old}{SEPARATOR}{items}").trim_start_matches(SEPARATOR)),
+                match name
+                    .strip_suffix('+')
+                    .map(|name| (name, self.variables.get(name).cloned().unwrap_or_default()))
+                {
+                    Some((name, old)) => self.set(
+                        name,
+                        format!("{old}{SEPARATOR}{items}").trim_start_matches(SEPARATOR),
+                    ),
                     None => self.set(name, &items),
                 }
             }
@@ -176,7 +187,9 @@ impl Reader<'_> {
                 self.block(condition);
                 match self.status {
                     Some(is_true) => self.block(if is_true { then } else { otherwise }),
-                    None => [then, otherwise].into_iter().for_each(|branch| self.perhaps(&mut |reader| reader.block(branch))),
+                    None => [then, otherwise]
+                        .into_iter()
+                        .for_each(|branch| self.perhaps(&mut |reader| reader.block(branch))),
                 }
             }
             Statement::For { variable, items, body } => {
@@ -190,7 +203,9 @@ impl Reader<'_> {
             Statement::Loop(steps) => match steps.split_first() {
                 // As in `echo … | while read topic`.
                 Some((Step { statement: Statement::Command(words), .. }, body))
-                    if step.link == Link::Pipe && !input.contains(UNKNOWN) && words.iter().any(|word| word == "read") =>
+                    if step.link == Link::Pipe
+                        && !input.contains(UNKNOWN)
+                        && words.iter().any(|word| word == "read") =>
                 {
                     for line in input.lines() {
                         self.command(words, line);
@@ -201,7 +216,9 @@ impl Reader<'_> {
                     }
                 }
                 // In the second round, whatever the first one changed is unknown.
-                Some(_) | None => (0..2).for_each(|_| self.perhaps(&mut |reader| reader.block(steps))),
+                Some(_) | None => {
+                    (0..2).for_each(|_| self.perhaps(&mut |reader| reader.block(steps)))
+                }
             },
             Statement::Function(name, body) => {
                 self.functions.retain(|(known, _)| known != name);
@@ -209,7 +226,9 @@ impl Reader<'_> {
             }
             Statement::Opaque(text) => {
                 if self.spend(text.len()) {
-                    text.split(' ').filter_map(assignment).for_each(|(name, _)| self.set(name, UNKNOWN));
+                    text.split(' ')
+                        .filter_map(assignment)
+                        .for_each(|(name, _)| self.set(name, UNKNOWN));
                     self.script.skipped.push(text.clone());
                 }
             }
@@ -221,27 +240,37 @@ impl Reader<'_> {
     /// Reads the body of a loop once, and returns whether the loop goes on.
     fn round(&mut self, body: &[Step]) -> bool {
         self.block(body);
-        self.jump.take_if(|jump| matches!(jump, Jump::Continue | Jump::Break)) != Some(Jump::Break) && self.jump.is_none()
+        self.jump.take_if(|jump| matches!(jump, Jump::Continue | Jump::Break)) != Some(Jump::Break)
+            && self.jump.is_none()
     }
 
     fn command(&mut self, words: &[String], input: &str) {
         let (words, input) = match words.iter().position(|word| word == "<<<") {
-            Some(index) => (&words[..index], self.word(words.get(index + 1).map_or("", String::as_str))),
+            Some(index) => {
+                (&words[..index], self.word(words.get(index + 1).map_or("", String::as_str)))
+            }
             None => (words, input.to_owned()),
         };
-        let (assignments, words) = words.split_at(words.iter().take_while(|word| assignment(word).is_some()).count());
+        let (assignments, words) =
+            words.split_at(words.iter().take_while(|word| assignment(word).is_some()).count());
         let first = words.first().map_or("", String::as_str);
         if ["", "export", "local", "declare", "readonly"].contains(&first) {
             for (name, raw) in assignments.iter().chain(words).filter_map(|word| assignment(word)) {
                 let value = self.word(raw);
                 match name.strip_suffix('+') {
-                    Some(name) => self.set(name, &(self.variables.get(name).cloned().unwrap_or_default() + &value)),
+                    Some(name) => self.set(
+                        name,
+                        &(self.variables.get(name).cloned().unwrap_or_default() + &value),
+                    ),
                     None if first == "local" => self.shadow(name, &value),
                     None => self.set(name, &value),
                 }
                 self.script.exports.extend((first == "export").then(|| (name.to_owned(), value)));
             }
-            let declared = words.iter().skip(1).filter(|word| first == "local" && name_len(word) == word.len());
+            let declared = words
+                .iter()
+                .skip(1)
+                .filter(|word| first == "local" && name_len(word) == word.len());
             declared.for_each(|name| self.shadow(name, ""));
             self.status = None;
             return;
@@ -271,7 +300,9 @@ impl Reader<'_> {
         }
         match (name, rest) {
             ("true" | "false", _) => self.status = Some(name == "true"),
-            ("test", test) | ("[", [test @ .., "]"]) | ("[[", [test @ .., "]]"]) => self.status = words::test(test),
+            ("test", test) | ("[", [test @ .., "]"]) | ("[[", [test @ .., "]]"]) => {
+                self.status = words::test(test)
+            }
             ("continue", _) => self.jump = Some(Jump::Continue),
             ("break", _) => self.jump = Some(Jump::Break),
             ("return", _) => self.jump = Some(Jump::Return),
@@ -281,14 +312,19 @@ impl Reader<'_> {
             ("set", ["--", items @ ..]) => self.set("@", &items.join(SEPARATOR)),
             ("shift", _) => {
                 let count = rest.first().and_then(|count| count.parse().ok()).unwrap_or(1);
-                let parameters = self.variables.get("@").map_or("", String::as_str).split(SEPARATOR);
+                let parameters =
+                    self.variables.get("@").map_or("", String::as_str).split(SEPARATOR);
                 self.set("@", &parameters.skip(count).collect::<Vec<_>>().join(SEPARATOR));
             }
-            ("read" | "mapfile" | "readarray", _) => self.read_line(rest, if name == "read" { input } else { UNKNOWN }),
+            ("read" | "mapfile" | "readarray", _) => {
+                self.read_line(rest, if name == "read" { input } else { UNKNOWN })
+            }
             ("eval", _) => self.text(&rest.join(" ")),
             ("source" | ".", [path, ..]) => self.file(path).iter().for_each(|text| self.text(text)),
             ("echo" | "printf" | "seq" | "cut" | "tr", _) | ("xargs", []) => {
-                self.output = words::filter(name, rest, input).filter(|output| self.spend(output.len())).unwrap_or(UNKNOWN.to_owned());
+                self.output = words::filter(name, rest, input)
+                    .filter(|output| self.spend(output.len()))
+                    .unwrap_or(UNKNOWN.to_owned());
             }
             _ => self.program(arguments),
         }
@@ -296,12 +332,16 @@ impl Reader<'_> {
 
     /// The `read` builtin.
     fn read_line(&mut self, arguments: &[&str], input: &str) {
-        let (flags, names): (Vec<&str>, Vec<&str>) = arguments.iter().copied().partition(|word| word.starts_with('-'));
+        let (flags, names): (Vec<&str>, Vec<&str>) =
+            arguments.iter().copied().partition(|word| word.starts_with('-'));
         let separators = self.separators();
         let is_separator = |c: char| separators.contains(c);
         let mut rest = input.lines().next().unwrap_or_default().trim();
         for (index, name) in names.iter().enumerate() {
-            let (field, after) = rest.split_once(is_separator).filter(|_| index + 1 < names.len()).unwrap_or((rest, ""));
+            let (field, after) = rest
+                .split_once(is_separator)
+                .filter(|_| index + 1 < names.len())
+                .unwrap_or((rest, ""));
             let is_array = flags.iter().any(|flag| flag.ends_with('a'));
             let value = if is_array { self.split(field).join(SEPARATOR) } else { field.to_owned() };
             self.set(name, if input.contains(UNKNOWN) { UNKNOWN } else { &value });
@@ -311,21 +351,32 @@ impl Reader<'_> {
 
     /// Records a program, and reads it if it is a shell script.
     fn program(&mut self, arguments: &[String]) {
-        let wrappers = arguments.iter().take_while(|word| ["exec", "env", "nohup", "command"].contains(&program_name(word))).count();
+        let wrappers = arguments
+            .iter()
+            .take_while(|word| ["exec", "env", "nohup", "command"].contains(&program_name(word)))
+            .count();
         let arguments = &arguments[wrappers..];
         let Some((name, rest)) = arguments.split_first() else { return };
         let is_shell = ["sh", "bash", "ash", "dash", "zsh"].contains(&program_name(name));
         let is_option = |word: &&String| word.starts_with('-') || *word == "pipefail";
-        let (options, operands) = if is_shell { rest.split_at(rest.iter().take_while(is_option).count()) } else { (&[][..], arguments) };
-        let Some((operand, parameters)) = operands.split_first() else { return };
-        let (text, parameters) = match options.iter().any(|option| !option.starts_with("--") && option.contains('c')) {
-            true => (Some(operand.clone()), parameters.get(1..).unwrap_or_default()),
-            false => {
-                self.script.commands.push(operands.to_vec());
-                let is_script = is_shell || operand.contains('/') || operand.ends_with(".sh") || self.find_on_path(operand).is_some();
-                (if is_script { self.file(operand) } else { None }, parameters)
-            }
+        let (options, operands) = if is_shell {
+            rest.split_at(rest.iter().take_while(is_option).count())
+        } else {
+            (&[][..], arguments)
         };
+        let Some((operand, parameters)) = operands.split_first() else { return };
+        let (text, parameters) =
+            match options.iter().any(|option| !option.starts_with("--") && option.contains('c')) {
+                true => (Some(operand.clone()), parameters.get(1..).unwrap_or_default()),
+                false => {
+                    self.script.commands.push(operands.to_vec());
+                    let is_script = is_shell
+                        || operand.contains('/')
+                        || operand.ends_with(".sh")
+                        || self.find_on_path(operand).is_some();
+                    (if is_script { self.file(operand) } else { None }, parameters)
+                }
+            };
         // A child process does not change the variables of its parent.
         let size = self.variables.iter().map(|(name, value)| name.len() + value.len()).sum();
         if let Some(text) = text.filter(|_| self.spend(size)) {
@@ -344,7 +395,11 @@ impl Reader<'_> {
     fn file(&mut self, path: &str) -> Option<String> {
         let Service { mounts, .. } = self.service;
         let relative = self.directory.join(path);
-        let found = if mounts.may_exist(&relative) { relative } else { self.find_on_path(path).unwrap_or(relative) };
+        let found = if mounts.may_exist(&relative) {
+            relative
+        } else {
+            self.find_on_path(path).unwrap_or(relative)
+        };
         match mounts.read_text(&found) {
             Ok(text) => {
                 self.script.files.insert(text.clone());
@@ -366,7 +421,8 @@ impl Reader<'_> {
         if !self.spend(own.len() * self.service.mounts.0.len()) {
             return None;
         }
-        let directories = own.split(':').chain(IMAGE_PATH.split(':')).filter(|directory| !directory.is_empty());
+        let directories =
+            own.split(':').chain(IMAGE_PATH.split(':')).filter(|directory| !directory.is_empty());
         let mut candidates = directories.map(|directory| self.directory.join(directory).join(name));
         candidates.find(|path| self.service.mounts.may_exist(path))
     }
@@ -374,5 +430,7 @@ impl Reader<'_> {
 
 /// Splits `NAME=VALUE`. The name keeps the `+` of `NAME+=VALUE`.
 fn assignment(word: &str) -> Option<(&str, &str)> {
-    word.split_once('=').filter(|(name, _)| name_len(name) > 0 && name_len(name) == name.trim_end_matches('+').len())
+    word.split_once('=').filter(|(name, _)| {
+        name_len(name) > 0 && name_len(name) == name.trim_end_matches('+').len()
+    })
 }

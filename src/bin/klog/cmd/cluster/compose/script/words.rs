@@ -1,4 +1,5 @@
-//! Expands the words of a script, and imitates the few text tools that init scripts use to take lists of topics apart.
+//! Expands the words of a script, and imitates the few text tools that init scripts use to take
+//! lists of topics apart.
 
 use super::super::shell::construct_end;
 use super::super::variables::name_len;
@@ -13,8 +14,12 @@ impl Reader<'_> {
         let mut fields = Vec::new();
         let mut pending = words.iter().rev().cloned().collect::<Vec<_>>();
         while let Some(word) = pending.pop().filter(|word| self.spend(word.len())) {
-            match braces(&word).filter(|(_, items, _)| self.spend(items.len() * (word.len() + STEP_WORK))) {
-                Some((before, items, after)) => pending.extend(items.iter().rev().map(|item| format!("{before}{item}{after}"))),
+            match braces(&word)
+                .filter(|(_, items, _)| self.spend(items.len() * (word.len() + STEP_WORK)))
+            {
+                Some((before, items, after)) => {
+                    pending.extend(items.iter().rev().map(|item| format!("{before}{item}{after}")))
+                }
                 None => fields.extend(self.expand(&word, true)),
             }
         }
@@ -42,7 +47,10 @@ impl Reader<'_> {
         let has_quotes = word.contains(['"', '\'']);
         self.depth += 1;
         while let Some(first) = word.chars().next().filter(|_| self.spend(1)) {
-            let construct = || &word[..word.ceil_char_boundary(construct_end(word.as_bytes(), 0, 0).unwrap_or(word.len()))];
+            let construct = || {
+                &word[..word
+                    .ceil_char_boundary(construct_end(word.as_bytes(), 0, 0).unwrap_or(word.len()))]
+            };
             let mut used = &word[..first.len_utf8()];
             match first {
                 '"' => is_quoted = !is_quoted,
@@ -60,11 +68,20 @@ impl Reader<'_> {
                     text += if is_escape { used[1..].trim_start_matches('\n') } else { used };
                 }
                 '$' | '`' => {
-                    let is_special = word[1..].starts_with(|c: char| c.is_ascii_digit() || "@*#?!$".contains(c));
+                    let is_special =
+                        word[1..].starts_with(|c: char| c.is_ascii_digit() || "@*#?!$".contains(c));
                     let is_bare = first == '$' && !word[1..].starts_with(['(', '{']);
-                    used = if is_bare { &word[..=name_len(&word[1..]).max(is_special.into())] } else { construct() };
-                    let value = self.substitute(used).filter(|value| self.spend(value.len())).unwrap_or(UNKNOWN.to_owned());
-                    let separators = if splits && !is_quoted { self.separators() } else { String::new() };
+                    used = if is_bare {
+                        &word[..=name_len(&word[1..]).max(is_special.into())]
+                    } else {
+                        construct()
+                    };
+                    let value = self
+                        .substitute(used)
+                        .filter(|value| self.spend(value.len()))
+                        .unwrap_or(UNKNOWN.to_owned());
+                    let separators =
+                        if splits && !is_quoted { self.separators() } else { String::new() };
                     text += &value.replace(|c| separators.contains(c), SEPARATOR);
                 }
                 _ => text.push(first),
@@ -72,15 +89,27 @@ impl Reader<'_> {
             word = &word[used.len()..];
         }
         self.depth -= 1;
-        text.split(SEPARATOR).filter(|field| has_quotes || !field.is_empty()).map(str::to_owned).collect()
+        text.split(SEPARATOR)
+            .filter(|field| has_quotes || !field.is_empty())
+            .map(str::to_owned)
+            .collect()
     }
 
     /// Returns the value of `$NAME`, `${…}`, `$(…)` or `$((…))`, if it is known.
     fn substitute(&mut self, text: &str) -> Option<String> {
         let between = |start: &str, end: &str| text.strip_prefix(start)?.strip_suffix(end);
         if let Some(product) = between("$((", "))") {
-            let factor = |text: &str| self.variables.get(text.trim_start_matches('$')).map_or(text, String::as_str).parse::<i64>().ok();
-            return product.split('*').try_fold(1_i64, |all, text| all.checked_mul(factor(text.trim())?)).map(|all| all.to_string());
+            let factor = |text: &str| {
+                self.variables
+                    .get(text.trim_start_matches('$'))
+                    .map_or(text, String::as_str)
+                    .parse::<i64>()
+                    .ok()
+            };
+            return product
+                .split('*')
+                .try_fold(1_i64, |all, text| all.checked_mul(factor(text.trim())?))
+                .map(|all| all.to_string());
         }
         if let Some(script) = between("$(", ")").or(between("`", "`")) {
             self.text(script);
@@ -96,31 +125,44 @@ impl Reader<'_> {
     fn parameter(&mut self, text: &str) -> Option<String> {
         let digits = text.bytes().take_while(u8::is_ascii_digit).count();
         let (name, modifier) = text.split_at_checked(name_len(text).max(digits).max(1))?;
-        let (name, index, modifier) = match modifier.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            Some((index, modifier)) => (name, self.word(index), modifier),
-            None if digits > 0 => ("@", name.parse::<usize>().ok()?.checked_sub(1)?.to_string(), modifier),
-            None if name == "@" || name == "*" => ("@", name.to_owned(), modifier),
-            None if name_len(name) > 0 => (name, "0".to_owned(), modifier),
-            None => return None,
-        };
+        let (name, index, modifier) =
+            match modifier.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+                Some((index, modifier)) => (name, self.word(index), modifier),
+                None if digits > 0 => {
+                    ("@", name.parse::<usize>().ok()?.checked_sub(1)?.to_string(), modifier)
+                }
+                None if name == "@" || name == "*" => ("@", name.to_owned(), modifier),
+                None if name_len(name) > 0 => (name, "0".to_owned(), modifier),
+                None => return None,
+            };
         let value = match (self.variables.get(name), index.as_str()) {
             (None, _) => None,
             (Some(items), "@") => Some(items.clone()),
             (Some(items), "*") => Some(items.replace(SEPARATOR, " ")),
             (Some(items), _) if items == UNKNOWN => return None,
-            (Some(items), _) => Some(items.split(SEPARATOR).nth(index.parse().ok()?).unwrap_or_default().to_owned()),
+            (Some(items), _) => {
+                Some(items.split(SEPARATOR).nth(index.parse().ok()?).unwrap_or_default().to_owned())
+            }
         };
         if modifier.is_empty() {
             // The image may define a variable that the file does not.
             return value;
         }
-        if let Some(first) = modifier.strip_prefix(':').and_then(|first| first.parse::<usize>().ok()).filter(|_| text.starts_with("@:")) {
+        if let Some(first) = modifier
+            .strip_prefix(':')
+            .and_then(|first| first.parse::<usize>().ok())
+            .filter(|_| text.starts_with("@:"))
+        {
             // `${@:2}` is the parameters from the second on. `${@:+2}` also parses as a number.
             let skipped = first.checked_sub(1).filter(|_| !modifier.contains('+'))?;
-            return value.map(|items| items.split(SEPARATOR).skip(skipped).collect::<Vec<_>>().join(SEPARATOR));
+            return value.map(|items| {
+                items.split(SEPARATOR).skip(skipped).collect::<Vec<_>>().join(SEPARATOR)
+            });
         }
         let operators = [":-", ":=", ":+", ":?", "-", "?", "%%", "%", "##", "#", "//"];
-        let (operator, operand) = operators.into_iter().find_map(|operator| Some((operator, modifier.strip_prefix(operator)?)))?;
+        let (operator, operand) = operators
+            .into_iter()
+            .find_map(|operator| Some((operator, modifier.strip_prefix(operator)?)))?;
         let operand = self.word(operand);
         let set = value.clone().filter(|value| !value.is_empty());
         if set.iter().any(|value| value.contains(UNKNOWN)) {
@@ -139,8 +181,11 @@ impl Reader<'_> {
 
 /// Applies `%`, `%%`, `#`, `##` or `//`. The pattern may have a `*` only at its outer end.
 fn edit(value: &str, operator: &str, pattern: &str) -> Option<String> {
-    let literal =
-        if operator.starts_with('%') { pattern.strip_suffix('*') } else { pattern.strip_prefix('*').filter(|_| operator != "//") };
+    let literal = if operator.starts_with('%') {
+        pattern.strip_suffix('*')
+    } else {
+        pattern.strip_prefix('*').filter(|_| operator != "//")
+    };
     if literal.unwrap_or(pattern).contains(['*', '?', '[', '\0']) {
         return None;
     }
@@ -161,7 +206,8 @@ fn edit(value: &str, operator: &str, pattern: &str) -> Option<String> {
 
 /// Splits a word at its first `{a,b}` or `{1..3}`.
 fn braces(word: &str) -> Option<(&str, Vec<String>, &str)> {
-    let (before, rest) = word.split_once('{').filter(|(before, _)| !before.contains(['$', '"', '\'', '\\']))?;
+    let (before, rest) =
+        word.split_once('{').filter(|(before, _)| !before.contains(['$', '"', '\'', '\\']))?;
     let (inside, after) = rest.split_once('}')?;
     let items = match inside.split_once("..") {
         Some((first, last)) => range(first, last)?,
@@ -171,7 +217,9 @@ fn braces(word: &str) -> Option<(&str, Vec<String>, &str)> {
 }
 
 fn range(first: &str, last: &str) -> Option<Vec<String>> {
-    let number = |text: &str| text.parse::<u32>().ok().filter(|number| *number <= RANGE_MAX && number.to_string() == text);
+    let number = |text: &str| {
+        text.parse::<u32>().ok().filter(|number| *number <= RANGE_MAX && number.to_string() == text)
+    };
     Some((number(first)?..=number(last)?).map(|number| number.to_string()).collect())
 }
 
@@ -194,7 +242,9 @@ pub fn filter(name: &str, arguments: &[&str], input: &str) -> Option<String> {
     match (name, arguments) {
         _ if arguments.iter().any(|word| word.contains(UNKNOWN)) => None,
         ("echo", ["-n", words @ ..]) => Some(words.join(" ")),
-        ("echo", words) if !words.first().is_some_and(|first| first.starts_with('-')) => Some(words.join(" ")),
+        ("echo", words) if !words.first().is_some_and(|first| first.starts_with('-')) => {
+            Some(words.join(" "))
+        }
         ("seq", [last]) => Some(range("1", last)?.join("\n")),
         ("seq", [first, last]) => Some(range(first, last)?.join("\n")),
         ("xargs", []) => Some(input?.split_whitespace().collect::<Vec<_>>().join(" ")),
@@ -206,7 +256,14 @@ pub fn filter(name: &str, arguments: &[&str], input: &str) -> Option<String> {
             let delimiter = character(delimiter)?;
             let index = field.parse::<usize>().ok()?.checked_sub(1)?;
             let line = input.filter(|input| !input.contains('\n'))?;
-            Some(if line.contains(delimiter) { line.split(delimiter).nth(index).unwrap_or_default() } else { line }.to_owned())
+            Some(
+                if line.contains(delimiter) {
+                    line.split(delimiter).nth(index).unwrap_or_default()
+                } else {
+                    line
+                }
+                .to_owned(),
+            )
         }
         _ => None,
     }
