@@ -14,7 +14,7 @@ use crate::args;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, count_of};
+use crate::output::report::{OldReport, count_of};
 use crate::session::Session;
 
 const HEADERS: &[&str] = &["user", "permission", "operation", "resource", "name", "from"];
@@ -165,7 +165,7 @@ fn list(args: FilterArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let session = Session::open(ctx)?;
     let acls = session.block_on(session.client.admin().describe_acls())?;
-    let mut report = Report::new(out, "acls", HEADERS);
+    let mut report = OldReport::new(out, "acls", HEADERS);
     acls.iter().filter(|acl| is_relevant(acl)).for_each(|acl| add_row(&mut report, acl));
     report.finish()
 }
@@ -189,7 +189,7 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
     let permission = if args.deny { Permission::Deny } else { Permission::Allow };
     let acls =
         combine(&users, &resources, operations, args.from.as_deref().unwrap_or(ANY), permission)?;
-    let mut report = Report::new(out, "acls", HEADERS);
+    let mut report = OldReport::new(out, "acls", HEADERS);
     let session = Session::open(ctx)?;
     if args.dry_run {
         // CreateAcls has no validate-only mode. DescribeAcls at least fails if there is no
@@ -236,7 +236,7 @@ fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
         let failure = Failure::failed("unknown_acl", "no matching ACL");
         return Err(failure.hint("list ACLs with 'klog acl list'").into());
     }
-    let mut report = Report::new(out, "acls", HEADERS);
+    let mut report = OldReport::new(out, "acls", HEADERS);
     // Report each name without a match. Otherwise a typo in one of several names would silently
     // leave its ACLs in place.
     let unknown =
@@ -307,7 +307,7 @@ fn operation_parser() -> impl TypedValueParser<Value = AclOperation> {
         .try_map(|name| AclOperation::of_name(&name).ok_or("unknown operation"))
 }
 
-fn add_row(report: &mut Report, acl: &Acl) {
+fn add_row(report: &mut OldReport, acl: &Acl) {
     let user = user_of(acl).to_owned();
     let name = display_name(acl);
     let AclEntry { operation, permission, host, .. } = &acl.rule;

@@ -18,7 +18,7 @@ use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -121,7 +121,7 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(id) => vec![ConfigResource::broker(id)],
         None => brokers(&session)?,
     };
-    let mut report = Report::new(out, "configs", &["broker", "setting", "value", "source"]);
+    let mut report = OldReport::new(out, "configs", &["broker", "setting", "value", "source"]);
     let mut unknown: BTreeMap<&str, bool> = keys.iter().map(|key| (*key, true)).collect_map();
     let mut responded = false;
     for (resource, entries) in
@@ -182,7 +182,7 @@ fn describe(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     };
     let mut report =
-        Report::new(out, "configs", &["setting", "value", "source", "changes", "also", "about"]);
+        OldReport::new(out, "configs", &["setting", "value", "source", "changes", "also", "about"]);
     let entries = session.block_on(session.client.admin().configs_of(resource, true))?;
     for entry in
         entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
@@ -268,7 +268,7 @@ fn alter(
     let after = assigned_values(changes).any(is_new).then(|| fetch_configs(&session, broker));
     let described = after.as_ref().unwrap_or(&before).values().max_by_key(|entries| entries.len());
     note_ineffective_configs(described.map_or(&[], Vec::as_slice), out, assigned_values(changes));
-    let mut report = Report::new(out, "configs", &["broker", "setting", "value", "result"]);
+    let mut report = OldReport::new(out, "configs", &["broker", "setting", "value", "result"]);
     for change in changes {
         let entries = || before.values().flatten().filter(|entry| entry.name == change.name);
         // Brokers report success for deleting a config that is unset or unknown.

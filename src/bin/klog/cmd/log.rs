@@ -19,7 +19,7 @@ use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Unit;
-use crate::output::report::{Report, count_of, format_size, or_dash};
+use crate::output::report::{OldReport, count_of, format_size, or_dash};
 
 #[derive(clap::Args)]
 struct DumpArgs {
@@ -326,7 +326,7 @@ fn verify(args: VerifyArgs, ctx: &Context) -> anyhow::Result<()> {
     let partitions = find_partitions(&args.dir)?;
     const HEADERS: &[&str] =
         &["partition", "segments", "batches", "records", "first", "last", "size", "problems"];
-    let mut report = Report::new(out, "partitions", HEADERS);
+    let mut report = OldReport::new(out, "partitions", HEADERS);
     let mut progress = out.progress("verified", Some(partitions.len() as u64), Unit::Partitions);
     let mut problems_count = 0;
     for problem in inspect::verify_data_folder(&args.dir)? {
@@ -453,7 +453,7 @@ fn repair(args: RepairArgs, ctx: &Context) -> anyhow::Result<()> {
         }
         repaired = repair_all(path, &partitions, false)?;
     }
-    let mut report = Report::new(out, "repairs", &["file", "what"]);
+    let mut report = OldReport::new(out, "repairs", &["file", "what"]);
     for repair in repaired.done {
         let file = repair.file.display().to_string();
         report.add(

@@ -20,7 +20,7 @@ use crate::cmd::topic::copy::{COPY_ACL_NOTE, COPY_ACLS};
 use crate::command::{Names, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
-use crate::output::report::{Report, count_of, format_size};
+use crate::output::report::{OldReport, count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
 use crate::session::{self, CommandProperties, Session};
@@ -223,7 +223,7 @@ fn print_plan(
     out: Output,
 ) -> anyhow::Result<()> {
     let mut report =
-        Report::new(out, "topics", &["topic", "partitions", "records", "target", "settings"]);
+        OldReport::new(out, "topics", &["topic", "partitions", "records", "target", "settings"]);
     mirror.plan(topics, target, &mut |event| match event {
         PlanEvent::Topic { topic, records, configs } => {
             let name = topic.name.as_str();

@@ -13,7 +13,7 @@ use crate::context::Context;
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session;
 use crate::session::client_file::{
     self, BOOTSTRAP_SERVERS, ClientFile, TOKEN_ENDPOINT, login_module, overrides,
@@ -135,7 +135,7 @@ fn delete_command() -> Subcommand {
 fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
     let file = Profiles::read()?;
     let mut report =
-        Report::new(ctx.out, "profiles", &["profile", "brokers", "properties", "current"]);
+        OldReport::new(ctx.out, "profiles", &["profile", "brokers", "properties", "current"]);
     for (name, profile) in &file.profiles {
         let current = file.current.as_ref() == Some(name);
         let display = |(key, value): (&String, &String)| {
@@ -174,7 +174,7 @@ fn is_secret(key: &str, value: &str) -> bool {
 }
 
 fn properties(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = Report::new(ctx.out, "properties", &["property", "takes"]);
+    let mut report = OldReport::new(ctx.out, "properties", &["property", "takes"]);
     let registry_properties =
         RegistryProperty::all().map(|property| (property.key, property.expects));
     let connect_properties =
@@ -420,7 +420,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn print_result(name: &str, result: &str, out: Output) -> anyhow::Result<()> {
-    let mut report = Report::new(out, "profiles", &["profile", "result"]);
+    let mut report = OldReport::new(out, "profiles", &["profile", "result"]);
     report.add(vec![name.to_owned(), result.to_owned()], json!({ "name": name, "result": result }));
     report.finish()
 }

@@ -7,7 +7,7 @@ use crate::args;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 const HEADERS: &[&str] = &["user", "client id", "ip", "limit", "value"];
@@ -110,7 +110,7 @@ fn list(args: EntityArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let entity = args.filter()?;
     let session = Session::open(ctx)?;
-    let mut report = Report::new(out, "quotas", HEADERS);
+    let mut report = OldReport::new(out, "quotas", HEADERS);
     for (entity, limits) in session.block_on(session.client.admin().describe_quotas(&entity))? {
         limits.iter().for_each(|(key, value)| add_row(&mut report, &entity, key, Some(*value)));
     }
@@ -187,12 +187,12 @@ fn alter(
     dry_run: bool,
 ) -> anyhow::Result<()> {
     session.block_on(session.client.admin().alter_quotas(entity, limits, dry_run))?;
-    let mut report = Report::new(session.out, "quotas", HEADERS);
+    let mut report = OldReport::new(session.out, "quotas", HEADERS);
     limits.iter().for_each(|(key, value)| add_row(&mut report, entity, key, *value));
     report.finish()
 }
 
-fn add_row(report: &mut Report, entity: &QuotaOwner, key: &str, value: Option<f64>) {
+fn add_row(report: &mut OldReport, entity: &QuotaOwner, key: &str, value: Option<f64>) {
     let part = |kind: &str| {
         entity.get(kind).map(|name| name.clone().unwrap_or_else(|| "(default)".to_owned()))
     };

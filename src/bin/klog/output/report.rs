@@ -1,11 +1,51 @@
 //! Collects the results of an operation on many items. Each failure is reported, and any failure
 //! makes the command fail.
 
+use std::marker::PhantomData;
+
 pub use klog::toolkit::format::text::{count_of, list_of};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::error::{self, FAILED, SilentExit};
 use crate::output::Output;
+
+/// One item of a result list. Its fields declare its JSON object, which is a released interface.
+pub trait Row: Serialize {
+    /// The table's columns.
+    const HEADERS: &'static [&'static str];
+
+    /// Returns the text of each column.
+    fn cells(&self) -> Vec<String>;
+}
+
+/// A result list that is printed as a table, or with `--json` as an array of objects.
+pub struct Report<R> {
+    results: OldReport,
+    row_type: PhantomData<R>,
+}
+
+impl<R: Row> Report<R> {
+    /// `list` is the key of the array in the JSON object.
+    pub fn new(out: Output, list: &'static str) -> Report<R> {
+        Report { results: OldReport::new(out, list, R::HEADERS), row_type: PhantomData }
+    }
+
+    /// Adds an item that succeeded.
+    pub fn add(&mut self, row: R) {
+        self.results.add(row.cells(), json!(row));
+    }
+
+    /// Adds an item that failed. `key` is a struct with the fields that identify it.
+    pub fn fail(&mut self, key: impl Serialize, error: impl Into<anyhow::Error>) {
+        self.results.fail(json!(key), error);
+    }
+
+    /// Prints the results. Fails if any item failed.
+    pub fn finish(self) -> anyhow::Result<()> {
+        self.results.finish()
+    }
+}
 
 /// A result list that is printed as a table, or with `--json` as an array of objects.
 pub struct Report {

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::args;
 use crate::command::{Names, Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::output::report::{Report, list_of};
+use crate::output::report::{OldReport, list_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -51,7 +51,7 @@ fn run(args: ElectArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let unclean = args.unclean;
     let session = Session::open_current(ctx)?;
-    let mut report = Report::new(out, "partitions", &["topic", "partition", "result"]);
+    let mut report = OldReport::new(out, "partitions", &["topic", "partition", "result"]);
     let selected = select_partitions(&args.topic, &session, &mut report);
     if args.dry_run {
         if unclean {
@@ -106,7 +106,7 @@ fn predict(
     session: &Session,
     selected: Option<&[TopicPartition]>,
     unclean: bool,
-    report: &mut Report,
+    report: &mut OldReport,
 ) -> anyhow::Result<()> {
     let cluster = session.block_on(session.client.metadata(Topics::All))?;
     for topic in cluster.topics.values() {
@@ -159,7 +159,7 @@ fn predict(
 fn select_partitions(
     topics: &[TopicSelection],
     session: &Session,
-    report: &mut Report,
+    report: &mut OldReport,
 ) -> Option<Vec<TopicPartition>> {
     if topics.is_empty() {
         return None;

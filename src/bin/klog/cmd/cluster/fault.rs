@@ -8,7 +8,7 @@ use crate::args::non_empty;
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, list_of};
+use crate::output::report::{OldReport, list_of};
 
 /// The flags that select requests, for faults and traces.
 #[derive(clap::Args)]
@@ -172,7 +172,7 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = Report::new(ctx.out, "faults", &["id", "match", "action", "hits", "times"]);
+    let mut report = OldReport::new(ctx.out, "faults", &["id", "match", "action", "hits", "times"]);
     for fault in request_faults(&args.home(ctx)?)? {
         let fault = fault.to_json();
         report.add(

@@ -8,7 +8,7 @@ use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::cluster::no_controller;
 use crate::error::{FAILED, SilentExit};
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -33,7 +33,7 @@ fn run(args: InfoArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let cluster = session.block_on(admin.describe_cluster())?;
-    let mut report = Report::new(out, "brokers", &["broker", "address", "rack", "controller"]);
+    let mut report = OldReport::new(out, "brokers", &["broker", "address", "rack", "controller"]);
     let mut brokers = Vec::new();
     let mut apis = Vec::new();
     for broker in &cluster.brokers {

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::command::{NoArgs, Subcommand};
 use crate::context::Context;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 
 pub fn command() -> Subcommand {
     Subcommand::new("list", "List local clusters", run)
@@ -13,7 +13,7 @@ pub fn command() -> Subcommand {
 }
 
 fn run(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = Report::new(ctx.out, "clusters", &["name", "state", "nodes", "brokers"]);
+    let mut report = OldReport::new(ctx.out, "clusters", &["name", "state", "nodes", "brokers"]);
     for name in names()? {
         match Home::named(&name).and_then(|home| Cluster::peek(&home)) {
             Ok(state) => {

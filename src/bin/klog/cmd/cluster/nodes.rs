@@ -14,7 +14,7 @@ use super::{
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::output::Output;
-use crate::output::report::{Report, count_of};
+use crate::output::report::{OldReport, count_of};
 
 #[derive(clap::Args)]
 struct TargetArgs {
@@ -163,15 +163,15 @@ fn resume(args: NodeArgs, ctx: &Context) -> anyhow::Result<()> {
     report.finish()
 }
 
-pub fn new_report(out: Output) -> Report {
-    Report::new(out, "nodes", &["node", "state"])
+pub fn new_report(out: Output) -> OldReport {
+    OldReport::new(out, "nodes", &["node", "state"])
 }
 
-pub fn add_row(report: &mut Report, id: BrokerId, state: &str) {
+pub fn add_row(report: &mut OldReport, id: BrokerId, state: &str) {
     report.add(vec![id.to_string(), state.to_owned()], json!({ "id": id.get(), "state": state }));
 }
 
-fn add_error(report: &mut Report, id: BrokerId, error: ClusterError) {
+fn add_error(report: &mut OldReport, id: BrokerId, error: ClusterError) {
     report.fail(json!({ "id": id.get() }), error);
 }
 
@@ -181,7 +181,7 @@ fn for_each_node(
     out: Output,
     state: &str,
     action: impl AsyncFn(&mut Cluster, BrokerId) -> Result<(), ClusterError>,
-) -> anyhow::Result<(Cluster, Report)> {
+) -> anyhow::Result<(Cluster, OldReport)> {
     let mut report = new_report(out);
     runtime()?.block_on(async {
         let mut cluster = Cluster::open(home).await?;
@@ -196,7 +196,11 @@ fn for_each_node(
 }
 
 /// Returns the nodes in `ids` that exist, and reports the others.
-pub fn existing_nodes(cluster: &Cluster, ids: &[BrokerId], report: &mut Report) -> Vec<BrokerId> {
+pub fn existing_nodes(
+    cluster: &Cluster,
+    ids: &[BrokerId],
+    report: &mut OldReport,
+) -> Vec<BrokerId> {
     let (known, unknown): (Vec<BrokerId>, Vec<BrokerId>) =
         ids.iter().partition(|id| cluster.state().node(**id).is_ok());
     for id in unknown {
@@ -226,7 +230,7 @@ fn stop(args: TargetArgs, ctx: &Context) -> anyhow::Result<()> {
 async fn stop_all(
     cluster: &mut Cluster,
     ids: &[BrokerId],
-    report: &mut Report,
+    report: &mut OldReport,
     out: Output,
 ) -> Result<(), ClusterError> {
     let is_alive = |id: &BrokerId| cluster.state().node(*id).is_ok_and(|node| node.state().lives());

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{parse_node_id, unique_ids};
 use crate::error::Failure;
 use crate::output::Output;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 
 /// A node or service on the command line.
 #[derive(Clone, Copy)]
@@ -54,7 +54,7 @@ pub fn all(home: &Home) -> Vec<Service> {
 }
 
 /// Adds the current state of `services` to a report about nodes.
-pub fn report(report: &mut Report, home: &Home, services: &[Service]) {
+pub fn report(report: &mut OldReport, home: &Home, services: &[Service]) {
     for status in home.services().iter().filter(|status| services.contains(&status.service)) {
         report.add(vec![status.service.to_string(), status.state.to_string()], object(status));
     }

@@ -10,7 +10,7 @@ use crate::args::ConfirmArgs;
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, format_size, list_of};
+use crate::output::report::{OldReport, format_size, list_of};
 use crate::process::signals;
 
 #[derive(clap::Args)]
@@ -116,7 +116,8 @@ fn restore(args: SnapshotArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn list(args: ClusterArgs, ctx: &Context) -> anyhow::Result<()> {
-    let mut report = Report::new(ctx.out, "snapshots", &["snapshot", "created", "size", "nodes"]);
+    let mut report =
+        OldReport::new(ctx.out, "snapshots", &["snapshot", "created", "size", "nodes"]);
     for snapshot in args.home(ctx)?.snapshots() {
         let row = vec![
             snapshot.name.clone(),

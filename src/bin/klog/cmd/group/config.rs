@@ -9,7 +9,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
@@ -91,7 +91,7 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
     let keys = args::unique(&args.key);
     let session = Session::open(ctx)?;
     let entries = session.block_on(session.client.admin().group_configs(group))?;
-    let mut report = Report::new(out, "configs", &["setting", "value", "source"]);
+    let mut report = OldReport::new(out, "configs", &["setting", "value", "source"]);
     for entry in
         entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
     {
@@ -138,7 +138,7 @@ fn alter(
     dry_run: bool,
 ) -> anyhow::Result<()> {
     let mut changes = Vec::new();
-    let mut report = Report::new(ctx.out, "configs", &["setting", "value"]);
+    let mut report = OldReport::new(ctx.out, "configs", &["setting", "value"]);
     let topic = values
         .iter()
         .find(|(key, _)| *key == DEAD_LETTER_TOPIC)

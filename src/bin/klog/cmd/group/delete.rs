@@ -9,7 +9,7 @@ use crate::args::ConfirmArgs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -40,7 +40,7 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let selector = GroupSelector::new(&args.group, args.regex)?;
     let session = Session::open(ctx)?;
     let (groups, missing) = selector.find(&session)?;
-    let mut report = Report::new(out, "groups", &["group", "result"]);
+    let mut report = OldReport::new(out, "groups", &["group", "result"]);
     if args.confirm.dry_run {
         for (group, info) in session.block_on(session.client.admin().describe_groups(&groups))? {
             let object = json!({ "group": group });

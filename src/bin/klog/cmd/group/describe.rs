@@ -13,7 +13,7 @@ use super::GroupSelector;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error;
-use crate::output::report::{Report, list_of, or_dash};
+use crate::output::report::{OldReport, list_of, or_dash};
 use crate::output::{self, Output, is_peer_closed};
 use crate::session::Session;
 
@@ -75,7 +75,7 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
     let (groups, missing) = selector.find(session)?;
     const HEADERS: &[&str] =
         &["group", "topic", "partition", "committed", "end", "lag", "member", "client", "host"];
-    let mut report = Report::new(out, "groups", HEADERS);
+    let mut report = OldReport::new(out, "groups", HEADERS);
     let mut found = Vec::new();
     let mut failed = Vec::new();
     for (name, group) in selector.describe(session, &groups) {
@@ -105,7 +105,7 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
     outcome
 }
 
-fn add_rows(report: &mut Report, group: &GroupState, lags: &LagSnapshot, json: bool) {
+fn add_rows(report: &mut OldReport, group: &GroupState, lags: &LagSnapshot, json: bool) {
     let mut objects = Vec::new();
     for PartitionLag { tp, committed: commit, end, lag, members } in group.rows(lags) {
         let committed = commit.map(|commit| commit.offset);

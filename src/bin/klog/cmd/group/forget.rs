@@ -10,7 +10,7 @@ use crate::args::{self, ConfirmArgs};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, count_of};
+use crate::output::report::{OldReport, count_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -53,7 +53,7 @@ fn run(args: ForgetArgs, ctx: &Context) -> anyhow::Result<()> {
         None => session.block_on(admin.group_offsets(group, None))?.into_keys().collect(),
     };
     tps.retain(|tp| topics.contains(&tp.topic.as_str()));
-    let mut report = Report::new(out, "partitions", &["group", "topic", "partition", "result"]);
+    let mut report = OldReport::new(out, "partitions", &["group", "topic", "partition", "result"]);
     let row = |tp: &TopicPartition, result: &str| {
         vec![group.to_owned(), tp.topic.to_string(), tp.partition.to_string(), result.to_owned()]
     };

@@ -10,7 +10,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
-use crate::output::report::{Report, count_of};
+use crate::output::report::{OldReport, count_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -62,7 +62,7 @@ fn run(args: KickArgs, ctx: &Context) -> anyhow::Result<()> {
     let has_name = |member: &GroupMember, name: &str| {
         member.id == name || member.client_id == name || member.instance_id.as_deref() == Some(name)
     };
-    let mut report = Report::new(out, "members", &["group", "member", "client", "result"]);
+    let mut report = OldReport::new(out, "members", &["group", "member", "client", "result"]);
     for name in names.iter().filter(|name| !members.iter().any(|member| has_name(member, name))) {
         let failure =
             Failure::failed("unknown_member", format!("group '{group}' has no member '{name}'"));

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::GroupSelector;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -38,7 +38,7 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let (groups, missing) = selector.find(&session)?;
     // Explicit names must still be described, because they may not exist.
     if names_only && !selector.is_by_name() {
-        let mut report = Report::new(out, "groups", &["group"]);
+        let mut report = OldReport::new(out, "groups", &["group"]);
         groups
             .into_iter()
             .for_each(|group| report.add(vec![group.clone()], json!({ "group": group })));
@@ -52,7 +52,8 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
         described.iter().filter(|_| !names_only).filter_map(|(_, group)| group.as_ref().ok());
     let lags = session.block_on(fetch_lags(&session.client, &Vec::from_iter(with_lag), &out))?;
     let headers = &["group", "state", "type", "protocol", "members", "lag", "coordinator"];
-    let mut report = Report::new(out, "groups", if names_only { &headers[..1] } else { headers });
+    let mut report =
+        OldReport::new(out, "groups", if names_only { &headers[..1] } else { headers });
     for (name, group) in described {
         let group = match group {
             Ok(group) => group,

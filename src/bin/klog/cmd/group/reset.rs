@@ -11,7 +11,7 @@ use crate::args::{self, ConfirmArgs};
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, count_of, or_dash};
+use crate::output::report::{OldReport, count_of, or_dash};
 use crate::session::Session;
 
 const HEADERS: &[&str] = &["group", "topic", "partition", "from", "to"];
@@ -94,7 +94,7 @@ fn run(args: ResetArgs, ctx: &Context) -> anyhow::Result<()> {
             "new_group": plan.creates_group(),
         })
     };
-    let mut report = Report::new(out, "partitions", HEADERS);
+    let mut report = OldReport::new(out, "partitions", HEADERS);
     if out.dry_run {
         plan.offsets.iter().for_each(|(tp, to)| report.add(row(tp, *to), object(tp, *to)));
         return report.finish();

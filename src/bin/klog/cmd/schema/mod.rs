@@ -19,7 +19,7 @@ use crate::command::{Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit};
 use crate::output;
-use crate::output::report::{Report, list_of};
+use crate::output::report::{OldReport, list_of};
 use crate::session;
 
 const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
@@ -241,7 +241,7 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let registry = args.registry.client(ctx)?;
     let deleted = args.deleted;
     let subjects = args::unique(&args.subject);
-    let mut report = Report::new(out, "schemas", &["subject", "version", "id", "type", "state"]);
+    let mut report = OldReport::new(out, "schemas", &["subject", "version", "id", "type", "state"]);
     let mut found = Vec::new();
     if subjects.is_empty() && deleted {
         for subject in registry.subjects(true)? {
@@ -312,7 +312,8 @@ fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
     let result = if is_new { "registered" } else { "unchanged" };
     let mut object = summary(&version);
     object["result"] = result.into();
-    let mut report = Report::new(out, "schemas", &["subject", "version", "id", "type", "result"]);
+    let mut report =
+        OldReport::new(out, "schemas", &["subject", "version", "id", "type", "result"]);
     report.add(row(&version, result), object);
     report.finish()
 }
@@ -380,7 +381,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         if out.dry_run { "would be " } else { "" },
         if permanent { "" } else { "soft-" }
     );
-    let mut report = Report::new(out, "subjects", &["subject", "versions", "result"]);
+    let mut report = OldReport::new(out, "subjects", &["subject", "versions", "result"]);
     let object = json!({ "subject": subject, "versions": versions, "result": result });
     report.add(vec![subject.to_owned(), list_of(&versions), result], object);
     report.finish()

@@ -24,7 +24,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::{Report, count_of, list_of, or_dash};
+use crate::output::report::{OldReport, count_of, list_of, or_dash};
 use crate::session::Session;
 
 /// A schema registry creates this topic itself, so files rarely declare it. Without it, records
@@ -134,7 +134,7 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             if path == "-" { "stdin" } else { path }
         ));
     }
-    let mut report = Report::new(out, "steps", &["topic", "what", "from", "to", "result"]);
+    let mut report = OldReport::new(out, "steps", &["topic", "what", "from", "to", "result"]);
     confirm(&session, &steps, args.confirm.yes)?;
     let mut has_failed = false;
     let mut done = Vec::new();
@@ -441,7 +441,7 @@ fn perform(
     session: &Session,
     steps: &[Step],
     dry_run: bool,
-    report: &mut Report,
+    report: &mut OldReport,
 ) -> anyhow::Result<&'static str> {
     let admin = session.client.admin();
     let Some(first) = steps.first() else { return Ok("done") };
@@ -606,7 +606,7 @@ impl Step {
         json!({ "topic": self.topic(), "what": what, "from": from, "to": to })
     }
 
-    fn add(&self, report: &mut Report, result: &str) {
+    fn add(&self, report: &mut OldReport, result: &str) {
         let mut object = self.object();
         object["result"] = json!(result);
         report.add(self.row(result), object);

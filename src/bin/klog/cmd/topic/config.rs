@@ -18,7 +18,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
 use crate::output::Output;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 /// The interval for polling until a change is visible.
@@ -128,7 +128,7 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Prints the configs in `keys`, or all if it is empty.
 fn show(entries: &[ConfigEntry], out: Output, topic: &str, keys: &[&str]) -> anyhow::Result<()> {
-    let mut report = Report::new(out, "configs", &["setting", "value", "source"]);
+    let mut report = OldReport::new(out, "configs", &["setting", "value", "source"]);
     for entry in
         entries.iter().filter(|entry| keys.is_empty() || keys.contains(&entry.name.as_str()))
     {
@@ -243,7 +243,7 @@ fn show_plan(
     topic: &str,
     changes: &[AlterConfig],
 ) -> anyhow::Result<()> {
-    let mut report = Report::new(out, "configs", &["setting", "value", "source", "would be"]);
+    let mut report = OldReport::new(out, "configs", &["setting", "value", "source", "would be"]);
     for change in changes {
         let Some(entry) = entries.iter().find(|entry| entry.name == change.name) else {
             report.fail(json!({ "name": change.name }), unknown_config(topic, &change.name));

@@ -12,7 +12,7 @@ use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -84,7 +84,7 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
     let config_pairs = || configs.iter().map(|(name, value)| (name.as_str(), value.as_str()));
 
     let session = Session::open(ctx)?;
-    let mut report = Report::new(out, "topics", &["topic", "partitions", "replicas", "result"]);
+    let mut report = OldReport::new(out, "topics", &["topic", "partitions", "replicas", "result"]);
     let outcomes = session.block_on(session.client.admin().create_topics(&topics, dry_run))?;
     // Wait until all brokers know the topics, so that the next command finds them. A slow broker
     // causes only a warning.

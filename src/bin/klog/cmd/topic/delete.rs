@@ -8,7 +8,7 @@ use super::TopicSelector;
 use crate::args::ConfirmArgs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -43,7 +43,7 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open_current(ctx)?;
     let (found, missing) = selector.find(&session, false)?;
     let names: Vec<TopicName> = found.iter().map(|topic| topic.name.clone()).collect();
-    let mut report = Report::new(out, "topics", &["topic", "result"]);
+    let mut report = OldReport::new(out, "topics", &["topic", "result"]);
     let if_exists = args.if_exists;
     let is_internal = names.iter().any(TopicName::is_internal);
     if args.confirm.dry_run {
@@ -105,7 +105,7 @@ pub(super) fn is_already_deleted(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::UnknownTopicOrPartition)
 }
 
-fn add_missing(report: &mut Report, name: &str) {
+fn add_missing(report: &mut OldReport, name: &str) {
     report
         .add(vec![name.to_owned(), "not there".into()], json!({ "name": name, "deleted": false }));
 }

@@ -17,7 +17,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error;
 use crate::output::Output;
-use crate::output::report::{Report, list_of, or_dash};
+use crate::output::report::{OldReport, list_of, or_dash};
 use crate::session::Session;
 
 type Offsets = BTreeMap<TopicPartition, Option<i64>>;
@@ -109,7 +109,7 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         "end",
         "stable",
     ];
-    let mut report = Report::new(out, "topics", HEADERS);
+    let mut report = OldReport::new(out, "topics", HEADERS);
     let mut objects: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
     for (topic, partition) in &partitions {
         let tp = topic.tp(partition);

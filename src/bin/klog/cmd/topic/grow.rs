@@ -7,7 +7,7 @@ use crate::args::{self, Assignment};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -77,7 +77,7 @@ fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
             "partitions were added to topic '{topic}' but are not ready yet: {error}"
         ));
     }
-    let mut report = Report::new(out, "topics", &["topic", "before", "after", "result"]);
+    let mut report = OldReport::new(out, "topics", &["topic", "before", "after", "result"]);
     let result = if dry_run { "could grow" } else { "grown" };
     let row = vec![topic.to_string(), before.to_string(), count.to_string(), result.to_owned()];
     report.add(

@@ -11,7 +11,7 @@ use super::{DETAILS_TIMEOUT, TopicSelector};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::output::Output;
-use crate::output::report::{Report, format_size, or_dash};
+use crate::output::report::{OldReport, format_size, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -54,7 +54,7 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let (topics, missing) = selector.find(&session, args.internal)?;
     if args.names {
-        let mut report = Report::new(out, "topics", &["topic"]);
+        let mut report = OldReport::new(out, "topics", &["topic"]);
         topics.iter().for_each(|topic| {
             report.add(vec![topic.name.to_string()], json!({ "name": topic.name.as_str() }))
         });
@@ -67,7 +67,7 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let counts = record_counts(&session, &topics, out);
     let sizes = sizes(&session, &topics, out);
     let mut report =
-        Report::new(out, "topics", &["topic", "partitions", "replicas", "records", "size"]);
+        OldReport::new(out, "topics", &["topic", "partitions", "replicas", "records", "size"]);
     for topic in &topics {
         let replicas = reassignments.replication_factor(topic);
         let records = counts.get(&topic.name).copied();

@@ -11,7 +11,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::hints::shell_quote;
 use crate::error::{self, Failure};
-use crate::output::report::{Report, format_size};
+use crate::output::report::{OldReport, format_size};
 use crate::session::{self, Session};
 
 #[derive(clap::Args)]
@@ -95,8 +95,11 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
         );
         error::classify(&anyhow::Error::from(error).context(context))
     })?;
-    let mut report =
-        Report::new(out, "replicas", &["topic", "partition", "node", "start", "before", "after"]);
+    let mut report = OldReport::new(
+        out,
+        "replicas",
+        &["topic", "partition", "node", "start", "before", "after"],
+    );
     for replica in &replicas {
         let partition = replica.tp.partition.get();
         let node = replica.node.get();

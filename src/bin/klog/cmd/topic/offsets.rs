@@ -13,7 +13,7 @@ use crate::args::{self, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -58,7 +58,7 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
         (ctx.out, args);
 
     let session = Session::open(ctx)?;
-    let mut report = Report::new(
+    let mut report = OldReport::new(
         out,
         "partitions",
         &["topic", "partition", "start", "end", "records", "newest", "newest time", "asked", "at"],
@@ -108,7 +108,7 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 fn add_row(
-    report: &mut Report,
+    report: &mut OldReport,
     tp: &TopicPartition,
     watermarks: &Watermarks,
     newest: Option<&ListedOffset>,

@@ -13,7 +13,7 @@ use crate::args::{self, Assignment, ConfirmArgs, InvalidValue, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, count_of, list_of};
+use crate::output::report::{OldReport, count_of, list_of};
 use crate::output::{Output, Unit};
 use crate::process::signals::Shutdown;
 use crate::session::Session;
@@ -109,7 +109,7 @@ fn run(args: ReplicasArgs, ctx: &Context) -> anyhow::Result<()> {
         partitions.as_ref().is_none_or(|wanted| wanted.contains(&partition.index.get()))
     };
     let mut report =
-        Report::new(out, "partitions", &["topic", "partition", "from", "to", "result"]);
+        OldReport::new(out, "partitions", &["topic", "partition", "from", "to", "result"]);
     for missing in
         missing.into_iter().chain(selector.missing_partitions(&topics, partitions.as_ref()))
     {
@@ -227,7 +227,7 @@ fn plan(
     Ok(changes)
 }
 
-fn show(session: &Session, tps: &[TopicPartition], report: &mut Report) -> anyhow::Result<()> {
+fn show(session: &Session, tps: &[TopicPartition], report: &mut OldReport) -> anyhow::Result<()> {
     for moving in session.block_on(session.client.admin().list_reassignments(Some(tps)))? {
         add_row(
             report,
@@ -242,7 +242,7 @@ fn cancel(
     session: &Session,
     tps: &[TopicPartition],
     flags: ConfirmArgs,
-    report: &mut Report,
+    report: &mut OldReport,
 ) -> anyhow::Result<()> {
     let admin = session.client.admin();
     let moving = session.block_on(admin.list_reassignments(Some(tps)))?;
@@ -305,7 +305,7 @@ fn execute(
     session: &Session,
     changes: &[ReplicaChange],
     args: &ReplicasArgs,
-    report: &mut Report,
+    report: &mut OldReport,
 ) -> anyhow::Result<()> {
     let out = session.out;
     let timeout = args.timeout;
@@ -378,7 +378,7 @@ fn find_diverted<'a>(
 pub fn start(
     session: &Session,
     changes: &[ReplicaChange],
-    report: &mut Report,
+    report: &mut OldReport,
 ) -> anyhow::Result<Vec<ReplicaChange>> {
     let request: Vec<_> =
         changes.iter().map(|change| (change.tp.clone(), Some(change.to.clone()))).collect();
@@ -455,7 +455,7 @@ fn object(change: &ReplicaChange) -> Value {
     json!({ "topic": change.tp.topic.as_str(), "partition": change.tp.partition.get(), "from": ids(&change.from), "to": ids(&change.to) })
 }
 
-fn add_row(report: &mut Report, change: &ReplicaChange, result: &str) {
+fn add_row(report: &mut OldReport, change: &ReplicaChange, result: &str) {
     let row = vec![
         change.tp.topic.to_string(),
         change.tp.partition.to_string(),

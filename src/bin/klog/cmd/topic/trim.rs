@@ -12,7 +12,7 @@ use crate::args::{self, ConfirmArgs, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::{Report, count_of};
+use crate::output::report::{OldReport, count_of};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -65,7 +65,7 @@ fn run(args: TrimArgs, ctx: &Context) -> anyhow::Result<()> {
     reject_compacted(&policy, topic)?;
     let mut watermarks = session.watermarks(&tps)?;
     let mut targets = session.resolve_offsets(position, &watermarks)?;
-    let mut report = Report::new(out, "partitions", &["topic", "partition", "start", "deleted"]);
+    let mut report = OldReport::new(out, "partitions", &["topic", "partition", "start", "deleted"]);
     if let OffsetExpr::At(offset) = position {
         // An offset past the end is probably a typo, and deletion is irreversible.
         targets.retain(|(tp, _)| {
@@ -172,7 +172,7 @@ fn partition_json(tp: &TopicPartition) -> Value {
     json!({ "topic": tp.topic.as_str(), "partition": tp.partition.get() })
 }
 
-fn add_row(report: &mut Report, tp: &TopicPartition, start: Offset, deleted: i64) {
+fn add_row(report: &mut OldReport, tp: &TopicPartition, start: Offset, deleted: i64) {
     let row = vec![
         tp.topic.to_string(),
         tp.partition.to_string(),

@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::hints::ASK_ADMIN;
 use crate::error::hints::shell_quote;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -78,7 +78,7 @@ fn abort_ids(ids: &[String], flags: ConfirmArgs, ctx: &Context) -> anyhow::Resul
     // A former coordinator would not know about newer transactions.
     let session = Session::open_current(ctx)?;
     let admin = session.client.admin();
-    let mut report = Report::new(ctx.out, "transactions", &["transactional id", "result"]);
+    let mut report = OldReport::new(ctx.out, "transactions", &["transactional id", "result"]);
     let mut open = Vec::new();
     for (id, info) in session.block_on(admin.describe_transactions(ids))? {
         match info {
@@ -112,7 +112,7 @@ fn abort_ids(ids: &[String], flags: ConfirmArgs, ctx: &Context) -> anyhow::Resul
 }
 
 /// Adds the result for a transaction that was found in this state. An open one has been aborted.
-fn add_row(report: &mut Report, found: &TransactionInfo) {
+fn add_row(report: &mut OldReport, found: &TransactionInfo) {
     let result = match found.state.as_str() {
         _ if found.is_open() => "aborted",
         _ if found.is_ended() => "nothing was open",
@@ -205,7 +205,7 @@ fn abort_hanging(
             .hint(format!("{ASK_ADMIN}: klog acl add describe --user NAME --txn-id '*'"))
             .into());
     }
-    let mut report = Report::new(
+    let mut report = OldReport::new(
         ctx.out,
         "transactions",
         &["topic", "partition", "producer", "open from", "result"],

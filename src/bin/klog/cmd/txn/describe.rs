@@ -10,7 +10,7 @@ use super::list::{find, id_patterns};
 use crate::args;
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::output::report::{Report, list_of, or_dash};
+use crate::output::report::{OldReport, list_of, or_dash};
 use crate::session::Session;
 
 #[derive(clap::Args)]
@@ -51,7 +51,7 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         "open for",
         "partitions",
     ];
-    let mut report = Report::new(out, "transactions", HEADERS);
+    let mut report = OldReport::new(out, "transactions", HEADERS);
     for (id, info) in session.block_on(session.client.admin().describe_transactions(&ids))? {
         let info = match info {
             Ok(info) => info,

@@ -17,7 +17,7 @@ use crate::args::{self, Partitions};
 use crate::cmd::topic::TopicSelector;
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 /// The message for when [`some_are_hidden`] is true.
@@ -63,7 +63,7 @@ fn run(args: HangingArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     session.prefer_current();
     let (tps, missing) = select_partitions(&session, &selector, args.partitions.as_ref())?;
-    let mut report = Report::new(out, "hanging", HEADERS);
+    let mut report = OldReport::new(out, "hanging", HEADERS);
     let cutoff =
         now_ms().saturating_sub(i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX));
     let mut open: Vec<OpenTransaction> = Vec::new();

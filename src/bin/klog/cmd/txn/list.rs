@@ -12,7 +12,7 @@ use crate::cmd::topic::Missing;
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::Failure;
-use crate::output::report::Report;
+use crate::output::report::OldReport;
 use crate::session::Session;
 
 const STATES: [&str; 8] = [
@@ -68,8 +68,11 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let session = Session::open(ctx)?;
     let (found, missing) = find(&session, &patterns, &filter)?;
-    let mut report =
-        Report::new(out, "transactions", &["transactional id", "state", "producer", "coordinator"]);
+    let mut report = OldReport::new(
+        out,
+        "transactions",
+        &["transactional id", "state", "producer", "coordinator"],
+    );
     for listing in found {
         let object = json!({
             "transactional_id": listing.id, "state": listing.state, "producer_id": listing.producer_id,

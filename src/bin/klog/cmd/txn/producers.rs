@@ -9,7 +9,7 @@ use crate::args::{self, Partitions};
 use crate::cmd::topic::{Missing, TopicSelector};
 use crate::command::Subcommand;
 use crate::context::Context;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 use crate::session::Session;
 
 pub const HEADERS: &[&str] =
@@ -42,7 +42,7 @@ fn run(args: ProducersArgs, ctx: &Context) -> anyhow::Result<()> {
     let selector = TopicSelector::new(&args.topic, args.regex)?;
     let session = Session::open(ctx)?;
     let (tps, missing) = select_partitions(&session, &selector, args.partitions.as_ref())?;
-    let mut report = Report::new(ctx.out, "producers", HEADERS);
+    let mut report = OldReport::new(ctx.out, "producers", HEADERS);
     for (tp, producers) in session.block_on(session.client.admin().describe_producers(&tps))? {
         match producers {
             Ok(producers) => producers
@@ -98,7 +98,7 @@ pub fn object(tp: &TopicPartition, producer: &ActiveProducer) -> Value {
     })
 }
 
-pub fn finish(mut report: Report, missing: Vec<Missing>) -> anyhow::Result<()> {
+pub fn finish(mut report: OldReport, missing: Vec<Missing>) -> anyhow::Result<()> {
     for missing in missing {
         report.fail(json!({ "topic": missing.name }), missing.failure);
     }

@@ -11,7 +11,7 @@ pub use self::password::new_password;
 
 use crate::error::Failure;
 use crate::error::hints::shell_quote;
-use crate::output::report::{Report, or_dash};
+use crate::output::report::{OldReport, or_dash};
 
 use crate::args::{self, ConfirmArgs, InvalidValue};
 use crate::command::{Resource, Scope, Subcommand};
@@ -111,7 +111,7 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let users = Vec::from_iter(args::unique(&args.user).into_iter().map(str::to_owned));
     let session = Session::open(ctx)?;
-    let mut report = Report::new(out, "users", &["user", "mechanism", "iterations"]);
+    let mut report = OldReport::new(out, "users", &["user", "mechanism", "iterations"]);
     for (user, credentials) in session.block_on(session.client.admin().describe_users(&users))? {
         match credentials {
             Ok(credentials) => {
@@ -123,7 +123,7 @@ fn list(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     report.finish()
 }
 
-fn add_row(report: &mut Report, user: &str, existing: ScramCredential) {
+fn add_row(report: &mut OldReport, user: &str, existing: ScramCredential) {
     let object = json!({ "user": user, "mechanism": existing.mechanism.name(), "iterations": existing.iterations });
     report.add(
         vec![
@@ -180,7 +180,7 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
             remaining.mechanism.name()
         ));
     }
-    let mut report = Report::new(out, "users", &["user", "mechanism", "iterations"]);
+    let mut report = OldReport::new(out, "users", &["user", "mechanism", "iterations"]);
     credentials.into_iter().for_each(|existing| add_row(&mut report, user, existing));
     report.finish()
 }
@@ -195,7 +195,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     if !dry_run {
         session.confirm(&format!("Delete {}?", users.join(", ")), args.confirm.yes)?;
     }
-    let mut report = Report::new(out, "users", &["user", "mechanism", "result"]);
+    let mut report = OldReport::new(out, "users", &["user", "mechanism", "result"]);
     for user in users {
         match session.block_on(users::delete(&admin, user, only, dry_run)) {
             Ok(removed) if removed.is_empty() => {
