@@ -150,6 +150,7 @@ impl Readings {
             }
             return (own_us, Agreement::Agrees);
         }
+
         // Any majority of clocks that agree with each other includes the median.
         let median_us = all[all.len() / 2];
         if has_majority(median_us) {
@@ -160,6 +161,7 @@ impl Readings {
             self.agreed_us = Some(steady_us);
             return (steady_us, Agreement::Outvoted);
         }
+
         // If nothing says which clock is right, take the later one. Records that are stamped too
         // late are only kept longer, but those that are stamped too early are deleted as soon as
         // there is a majority again.

@@ -37,7 +37,10 @@ impl Supervisor {
     /// Stops the node. Only the first reason is kept.
     pub fn fail(&self, reason: String) {
         if self.0.reason.set(reason).is_ok() {
-            tracing::error!(target: "klog::broker", reason = self.failure(), "stopping the node after an internal error");
+            tracing::error!(
+                target: "klog::broker", reason = self.failure(),
+                "stopping the node after an internal error"
+            );
             self.0.changed.notify_waiters();
         }
     }
@@ -60,14 +63,20 @@ impl Supervisor {
 
     /// Runs critical work on this thread. Returns `None` if it panicked.
     pub fn run<T>(&self, name: &str, work: impl FnOnce() -> T) -> Option<T> {
-        catch_unwind(AssertUnwindSafe(work))
-            .map_err(|panic| self.fail(log_panic(name, &panic)))
-            .ok()
+        let result = catch_unwind(AssertUnwindSafe(work));
+        if let Err(panic) = &result {
+            self.fail(log_panic(name, panic));
+        }
+        result.ok()
     }
 
     /// Runs a critical future. Returns `None` if it panicked.
     pub async fn critical<T>(self, name: &'static str, task: BoxFuture<'static, T>) -> Option<T> {
-        catch(task).await.map_err(|panic| self.fail(log_panic(name, &panic))).ok()
+        let result = catch(task).await;
+        if let Err(panic) = &result {
+            self.fail(log_panic(name, panic));
+        }
+        result.ok()
     }
 
     /// Runs the future of one connection.
@@ -121,9 +130,11 @@ impl<T> Future for Job<T> {
 
 /// Starts an isolated task that ends by itself.
 pub fn spawn_isolated(name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-    tokio::spawn(
-        async move { catch(Box::pin(task)).await.map_err(|panic| log_panic(name, &panic)) },
-    );
+    tokio::spawn(async move {
+        if let Err(panic) = catch(Box::pin(task)).await {
+            log_panic(name, &panic);
+        }
+    });
 }
 
 /// Starts isolated work on a blocking thread.
@@ -132,7 +143,11 @@ pub fn spawn_blocking_isolated<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Job<T> {
     Job::blocking(Box::new(move || {
-        catch_unwind(AssertUnwindSafe(work)).map_err(|panic| log_panic(name, &panic)).ok()
+        let result = catch_unwind(AssertUnwindSafe(work));
+        if let Err(panic) = &result {
+            log_panic(name, panic);
+        }
+        result.ok()
     }))
 }
 

@@ -26,10 +26,8 @@ impl WorkerWaker {
                 runtime.spawn(async {});
             }
         };
-        std::thread::Builder::new()
-            .name("klog-waker".to_owned())
-            .spawn(wake)
-            .map(|_| WorkerWaker { _kept })
+        std::thread::Builder::new().name("klog-waker".to_owned()).spawn(wake)?;
+        Ok(WorkerWaker { _kept })
     }
 }
 
