@@ -58,15 +58,20 @@ impl Disk {
     pub(crate) fn set_compaction_status(&self, failure: Option<String>) {
         const HINT: &str = "it needs intact segments (check with 'klog log verify') and free \
              space for one more (segment.bytes)";
-        if self.compaction.send_if_modified(|known| {
-            std::mem::replace(known, failure.clone()).is_some() != known.is_some()
-        }) {
-            match failure {
-                Some(why) => {
-                    tracing::error!(target: "klog::broker", "compaction failed and will be retried: {why}; {HINT}")
-                }
-                None => tracing::info!(target: "klog::broker", "compaction has recovered"),
-            }
+        let has_changed = self.compaction.send_if_modified(|known| {
+            let was_failing = known.is_some();
+            known.clone_from(&failure);
+            was_failing != failure.is_some()
+        });
+        if !has_changed {
+            return;
+        }
+        match failure {
+            Some(why) => tracing::error!(
+                target: "klog::broker",
+                "compaction failed and will be retried: {why}; {HINT}"
+            ),
+            None => tracing::info!(target: "klog::broker", "compaction has recovered"),
         }
     }
 
@@ -85,7 +90,9 @@ impl Disk {
             DiskState::Good
         };
         let before = self.state();
-        if self.state.send_if_modified(|known| std::mem::replace(known, state) != state) {
+        let has_changed =
+            self.state.send_if_modified(|known| std::mem::replace(known, state) != state);
+        if has_changed {
             log_change(dir.path(), before, state);
         }
         state

@@ -102,7 +102,9 @@ impl StorageFaults {
     pub fn send_failed(&self, records: &FileSlice, source: io::Error) {
         if is_disk_failure(&source) {
             let path = records.file.path().unwrap_or_default();
-            path.parent().and_then(partition_of).iter().for_each(|tp| self.count(tp, &source));
+            if let Some(tp) = path.parent().and_then(partition_of) {
+                self.count(&tp, &source);
+            }
             self.file_failed(FileOperation::Send, &LogError::Io { path, source });
         }
     }
@@ -162,12 +164,12 @@ impl Streak {
     }
 
     fn is_over(self, now: Instant) -> bool {
-        now >= self.last
-            + if self.is_long() {
-                limits::DISK_ERRORS_OVER_AFTER
-            } else {
-                limits::DISK_ERRORS_APART_MAX
-            }
+        let gap_max = if self.is_long() {
+            limits::DISK_ERRORS_OVER_AFTER
+        } else {
+            limits::DISK_ERRORS_APART_MAX
+        };
+        now >= self.last + gap_max
     }
 }
 

@@ -36,11 +36,9 @@ impl RunningFlushes {
         self.began().push(now);
         let done = work();
         let mut began = self.began();
-        began
-            .iter()
-            .position(|at| *at == now)
-            .into_iter()
-            .for_each(|index| _ = began.swap_remove(index));
+        if let Some(index) = began.iter().position(|at| *at == now) {
+            began.swap_remove(index);
+        }
         done
     }
 }
@@ -60,8 +58,8 @@ impl Flushes {
 
     /// Starts flushing a partition's records below `end`.
     pub fn begin(&self, partition: &Arc<Partition>, end: Offset, now: WallMs) -> FlushHandle {
-        let (partition, Flushes { supervisor, threads, running }) =
-            (Arc::clone(partition), self.clone());
+        let partition = Arc::clone(partition);
+        let Flushes { supervisor, threads, running } = self.clone();
         FlushHandle(self.supervisor.spawn("a log flush", async move {
             let _guard = partition.flush_turn().await;
             // The previous flush covered everything that was appended before it started.

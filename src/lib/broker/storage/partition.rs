@@ -260,8 +260,9 @@ impl Partition {
         bytes_max: usize,
     ) -> Result<Option<Bytes>, PartitionReadError> {
         let slice = self.lock().read_below_high_watermark(from, bytes_max)?;
-        let bytes = slice.map(|slice| slice.to_vec()).transpose().map_err(ReadError::from)?;
-        Ok(bytes.map(Bytes::from))
+        let Some(slice) = slice else { return Ok(None) };
+        let bytes = slice.to_vec().map_err(ReadError::from)?;
+        Ok(Some(Bytes::from(bytes)))
     }
 
     /// Notifies `watch`, until it is dropped, whenever this reader's fetch result may have changed.
@@ -277,7 +278,10 @@ impl Partition {
     pub fn leader(&self) -> Option<(BrokerId, LeaderEpoch)> {
         let driver = self.lock();
         let assignment = driver.replica().assignment();
-        Some((assignment.leader.filter(|_| !self.has_panicked())?, assignment.leader_epoch))
+        if self.has_panicked() {
+            return None;
+        }
+        Some((assignment.leader?, assignment.leader_epoch))
     }
 
     /// Fails while a new leader's high watermark may be behind the previous leader's. See
@@ -343,16 +347,16 @@ impl Partition {
     ) -> Result<R, PartitionReadError> {
         let mut loads_count = 0;
         loop {
-            match self
-                .with_log(|log| {
-                    query(log, ReadFrom::after_loads(loads_count))
-                        .map_err(|error| log.retriable_if_repairable(error))
-                })
-                .ok_or(PartitionReadError::Gone)?
-            {
+            let found = self.with_log(|log| {
+                query(log, ReadFrom::after_loads(loads_count))
+                    .map_err(|error| log.retriable_if_repairable(error))
+            });
+            match found.ok_or(PartitionReadError::Gone)? {
                 // If loading keeps failing, the last attempt reads the disk itself and returns the
                 // error.
-                Err(ReadError::OnDisk(missing)) => drop(missing.load()),
+                Err(ReadError::OnDisk(missing)) => {
+                    let _ = missing.load();
+                }
                 found => {
                     self.lock().release_files(Offset::ZERO);
                     return Ok(found?);
@@ -438,7 +442,8 @@ impl Partition {
     /// Applies a topic config.
     pub fn configure(&self, tick: Tick, config: &Arc<LogConfig>) {
         let mut driver = self.lock();
-        if driver.configure(tick, config) {
+        let has_changed = driver.configure(tick, config);
+        if has_changed {
             *self.rules.write().unwrap_or_else(poisoned) = Arc::new(config.rules(true));
             driver.observer.membership.set(PartitionSet::Active, true);
         }
@@ -512,7 +517,8 @@ impl Partition {
     fn take_offline(&self, driver: &mut Driver<BrokerObserver>) {
         driver.observer.producers.clear();
         driver.observer.membership.activity.record_panic();
-        if driver.take_log().is_some() {
+        let was_online = driver.take_log().is_some();
+        if was_online {
             self.supervisor.fail(format!("partition {} is offline after a panic", self.tp));
         }
     }
@@ -593,8 +599,10 @@ impl Observer for BrokerObserver {
     }
 
     fn complete(&mut self, ticket: Ticket, outcome: Outcome) {
-        // The request may have been cancelled.
-        let _ = self.producers.remove(&ticket).map(|sender| sender.send(outcome));
+        if let Some(sender) = self.producers.remove(&ticket) {
+            // The request may have been cancelled.
+            let _ = sender.send(outcome);
+        }
     }
 
     fn propose_isr(&mut self, proposal: IsrProposal) {

@@ -277,9 +277,20 @@ impl Partitions {
     /// Tells all partitions whether this node is isolated, in which case other nodes may have taken
     /// over as leaders.
     pub fn cut_off(&self, tick: Tick, cut_off: bool) {
-        self.table().partitions().for_each(|partition| partition.cut_off(tick, cut_off));
+        for partition in self.table().partitions() {
+            partition.cut_off(tick, cut_off);
+        }
         // A coordinator that could not load during the isolation tries again.
-        self.shared.leader_changes.iter().for_each(|(_, moved)| moved.notify_one());
+        for (_, moved) in &self.shared.leader_changes {
+            moved.notify_one();
+        }
+    }
+
+    /// Signals that a leader of `topic` may have changed, if it is a coordinator topic.
+    fn notify_leader_change(&self, topic: &str) {
+        if let Some(moved) = self.moved(topic) {
+            moved.notify_one();
+        }
     }
 
     /// Returns the topics that were deleted since the previous call.
@@ -341,10 +352,15 @@ impl Partitions {
         let node = self.shared.me.get();
         let partitions = scan.present.len();
         let began = Instant::now();
+
         if partitions != 0 && checkpointed.shutdown != Shutdown::Clean {
             let page_cache_lost = checkpointed.shutdown == Shutdown::PowerLost;
-            tracing::info!(target: "klog::broker", node, partitions, page_cache_lost, "recovering logs after an unclean shutdown");
+            tracing::info!(
+                target: "klog::broker", node, partitions, page_cache_lost,
+                "recovering logs after an unclean shutdown"
+            );
         }
+
         let changed = self.reconcile(wanted, &checkpointed, Some(&scan));
         let skipped = self.skipped_at_startup();
         scan.present.retain(|tp| !skipped.contains(tp));
@@ -353,17 +369,17 @@ impl Partitions {
             // On a full disk, new partitions can wait. The node must be running for an operator to
             // delete a topic.
             Err(PartitionsError::Log(LogError::Io { source, .. }))
-                if crate::os::is_disk_full(&source) && self.has_opened(&scan) =>
-            {
-                ()
-            }
+                if crate::os::is_disk_full(&source) && self.has_opened(&scan) => {}
             changed => changed?,
         }
-        tracing::info!(target: "klog::broker", node, partitions, elapsed_ms = began.elapsed().as_millis() as u64, "loaded logs");
+
+        let elapsed_ms = began.elapsed().as_millis() as u64;
+        tracing::info!(target: "klog::broker", node, partitions, elapsed_ms, "loaded logs");
         self.fix_invalid_starts(&checkpointed)?;
         let short = self.find_incomplete(wanted.image, &checkpointed, &scan);
         let mut bare = self.find_emptied(wanted.image, &checkpointed, &short);
         bare.retain(|key| self.unopened_cause(key) != Some(Cause::SkippedAtStartup));
+
         if checkpointed.shutdown == Shutdown::PowerLost && !skipped.is_empty() {
             // The skipped logs are not recovered, so the next start must assume a power failure
             // too.
@@ -384,12 +400,11 @@ impl Partitions {
         if self.has_unopened(Cause::NoMemory) && self.free_capacity(target.image) > 0 {
             changed = self.reconcile(target, &CheckpointedOffsets::empty(), None);
         }
-        changed.inspect_err(|error| {
-            // An error that affects the whole data directory is logged by the disk health check.
-            if let PartitionsError::Log(error) = error {
-                self.shared.faults.file_failed(FileOperation::Reconcile, error);
-            }
-        })
+        // An error that affects the whole data directory is logged by the disk health check.
+        if let Err(PartitionsError::Log(error)) = &changed {
+            self.shared.faults.file_failed(FileOperation::Reconcile, error);
+        }
+        changed
     }
 
     /// Opens, updates and removes partitions to match `target`. `found` is what the data directory
@@ -404,6 +419,7 @@ impl Partitions {
         if reconciled.is_closed {
             return Ok(());
         }
+
         self.remove_unassigned(target.image);
         let changed = self.diff(&mut reconciled, target);
         let old = self.table();
@@ -416,44 +432,57 @@ impl Partitions {
         let removed = self.update_table(&mut reconciled, target, &changed, &opened, &old);
         let table = self.table();
         let tick = target.clock.tick();
-        for TopicChange { topic, indexes, config } in &changed {
-            let Some(entry) = table.by_id.get(&topic.id) else { continue };
-            for (i, partition) in entry
-                .partitions
-                .iter()
-                .enumerate()
-                .filter_map(|(i, partition)| Some((i, partition.as_ref()?)))
-            {
-                self.shared.watchdog.step();
-                if let Some(config) = config {
-                    partition.configure(tick, config);
-                }
-                if indexes.binary_search(&i).is_ok()
-                    && let Some(now) = topic.partitions.get(i)
-                {
-                    if let Some(epoch) =
-                        target.image.annotations().unclean_epoch(topic.id, partition.tp().partition)
-                    {
-                        partition.set_unclean_epoch(epoch);
-                    }
-                    partition.assigned(tick, assignment_of(now, &reconciled.active));
-                    self.shared.replication.leaders.follow(partition);
-                }
-            }
-            self.moved(topic.name.as_str()).into_iter().for_each(Notify::notify_one);
+        for change in &changed {
+            let Some(entry) = table.by_id.get(&change.topic.id) else { continue };
+            self.apply_change(entry, change, &reconciled, target.image, tick);
+            self.notify_leader_change(change.topic.name.as_str());
         }
+
         if !self.deleted_topics().is_empty() {
-            self.moved(OFFSETS_TOPIC).into_iter().for_each(Notify::notify_one);
+            self.notify_leader_change(OFFSETS_TOPIC);
         }
+
         // If a directory cannot be renamed, the next start treats it as a stray. The others are
         // still deleted.
-        removed.iter().for_each(|partition| self.shared.checkpoints.deleted(&partition.tp().topic));
+        for partition in &removed {
+            self.shared.checkpoints.deleted(&partition.tp().topic);
+        }
+
         for partition in &removed {
             self.shared.watchdog.step();
             let deleted = self.delete_replica(partition, target);
             outcome = outcome.and(deleted.map_err(PartitionsError::from));
         }
         outcome
+    }
+
+    /// Gives the open replicas of a topic their new config and assignment.
+    fn apply_change(
+        &self,
+        entry: &Topic,
+        change: &TopicChange<'_>,
+        reconciled: &Reconciled,
+        image: &ClusterImage,
+        tick: Tick,
+    ) {
+        let TopicChange { topic, indexes, config } = change;
+        for (i, partition) in entry.partitions.iter().enumerate() {
+            let Some(partition) = partition else { continue };
+            self.shared.watchdog.step();
+            if let Some(config) = config {
+                partition.configure(tick, config);
+            }
+            if indexes.binary_search(&i).is_ok()
+                && let Some(state) = topic.partitions.get(i)
+            {
+                let index = partition.tp().partition;
+                if let Some(epoch) = image.annotations().unclean_epoch(topic.id, index) {
+                    partition.set_unclean_epoch(epoch);
+                }
+                partition.assigned(tick, assignment_of(state, &reconciled.active));
+                self.shared.replication.leaders.follow(partition);
+            }
+        }
     }
 
     /// Deletes a replica that is no longer assigned to this node. One that has missed an unclean
@@ -468,14 +497,16 @@ impl Partitions {
         let log = partition.take_log();
         // The partition still names this node as its leader. Its coordinator learns of the removal
         // from the missing log.
-        self.moved(tp.topic.as_str()).into_iter().for_each(Notify::notify_one);
+        self.notify_leader_change(tp.topic.as_str());
         let Some(log) = log else { return Ok(()) };
         let unclean_epoch = target.image.annotations().unclean_epoch(log.topic_id(), tp.partition);
         if log.start() < log.end() && unclean_epoch.is_some_and(|epoch| partition.predates(epoch)) {
             let closed = log.close(target.clock.wall());
-            return self.rename_as_stray(&self.shared.dir.partition(tp)).and(closed);
+            self.rename_as_stray(&self.shared.dir.partition(tp))?;
+            return closed;
         }
-        self.remove_later([log.delete()?]);
+        let removal = log.delete()?;
+        self.remove_later([removal]);
         Ok(())
     }
 
@@ -485,14 +516,20 @@ impl Partitions {
         let earlier = changed.iter().filter_map(|changed| {
             old.topic(changed.topic.name.as_str()).filter(|old| old.id != changed.topic.id)
         });
-        let earlier = earlier.inspect(|topic| self.shared.checkpoints.deleted(&topic.name));
-        let partitions = earlier
-            .flat_map(|topic| topic.partitions.iter().flatten())
-            .inspect(|_| self.shared.watchdog.step());
-        let logs = partitions.filter_map(|partition| partition.take_log());
-        // A directory that stays is recognized by its topic id when its name is needed, or by the
-        // next start.
-        self.remove_later(logs.filter_map(|log| log.delete().ok()));
+        let mut removals = Vec::new();
+        for topic in earlier {
+            self.shared.checkpoints.deleted(&topic.name);
+            for partition in topic.partitions.iter().flatten() {
+                self.shared.watchdog.step();
+                let Some(log) = partition.take_log() else { continue };
+                // A directory that stays is recognized by its topic id when its name is needed, or
+                // by the next start.
+                if let Ok(removal) = log.delete() {
+                    removals.push(removal);
+                }
+            }
+        }
+        self.remove_later(removals);
     }
 
     /// Returns the topics that differ between `reconciled` and `target`, and updates `reconciled`.
@@ -512,6 +549,7 @@ impl Partitions {
             reconciled.fixed = target.layers.fixed.clone();
             reconciled.layers = (target.layers.node.clone(), target.layers.cluster.clone());
         }
+
         let node = match reconciled.node.take() {
             Some(node) if !config_changed => node,
             Some(_) | None => BrokerConfig::read(&target.layers),
@@ -527,6 +565,7 @@ impl Partitions {
             {
                 continue;
             }
+
             let same = |i: usize, partition: &Arc<controller::Partition>| {
                 !brokers_changed
                     && !retried.contains(&i)
@@ -541,12 +580,14 @@ impl Partitions {
                 .filter(|(i, partition)| !same(*i, partition))
                 .map(|(i, _)| i)
                 .collect();
+
             let same_settings =
                 !config_changed && before.is_some_and(|before| before.settings == topic.settings);
             let config = (!same_settings)
                 .then(|| target.log_config(&topic.settings, node.producer_expiry_ms));
             changed.push(TopicChange { topic, indexes, config });
         }
+
         reconciled
             .topics
             .extend(changed.iter().map(|changed| (changed.topic.id, Arc::clone(changed.topic))));
@@ -568,19 +609,19 @@ impl Partitions {
         let mut entries = Vec::new();
         for TopicChange { topic, .. } in changed {
             let before = old.by_id.get(&topic.id);
-            let partitions: Vec<Option<Arc<Partition>>> = (0..)
-                .zip(&topic.partitions)
-                .map(|(index, partition)| {
-                    let present = before
-                        .and_then(|before| before.partition(index))
-                        .or_else(|| opened.get(&(topic.id, index)));
-                    if !partition.replicas.contains(&self.shared.me) {
-                        unassigned.extend(present.cloned());
-                        return None;
-                    }
-                    present.cloned()
-                })
-                .collect();
+            let mut partitions = Vec::with_capacity(topic.partitions.len());
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                let present = before
+                    .and_then(|before| before.partition(index))
+                    .or_else(|| opened.get(&(topic.id, index)));
+                if partition.replicas.contains(&self.shared.me) {
+                    partitions.push(present.cloned());
+                } else {
+                    partitions.push(None);
+                    unassigned.extend(present.cloned());
+                }
+            }
+
             let is_same = |a: &Option<Arc<Partition>>, b: &Option<Arc<Partition>>| match (a, b) {
                 (Some(a), Some(b)) => Arc::ptr_eq(a, b),
                 (None, None) => true,
@@ -598,18 +639,18 @@ impl Partitions {
                 }));
             }
         }
-        let removed: Vec<TopicId> = match reconciled.topics.len() == target.image.topics().len() {
-            true => Vec::new(),
-            false => reconciled
-                .topics
-                .keys()
-                .filter(|id| target.image.topic_by_id(**id).is_none())
-                .copied()
-                .collect(),
+
+        let removed: Vec<TopicId> = if reconciled.topics.len() == target.image.topics().len() {
+            Vec::new()
+        } else {
+            let ids = reconciled.topics.keys().copied();
+            ids.filter(|id| target.image.topic_by_id(*id).is_none()).collect()
         };
+
         if entries.is_empty() && removed.is_empty() {
             return unassigned;
         }
+
         let mut new = Table { by_name: old.by_name.clone(), by_id: old.by_id.clone() };
         for id in removed {
             reconciled.topics.remove(&id);
@@ -619,6 +660,7 @@ impl Partitions {
                 unassigned.extend(topic.partitions.iter().flatten().cloned());
             }
         }
+
         for entry in entries {
             new.by_name.insert(entry.name.clone(), Arc::clone(&entry));
             new.by_id.insert(entry.id, entry);
@@ -637,7 +679,8 @@ impl Partitions {
     ) -> Vec<MissingReplica<'a>> {
         let mut missing = Vec::new();
         for TopicChange { topic, indexes, config } in changed {
-            let (topic, before) = (*topic, old.by_id.get(&topic.id));
+            let topic = *topic;
+            let before = old.by_id.get(&topic.id);
             let mut shared = config.clone();
             for index in indexes.iter().filter_map(|i| PartitionIndex::new(i32::try_from(*i).ok()?))
             {
@@ -673,13 +716,12 @@ impl Partitions {
         if missing.is_empty() {
             return (Opened::new(), Ok(()));
         }
-        if let Err(error) = self
-            .shared
-            .checkpoints
-            .remove_stale_entries(missing.iter().map(|missing| &missing.topic.name), old)
-        {
+
+        let topics = missing.iter().map(|missing| &missing.topic.name);
+        if let Err(error) = self.shared.checkpoints.remove_stale_entries(topics, old) {
             return (Opened::new(), Err(error.into()));
         }
+
         let workers = cores_count().min(missing.len());
         let next = AtomicUsize::new(0);
         let opened = Mutex::new(Opened::new());
@@ -687,9 +729,9 @@ impl Partitions {
             let mut outcome = Ok(());
             while let Some(replica) = missing.get(next.fetch_add(1, Ordering::Relaxed)) {
                 match self.open_replica(replica, reconciled, clock, checkpointed) {
-                    Ok(partition) => drop(
-                        opened.locked().insert((replica.topic.id, replica.index.get()), partition),
-                    ),
+                    Ok(partition) => {
+                        opened.locked().insert((replica.topic.id, replica.index.get()), partition);
+                    }
                     Err(error) => outcome = outcome.and(Err(error)),
                 }
             }
@@ -699,16 +741,21 @@ impl Partitions {
             work()
         } else {
             std::thread::scope(|scope| {
-                // If a thread cannot be started, the others do its share.
-                let threads: Vec<_> = (1..workers)
-                    .filter_map(|_| std::thread::Builder::new().spawn_scoped(scope, work).ok())
-                    .collect();
-                threads
-                    .into_iter()
-                    .map(|thread| {
-                        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-                    })
-                    .fold(work(), Result::and)
+                let mut threads = Vec::new();
+                for _ in 1..workers {
+                    // If a thread cannot be started, the others do its share.
+                    if let Ok(thread) = std::thread::Builder::new().spawn_scoped(scope, work) {
+                        threads.push(thread);
+                    }
+                }
+                let mut outcome = work();
+                for thread in threads {
+                    match thread.join() {
+                        Ok(result) => outcome = outcome.and(result),
+                        Err(panic) => std::panic::resume_unwind(panic),
+                    }
+                }
+                outcome
             })
         };
         (opened.into_inner().unwrap_or_else(poisoned), outcome)
@@ -722,7 +769,8 @@ impl Partitions {
         checkpointed: &CheckpointedOffsets,
     ) -> Result<Arc<Partition>, PartitionsError> {
         self.shared.watchdog.step();
-        let (MissingReplica { topic, index, config, .. }, tp) = (replica, replica.tp());
+        let MissingReplica { topic, index, config, .. } = replica;
+        let tp = replica.tp();
         let index = *index;
         let assignment = assignment_of(replica.partition, &reconciled.active);
         self.shared.dir.check_in_place()?;
@@ -730,6 +778,7 @@ impl Partitions {
         if self.shared.dir.topic_id(&tp)?.is_some_and(|id| id != topic.id) {
             self.rename_as_stray(&dir)?;
         }
+
         let at = |offsets: &Offsets| offsets.get(&tp).copied().unwrap_or(Offset::ZERO);
         let is_last = topic
             .partition(index)
@@ -747,6 +796,7 @@ impl Partitions {
         if let Err(LogError::Io { source, .. }) = &log {
             self.shared.faults.count(&tp, source);
         }
+
         let mut log = log?;
         log.set_cleaned_to(at(&checkpointed.cleaned));
         let lag_ms_max = reconciled.node.as_ref().map_or(u64::MAX, |node| node.replica_lag_ms_max);
@@ -775,18 +825,20 @@ impl Partitions {
 
     /// Writes all checkpoint files, so that the next start has less to recover. Blocks.
     pub fn checkpoint(&self) -> Result<(), FolderError> {
-        self.shared
-            .checkpoints
-            .write(&self.table())
-            .inspect_err(|error| self.shared.faults.file_failed(FileOperation::Checkpoint, error))
+        let written = self.shared.checkpoints.write(&self.table());
+        if let Err(error) = &written {
+            self.shared.faults.file_failed(FileOperation::Checkpoint, error);
+        }
+        written
     }
 
     /// Checkpoints the high watermarks and log start offsets, if they have changed. Blocks.
     pub fn checkpoint_marks(&self) -> Result<(), FolderError> {
-        self.shared
-            .checkpoints
-            .write_offsets(&self.table())
-            .inspect_err(|error| self.shared.faults.file_failed(FileOperation::Checkpoint, error))
+        let written = self.shared.checkpoints.write_offsets(&self.table());
+        if let Err(error) = &written {
+            self.shared.faults.file_failed(FileOperation::Checkpoint, error);
+        }
+        written
     }
 
     /// Runs [`Partitions::checkpoint_marks`] on a blocking thread and returns its error. A failed
@@ -822,18 +874,22 @@ impl Partitions {
                 self.shared.dir.distrust();
             }
             // Close the remaining logs even after an error, so that their in-memory state is saved.
-            closed = closed.and(log.close(clock.wall()));
+            let result = log.close(clock.wall());
+            closed = closed.and(result);
         }
+
         if self.shared.activity.has_panicked() {
             // That log was dropped without being closed, so the next start must recover it.
             self.shared.dir.distrust();
             return Err(LogError::Poisoned.into());
         }
+
         closed?;
         // A recovery point asserts that everything below it is durable, so the sync must come
         // first.
         self.shared.dir.sync()?;
         self.shared.checkpoints.write_last(&offsets)?;
+
         // Logs that were skipped after an unclean shutdown still need recovery.
         if self.shared.dir.shutdown() == Shutdown::Clean
             || !self.has_unopened(Cause::SkippedAtStartup)

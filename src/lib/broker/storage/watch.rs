@@ -98,7 +98,10 @@ impl Watches {
     }
 
     fn each(&mut self, notify: impl Fn(&Watch)) {
-        self.0.retain(|watch| watch.upgrade().inspect(|watch| notify(watch)).is_some());
+        self.0.retain(|watch| watch.strong_count() > 0);
+        for watch in self.0.iter().filter_map(Weak::upgrade) {
+            notify(&watch);
+        }
     }
 }
 

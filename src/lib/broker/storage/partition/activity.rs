@@ -55,20 +55,18 @@ impl PartitionSet {
 impl Activity {
     /// Returns the current members of a set.
     pub(crate) fn members(&self, set: PartitionSet) -> Vec<Arc<Partition>> {
-        let mut members = Vec::new();
-        self.sets[set as usize]
-            .locked()
-            .retain(|_, member| member.upgrade().map(|member| members.push(member)).is_some());
-        members
+        let mut entries = self.sets[set as usize].locked();
+        entries.retain(|_, member| member.strong_count() > 0);
+        entries.values().filter_map(Weak::upgrade).collect()
     }
 
     /// Activates the partitions whose timers are due.
     pub(crate) fn fire_timers(&self, now: Tick) {
         let due: Vec<_> =
             self.timers.locked().extract_if(..=(now, Address::MAX), |_, _| true).collect();
-        due.iter()
-            .filter_map(|(_, partition)| partition.upgrade())
-            .for_each(|partition| partition.activate());
+        for partition in due.iter().filter_map(|(_, partition)| partition.upgrade()) {
+            partition.activate();
+        }
     }
 
     /// Records the arrival of a follower's fetch.
@@ -125,9 +123,10 @@ impl Membership {
 
     #[inline]
     pub(super) fn set(&mut self, set: PartitionSet, is_member: bool) {
-        if std::mem::replace(&mut self.is_member[set as usize], is_member) == is_member {
+        if self.is_member[set as usize] == is_member {
             return;
         }
+        self.is_member[set as usize] = is_member;
         let mut members = self.activity.sets[set as usize].locked();
         if is_member {
             members.insert(self.address(), self.partition.clone());

@@ -134,19 +134,23 @@ impl Partition {
     ) -> Result<bool, LogError> {
         let _only_pass = self.compacting.locked();
         let Some(job) = self.lock().plan_compaction_for(trigger, now)? else { return Ok(false) };
-        if self.with_log(Log::must_flush_for_compaction) == Some(true) && !self.flush_all(now) {
-            return Ok(false);
+        if self.with_log(Log::must_flush_for_compaction) == Some(true) {
+            let is_flushed = self.flush_all(now);
+            if !is_flushed {
+                return Ok(false);
+            }
         }
+
         let from = self.with_log(Log::cleaned_to);
-        let to = Some(job.end());
-        job.within(keys_bytes_max)
-            .run(|segment| self.lock().apply_compaction(segment))
-            .inspect_err(|error| {
-                if let (LogError::Io { source, .. }, Some(end)) = (error, to) {
-                    self.suspect_after(source, end);
-                }
-            })?;
+        let end = job.end();
+        let compacted =
+            job.within(keys_bytes_max).run(|segment| self.lock().apply_compaction(segment));
+        if let Err(LogError::Io { source, .. }) = &compacted {
+            self.suspect_after(source, end);
+        }
+        compacted?;
+
         let reached = self.with_log(Log::cleaned_to);
-        Ok(from < reached && reached < to)
+        Ok(from < reached && reached < Some(end))
     }
 }

@@ -36,13 +36,9 @@ impl Partition {
             Err(ReadError::Damaged { .. } | ReadError::OutOfRange { .. }) => Ok(None),
             read => read,
         };
-        Ok(self
-            .look_up(read)?
-            .map(|slice| slice.to_vec())
-            .transpose()
-            .map_err(ReadError::from)?
-            .unwrap_or_default()
-            .into())
+        let Some(slice) = self.look_up(read)? else { return Ok(Bytes::new()) };
+        let bytes = slice.to_vec().map_err(ReadError::from)?;
+        Ok(bytes.into())
     }
 
     /// Scrubs the suspect segments at full speed. Blocks.
@@ -74,25 +70,24 @@ impl Partition {
             .collect();
         let mut from = Offset::ZERO;
         let mut outcome = Ok(());
-        while let Some(job) = self
-            .with_log_for_repair(|log| log.repair_job(from, now))
-            .transpose()
-            .map_err(io::Error::other)?
-            .flatten()
-        {
+        loop {
+            let planned = self.with_log_for_repair(|log| log.repair_job(from, now));
+            let Some(job) = planned.transpose().map_err(io::Error::other)?.flatten() else { break };
             from = job.end();
-            let repaired = job.run(&mut peers).and_then(|mut made| {
+            let run_and_apply = || -> Result<(), RepairError> {
+                let mut replacement = job.run(&mut peers)?;
                 checkpoint()?;
-                self.with_log_for_repair(|log| log.repaired(&mut made, now))
-                    .transpose()
-                    .map_err(io::Error::other)?;
+                let applied = self.with_log_for_repair(|log| log.repaired(&mut replacement, now));
+                applied.transpose().map_err(io::Error::other)?;
                 Ok(())
-            });
+            };
+            let repaired = run_and_apply();
             if let Err(RepairError::Io(error)) = &repaired {
                 self.suspect_after(error, from);
             }
             outcome = outcome.and(repaired);
         }
+
         let unavailable: BTreeSet<BrokerId> = ids
             .iter()
             .zip(&peers)

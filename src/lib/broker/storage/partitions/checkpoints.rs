@@ -48,7 +48,10 @@ impl CheckpointedOffsets {
     /// Returns a log's checkpointed high watermark, unless a power failure may have lost records
     /// below it.
     pub(super) fn committed(&self, tp: &TopicPartition) -> Option<Offset> {
-        self.high_watermarks.get(tp).copied().filter(|_| self.shutdown != Shutdown::PowerLost)
+        if self.shutdown == Shutdown::PowerLost {
+            return None;
+        }
+        self.high_watermarks.get(tp).copied()
     }
 
     /// Returns the offset below which the log must have survived the previous shutdown.
@@ -125,7 +128,8 @@ impl Checkpoints {
         let read = |which| match self.dir.read_checkpoint(which) {
             Err(error @ FolderError::Malformed { .. }) => {
                 notices.log_once(&Notice::InvalidCheckpoint(error));
-                self.dir.write_checkpoint(which, &Offsets::new()).map(|()| Offsets::new())
+                self.dir.write_checkpoint(which, &Offsets::new())?;
+                Ok(Offsets::new())
             }
             read => read,
         };
@@ -173,16 +177,15 @@ impl Checkpoints {
     ) -> Result<(), FolderError> {
         let mut state = self.state();
         // A clean shutdown has written the checkpoint.
-        for tp in scan.present.iter().filter(|_| checkpointed.shutdown != Shutdown::Clean) {
-            let marker = state.start_markers.find(&self.dir, tp);
-            if let Some(start) =
-                marker.map_err(|source| FolderError::Io { path: self.dir.partition(tp), source })?
-            {
-                checkpointed
-                    .starts
-                    .entry(tp.clone())
-                    .and_modify(|checkpointed| *checkpointed = start.max(*checkpointed))
-                    .or_insert(start);
+        if checkpointed.shutdown != Shutdown::Clean {
+            for tp in &scan.present {
+                let marker = state.start_markers.find(&self.dir, tp);
+                let marker = marker
+                    .map_err(|source| FolderError::Io { path: self.dir.partition(tp), source })?;
+                if let Some(marked) = marker {
+                    let start = checkpointed.starts.entry(tp.clone()).or_insert(marked);
+                    *start = marked.max(*start);
+                }
             }
         }
         state.stored_starts.clone_from(&checkpointed.starts);
@@ -198,7 +201,9 @@ impl Checkpoints {
             &checkpointed.high_watermarks,
             &checkpointed.cleaned,
         ]) {
-            kept.extend(checkpointed.get(tp).map(|offset| (tp.clone(), *offset)));
+            if let Some(offset) = checkpointed.get(tp) {
+                kept.insert(tp.clone(), *offset);
+            }
         }
     }
 
@@ -236,17 +241,20 @@ impl Checkpoints {
         if state.is_closed {
             return Ok(());
         }
+
         self.collect_offsets(state, table);
         if self.activity.has_panicked() {
             // A checkpoint without that partition would lose its offsets.
             return Err(self.error("a partition is offline after a panic".to_owned()));
         }
+
         for (which, file) in FILES
             .into_iter()
             .zip(&mut state.files)
             .filter(|(which, file)| selected.contains(which) && !file.is_written)
         {
-            match (which, self.dir.write_checkpoint(which, &file.offsets)) {
+            let written = self.dir.write_checkpoint(which, &file.offsets);
+            match (which, written) {
                 (Checkpoint::LogStart, Ok(())) => {
                     state.stored_starts.clone_from(&file.offsets);
                     state.start_markers.clear(&self.dir);
@@ -284,10 +292,13 @@ impl Checkpoints {
                 let count = file.offsets.len();
                 file.offsets.retain(|tp, _| replica(tp).is_some() || unopened.contains_key(tp));
                 file.is_written &= file.offsets.len() == count;
-                unopened.iter().for_each(|(tp, offset)| file.set(tp, Some(*offset)));
+                for (tp, offset) in unopened {
+                    file.set(tp, Some(*offset));
+                }
             }
             changed.extend(table.partitions().cloned());
         }
+
         for partition in changed {
             let offsets = partition.take_offsets();
             // Skip a partition that is not in this table. It has been deleted, or belongs to a

@@ -25,10 +25,13 @@ impl Partitions {
         } else {
             self.activity().members(PartitionSet::Active)
         };
-        partitions
-            .into_iter()
-            .filter_map(|one| self.housekeeping_of(&one, clock, retention).map(|end| (one, end)))
-            .collect()
+        let mut flushes = Vec::new();
+        for partition in partitions {
+            if let Some(end) = self.housekeeping_of(&partition, clock, retention) {
+                flushes.push((partition, end));
+            }
+        }
+        flushes
     }
 
     /// Waits until [`Partitions::flush_closed`] may have something to do.
@@ -52,13 +55,13 @@ impl Partitions {
         let mut has_more = false;
         let done = self.round(PartitionSet::Compacted, |partition| {
             let report = partition.compaction_report();
-            let result =
-                partition.compact(clock.wall(), keys_bytes_max).map(|more| has_more |= more);
+            let result = partition.compact(clock.wall(), keys_bytes_max);
             if partition.compaction_report() != report {
                 // A follower sends the new report with its next fetch.
                 self.replication().leaders.follow(partition);
             }
-            result
+            has_more |= result?;
+            Ok(())
         });
         (has_more, done)
     }
@@ -82,9 +85,14 @@ impl Partitions {
     fn round(
         &self,
         set: PartitionSet,
-        work: impl FnMut(&Arc<Partition>) -> Result<(), LogError>,
+        mut work: impl FnMut(&Arc<Partition>) -> Result<(), LogError>,
     ) -> Result<(), LogError> {
-        self.activity().members(set).iter().map(work).fold(Ok(()), Result::and)
+        let mut outcome = Ok(());
+        for partition in &self.activity().members(set) {
+            let result = work(partition);
+            outcome = outcome.and(result);
+        }
+        outcome
     }
 
     fn housekeeping_of(
@@ -98,28 +106,54 @@ impl Partitions {
             self.shared.faults.poisoned(partition.tp(), why);
             self.shared.dir.distrust();
         }
-        let log_error =
-            |error: &LogError| self.shared.faults.file_failed(FileOperation::Delete, error);
+
         if due.as_ref().is_ok_and(|due| due.removal.is_none()) {
             partition.deactivate_if_idle(clock.tick(), clock.wall());
         } else {
             // The next round retries, or finds out whether segments are left to delete.
             partition.activate();
         }
-        let due = due.inspect_err(log_error).ok()?;
+        let due = match due {
+            Ok(due) => due,
+            Err(error) => {
+                self.shared.faults.file_failed(FileOperation::Delete, &error);
+                return None;
+            }
+        };
         if let Some(write_back) = due.write_back {
             write_back.run();
         }
-        let mut next = due.removal;
-        while let Some(removal) = next {
-            let has_more = removal.is_partial();
-            if removal.run().inspect_err(log_error).is_err() {
-                self.remove_later([removal]);
-            }
-            next = has_more
-                .then(|| partition.retain(clock.wall(), retention).inspect_err(log_error).ok()?)
-                .flatten();
+        if let Some(removal) = due.removal {
+            self.delete_segments(partition, removal, clock, retention);
         }
         due.flush_to
+    }
+
+    /// Runs `removal` and, while it is partial, the removals that follow it. Blocks.
+    fn delete_segments(
+        &self,
+        partition: &Partition,
+        mut removal: crate::log::Removal,
+        clock: &dyn Clock,
+        retention: bool,
+    ) {
+        loop {
+            let has_more = removal.is_partial();
+            if let Err(error) = removal.run() {
+                self.shared.faults.file_failed(FileOperation::Delete, &error);
+                self.remove_later([removal]);
+            }
+            if !has_more {
+                return;
+            }
+            match partition.retain(clock.wall(), retention) {
+                Ok(Some(next)) => removal = next,
+                Ok(None) => return,
+                Err(error) => {
+                    self.shared.faults.file_failed(FileOperation::Delete, &error);
+                    return;
+                }
+            }
+        }
     }
 }

@@ -48,29 +48,36 @@ impl StartMarkers {
         let mut result = Ok(());
         for (tp, start) in starts {
             let previous = self.0.get(tp).copied();
-            if previous
-                .map_or_else(|| checkpointed.get(tp) >= Some(start), |previous| previous == *start)
-            {
+            let is_stored = match previous {
+                Some(previous) => previous == *start,
+                None => checkpointed.get(tp) >= Some(start),
+            };
+            if is_stored {
                 continue;
             }
             let created = match previous {
                 Some(previous) => fs::rename(path(data, tp, previous), path(data, tp, *start)),
                 None => File::create(path(data, tp, *start)).map(drop),
             };
-            if created.is_ok() {
-                self.0.insert(tp.clone(), *start);
+            if created.is_err() {
+                result = result.and(created);
+                continue;
             }
-            result = result.and(created.and_then(|()| sync_folder(&data.partition(tp))));
+            self.0.insert(tp.clone(), *start);
+            let synced = sync_folder(&data.partition(tp));
+            result = result.and(synced);
         }
         result
     }
 
     /// Removes the markers. One that cannot be removed is kept for the next call.
     pub(super) fn clear(&mut self, data: &DataFolder) {
-        self.0.retain(|tp, start| {
-            fs::remove_file(path(data, tp, *start))
-                .is_err_and(|error| error.kind() != io::ErrorKind::NotFound)
-        });
+        for (tp, start) in std::mem::take(&mut self.0) {
+            let removed = fs::remove_file(path(data, &tp, start));
+            if removed.is_err_and(|error| error.kind() != io::ErrorKind::NotFound) {
+                self.0.insert(tp, start);
+            }
+        }
     }
 }
 

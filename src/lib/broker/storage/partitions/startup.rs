@@ -34,20 +34,26 @@ impl Partitions {
         self.remove_later(leftovers);
         // If a partition was being deleted, its checkpointed high watermark does not belong to the
         // next partition with that name.
-        let missing = checkpointed
+        let expected = checkpointed
             .high_watermarks
             .keys()
             .filter(|tp| self.is_assigned(image, tp) && !deleted.contains(&tp.to_string()));
+
         // A power failure can leave an empty directory for a log that was never flushed. That is
         // not a loss of durable data.
         let is_unflushed = |tp| {
             checkpointed.shutdown == Shutdown::PowerLost
                 && checkpointed.durable_end(tp) == Offset::ZERO
         };
-        let missing = missing
-            .filter(|tp| !(is_unflushed(*tp) && self.shared.dir.partition(tp).is_dir()))
-            .cloned()
-            .collect();
+
+        let mut missing = BTreeSet::new();
+        for tp in expected {
+            let is_explained = is_unflushed(tp) && self.shared.dir.partition(tp).is_dir();
+            if !is_explained {
+                missing.insert(tp.clone());
+            }
+        }
+
         let mut scan = DirectoryScan { present: BTreeSet::new(), missing };
         let is_recovering = self.shared.dir.path().join(DIVERGED_QUORUM).exists();
         for mut found in self.shared.dir.partitions()? {
@@ -66,7 +72,8 @@ impl Partitions {
             } else if is_assigned {
                 scan.present.insert(found.tp);
             } else if UnassignedDirectory::of(&found, image, checkpointed, removed).was_deleted() {
-                self.remove_later([Removal::of_partition(&found.folder)?]);
+                let removal = Removal::of_partition(&found.folder)?;
+                self.remove_later([removal]);
             } else {
                 self.rename_as_stray(&found.folder)?;
             }
@@ -103,15 +110,16 @@ impl Partitions {
                 partition: *partition,
             })
             .collect();
-        for directory in unopened
-            .iter()
-            .map(|tp| self.shared.dir.partition(tp))
-            .filter(|directory| directory.exists())
-        {
-            self.rename_as_stray(&directory).unwrap_or_else(|error| {
-                self.shared.faults.file_failed(FileOperation::Reconcile, &error)
-            });
+        for tp in &unopened {
+            let directory = self.shared.dir.partition(tp);
+            if !directory.exists() {
+                continue;
+            }
+            if let Err(error) = self.rename_as_stray(&directory) {
+                self.shared.faults.file_failed(FileOperation::Reconcile, &error);
+            }
         }
+
         for partition in table
             .by_id
             .values()
@@ -121,9 +129,8 @@ impl Partitions {
             self.shared.watchdog.step();
             let Some(log) = partition.take_log() else { continue };
             let closed = log.close(clock.wall());
-            if let Err(error) =
-                self.rename_as_stray(&self.shared.dir.partition(partition.tp())).and(closed)
-            {
+            let renamed = self.rename_as_stray(&self.shared.dir.partition(partition.tp()));
+            if let Err(error) = renamed.and(closed) {
                 self.shared.faults.file_failed(FileOperation::Reconcile, &error);
             }
         }
@@ -147,7 +154,8 @@ impl Partitions {
 
     /// Renames a directory as a stray, and logs that.
     pub(super) fn rename_as_stray(&self, dir: &std::path::Path) -> Result<(), LogError> {
-        self.shared.notices.log_once(&Notice::StrayDirectory { folder: set_stray_aside(dir)? });
+        let folder = set_stray_aside(dir)?;
+        self.shared.notices.log_once(&Notice::StrayDirectory { folder });
         Ok(())
     }
 
@@ -218,6 +226,7 @@ impl Partitions {
                 high_watermarks.insert(tp.clone(), end);
             }
         }
+
         if high_watermarks != checkpointed.high_watermarks {
             // If this fails, the periodic checkpoint retries within seconds.
             let _ = self.shared.dir.write_checkpoint(Checkpoint::HighWatermark, &high_watermarks);
@@ -342,13 +351,10 @@ impl UnassignedDirectory {
             .filter(|topic| found.topic_id.is_none_or(|id| id == topic.id));
         let unclean_epoch =
             same.and_then(|topic| image.annotations().unclean_epoch(topic.id, found.tp.partition));
+        let is_deleted =
+            found.topic_id.is_some_and(|id| removed.names.get(&id) == Some(&found.tp.topic));
         let partition = match same.and_then(|topic| topic.partition(found.tp.partition)) {
-            _ if found
-                .topic_id
-                .is_some_and(|id| removed.names.get(&id) == Some(&found.tp.topic)) =>
-            {
-                PartitionFate::Deleted
-            }
+            _ if is_deleted => PartitionFate::Deleted,
             Some(partition) if partition.replicas.len() > 1 && unclean_epoch.is_none() => {
                 PartitionFate::Reassigned
             }

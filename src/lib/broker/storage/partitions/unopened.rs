@@ -104,6 +104,7 @@ impl Partitions {
         if missing.is_empty() {
             return;
         }
+
         missing.order_by_key(|replica| {
             (!replica.topic.name.is_internal(), replica.topic.partitions.len())
         });
@@ -119,14 +120,12 @@ impl Partitions {
                 self.shared.checkpoints.keep_unopened(&tp, checkpointed);
             }
             let cause = if has_log { Cause::SkippedAtStartup } else { Cause::NoMemory };
-            is_new |= self
-                .shared
-                .unopened
-                .locked()
-                .insert((replica.topic.id, replica.index), (tp.topic, cause))
-                .is_none();
+            let key = (replica.topic.id, replica.index);
+            let previous = self.shared.unopened.locked().insert(key, (tp.topic, cause));
+            is_new |= previous.is_none();
         }
-        if let Some(largest) = excess.last().filter(|_| is_new) {
+
+        if is_new && let Some(largest) = excess.last() {
             self.log_out_of_capacity(excess.len(), &largest.topic.name);
         }
     }
@@ -158,11 +157,13 @@ impl Partitions {
             self.shared.watchdog.step();
             let tp = TopicPartition { topic, partition };
             // A directory that stays is dealt with when its name is needed, or by the next start.
-            if self.shared.dir.topic_id(&tp).is_ok_and(|found| found == Some(id)) {
+            let found = self.shared.dir.topic_id(&tp);
+            if found.is_ok_and(|found| found == Some(id)) {
                 let removal = Removal::of_partition(&self.shared.dir.partition(&tp));
-                self.remove_later(removal.inspect_err(|error| {
-                    self.shared.faults.file_failed(FileOperation::Delete, error)
-                }));
+                if let Err(error) = &removal {
+                    self.shared.faults.file_failed(FileOperation::Delete, error);
+                }
+                self.remove_later(removal);
             }
             self.shared.checkpoints.forget_unopened(&tp);
         }

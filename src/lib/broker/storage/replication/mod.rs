@@ -46,13 +46,12 @@ impl Leaders {
     /// leader or its epoch may have changed.
     pub fn follow(&self, partition: &Arc<Partition>) {
         let Some((fetch, _)) = partition.copy_ask() else { return };
-        let inbox = {
-            let mut inboxes = self.inboxes.locked();
-            Arc::clone(inboxes.entry(fetch.leader).or_insert_with(|| {
-                self.added.notify_one();
-                Arc::default()
-            }))
-        };
+        let mut inboxes = self.inboxes.locked();
+        if !inboxes.contains_key(&fetch.leader) {
+            self.added.notify_one();
+        }
+        let inbox = Arc::clone(inboxes.entry(fetch.leader).or_default());
+        drop(inboxes);
         inbox.push(Arc::clone(partition));
     }
 
