@@ -38,6 +38,7 @@ impl HoldbackWarnings {
                 stuck.entry(holdback.replica).or_default().push(tp);
             }
         }
+
         self.warned.retain(|replica| stuck.contains_key(replica));
         let mut warnings = Vec::new();
         for (replica, partitions) in stuck {

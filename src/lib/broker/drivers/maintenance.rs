@@ -69,17 +69,15 @@ impl Maintenance {
                 retention_at = now.plus_ms(self.metadata.config().retention_check_ms);
             }
             let this = self.clone();
-            let due = self
-                .supervisor
-                .spawn_blocking("log retention", move || {
-                    this.partitions.housekeeping(&this.clock, retention)
-                })
-                .await
-                .unwrap_or_default();
-            let started: Vec<_> = due
-                .iter()
-                .map(|(partition, end)| flushes.begin(partition, *end, self.clock.wall()))
-                .collect();
+            let round = move || this.partitions.housekeeping(&this.clock, retention);
+            let due =
+                self.supervisor.spawn_blocking("log retention", round).await.unwrap_or_default();
+
+            let mut started = Vec::with_capacity(due.len());
+            for (partition, end) in &due {
+                let flush = flushes.begin(partition, *end, self.clock.wall());
+                started.push(flush);
+            }
             for flush in started {
                 // The result can be ignored: after a failed flush, the log itself rejects appends.
                 flush.succeeds().await;
@@ -109,7 +107,9 @@ impl Maintenance {
         let mut has_more = false;
         let mut holdback_warnings = HoldbackWarnings::default();
         while self.metadata.config().cleaner {
-            let (began, backs_off) = (self.clock.tick(), !std::mem::take(&mut has_more));
+            let began = self.clock.tick();
+            let backs_off = !has_more;
+            has_more = false;
             // Sleep in steps, because `log.cleaner.backoff.ms` may be lowered during the wait.
             while backs_off
                 && let left_ms @ 1.. = began
@@ -118,9 +118,11 @@ impl Maintenance {
             {
                 tokio::time::sleep(Duration::from_millis(left_ms).min(HOUSEKEEPING_INTERVAL)).await;
             }
+
             if !self.controller.is_up_to_date() {
                 continue;
             }
+
             let this = self.clone();
             let round = self
                 .supervisor
@@ -133,8 +135,9 @@ impl Maintenance {
             let failure = round.and_then(|(_, done)| done.err()).map(|error| error.to_string());
             // Report only the second failure in a row. A single one may be caused by a concurrent
             // topic deletion.
-            let had_failed = std::mem::replace(&mut has_failed, failure.is_some());
-            self.disk.set_compaction_status(failure.filter(|_| had_failed));
+            let reported = if has_failed { failure.clone() } else { None };
+            has_failed = failure.is_some();
+            self.disk.set_compaction_status(reported);
             let holdbacks =
                 self.partitions.spawn_blocking("log compaction", Partitions::holdbacks).await;
             for warning in
@@ -153,22 +156,21 @@ impl Maintenance {
             // that finds a high watermark but no directory would report data loss.
             self.partitions.checkpoint_offsets().await;
             // The job holds no reference to the node, so shutdown does not wait for it.
-            let failures = move || {
-                removals
-                    .into_iter()
-                    .filter_map(|removal| Some((removal.run().err()?, removal)))
-                    .collect::<Vec<_>>()
+            let delete = move || {
+                let mut failures = Vec::new();
+                for removal in removals {
+                    if let Err(error) = removal.run() {
+                        failures.push((error, removal));
+                    }
+                }
+                failures
             };
-            let (errors, left): (Vec<_>, Vec<_>) = self
-                .supervisor
-                .spawn_blocking("log deletion", failures)
-                .await
-                .unwrap_or_default()
-                .into_iter()
-                .unzip();
-            errors.iter().for_each(|error| {
-                self.partitions.faults().file_failed(FileOperation::Delete, error)
-            });
+            let failures = self.supervisor.spawn_blocking("log deletion", delete).await;
+
+            let (errors, left): (Vec<_>, Vec<_>) = failures.unwrap_or_default().into_iter().unzip();
+            for error in &errors {
+                self.partitions.faults().file_failed(FileOperation::Delete, error);
+            }
             if !left.is_empty() {
                 // Retry, because these files may be what fills the disk.
                 tokio::time::sleep(DELETE_BACKOFF).await;

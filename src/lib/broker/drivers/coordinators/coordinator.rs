@@ -57,8 +57,10 @@ impl<S: CoordinatorService> State<S> {
 
     /// Completes a pending request.
     pub fn reply(&mut self, ticket: u64, reply: S::Reply) {
-        // The client may have disconnected.
-        let _ = self.pending.remove(&ticket).map(|sender| sender.send(reply));
+        if let Some(sender) = self.pending.remove(&ticket) {
+            // The client may have disconnected.
+            let _ = sender.send(reply);
+        }
     }
 }
 
@@ -72,22 +74,21 @@ impl<S: CoordinatorService> Coordinator<S> {
             has_loaded: Notify::new(),
             is_retired: AtomicBool::new(false),
         });
+
         // The task holds only a weak reference to the service, so it does not keep a stopped node
         // alive.
         let CoordinatorRuntime { tasks, clock, .. } = service.runtime();
-        let (clock, service, loading) =
-            (clock.clone(), Arc::downgrade(service), coordinator.clone());
+        let clock = clock.clone();
+        let service = Arc::downgrade(service);
+        let loading = coordinator.clone();
         tasks.spawn(async move {
             let is_leader = loading.log.wait_until_committed(&clock).await;
             let Some(service) = service.upgrade() else { return };
             let reader = loading.clone();
             let reading = service.clone();
-            let follow_up = service
-                .runtime()
-                .tasks
-                .supervisor()
-                .spawn_blocking("loading a coordinator", move || reader.load(&reading, is_leader))
-                .await;
+            let supervisor = service.runtime().tasks.supervisor();
+            let load = move || reader.load(&reading, is_leader);
+            let follow_up = supervisor.spawn_blocking("loading a coordinator", load).await;
             S::after_load(&loading, &service, follow_up.unwrap_or_default());
             if !is_leader {
                 // The node was isolated. If that has already ended, this failed coordinator kept a
@@ -99,7 +100,8 @@ impl<S: CoordinatorService> Coordinator<S> {
     }
 
     fn load(self: &Arc<Self>, service: &S, is_leader: bool) -> S::FollowUp {
-        let (core, follow_up) = is_leader.then(|| service.load(&self.log)).flatten().unzip();
+        let loaded = if is_leader { service.load(&self.log) } else { None };
+        let (core, follow_up) = loaded.unzip();
         let deadline = core.as_ref().and_then(S::next_deadline);
         if core.is_none() {
             service.coordinators().forget(self);
@@ -109,7 +111,8 @@ impl<S: CoordinatorService> Coordinator<S> {
         }
         let state =
             core.map(|core| Mutex::new(State { core, pending: BTreeMap::new(), last_ticket: 0 }));
-        assert!(self.state.set(state).is_ok(), "a coordinator loads once");
+        let is_first = self.state.set(state).is_ok();
+        assert!(is_first, "a coordinator loads once");
         // Only after `state` is set, because the timer task that this wakes must find the deadline.
         service.coordinators().schedule(deadline);
         self.has_loaded.notify_waiters();
@@ -130,7 +133,11 @@ impl<S: CoordinatorService> Coordinator<S> {
     /// disconnected clients.
     pub(super) fn fail_pending(&self) {
         if let Ok(mut state) = self.lock() {
-            state.pending.values_mut().for_each(|sender| (*sender, _) = oneshot::channel());
+            for sender in state.pending.values_mut() {
+                // Dropping the old sender fails its request. The new one has no receiver.
+                let (closed, _) = oneshot::channel();
+                *sender = closed;
+            }
         }
     }
 
@@ -167,7 +174,11 @@ impl<S: CoordinatorService> Coordinator<S> {
         &self,
         read: impl FnOnce(&S::Core) -> R,
     ) -> Result<Option<R>, Unavailable> {
-        match self.loaded().await.and_then(|()| Ok(read(&self.lock()?.core))) {
+        let result = match self.loaded().await {
+            Ok(()) => self.lock().map(|state| read(&state.core)),
+            Err(error) => Err(error),
+        };
+        match result {
             Err(_) if !self.log.is_leader() => Ok(None),
             // This node leads the partition in a new epoch, whose coordinator is loading.
             Err(Unavailable::NotCoordinator) => Err(Unavailable::Loading),

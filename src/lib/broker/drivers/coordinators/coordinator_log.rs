@@ -26,6 +26,9 @@ const COMMIT_POLL_MS: u64 = 100;
 /// The size of each read during a replay.
 const READ_BYTES: usize = 1 << 20;
 
+/// The result of replaying one record. `Ok(None)` means that its type is unknown.
+type Applied = Result<Option<()>, DecodeError>;
+
 /// A partition that this node leads, bound to one leader epoch.
 pub struct CoordinatorLog {
     partition: Arc<Partition>,
@@ -113,10 +116,8 @@ impl CoordinatorLog {
         let Ok(offsets) = self.partition.marks(Some(self.leader_epoch)) else { return false };
         while self.partition.high_watermark() < offsets.log_end {
             let tick = clock.tick();
-            match self
-                .partition
-                .committed(offsets.log_end, self.leader_epoch, tick, tick.plus_ms(COMMIT_POLL_MS))
-                .await
+            let deadline = tick.plus_ms(COMMIT_POLL_MS);
+            match self.partition.committed(offsets.log_end, self.leader_epoch, tick, deadline).await
             {
                 Outcome::Committed | Outcome::TimedOut => (),
                 Outcome::TooFewInSync => {
@@ -140,7 +141,7 @@ impl CoordinatorLog {
     pub fn replay(
         &self,
         runtime: &CoordinatorRuntime,
-        mut apply: impl FnMut(&BatchHeader, &Bytes, Option<&Bytes>) -> Result<Option<()>, DecodeError>,
+        mut apply: impl FnMut(&BatchHeader, &Bytes, Option<&Bytes>) -> Applied,
     ) -> Option<()> {
         let notices = runtime.partitions.notices();
         let tp = self.partition.tp();
@@ -152,11 +153,8 @@ impl CoordinatorLog {
                 let record = record?;
                 let at = decompressed.offset_of(&record);
                 let key = Bytes::copy_from_slice(record.key.unwrap_or_default());
-                let why = match apply(
-                    batch.header(),
-                    &key,
-                    record.value.map(Bytes::copy_from_slice).as_ref(),
-                ) {
+                let value = record.value.map(Bytes::copy_from_slice);
+                let why = match apply(batch.header(), &key, value.as_ref()) {
                     Ok(Some(())) => continue,
                     Ok(None) => "unknown record type or invalid field".to_owned(),
                     Err(DecodeError::UnsupportedVersion { version, .. }) if version > 0 => {
@@ -170,6 +168,7 @@ impl CoordinatorLog {
             }
             Ok(Some(()))
         })?;
+
         if let Some((at, why)) = first_skipped {
             notices.log_once(&Notice::SkippedRecords { tp: tp.clone(), count, at, why });
         }
@@ -188,6 +187,7 @@ impl CoordinatorLog {
                 why,
             })
         };
+
         let mut at = self.partition.marks(None).ok()?.log_start;
         loop {
             let bytes = match self.partition.read_copy(at, READ_BYTES) {
@@ -212,11 +212,14 @@ impl CoordinatorLog {
                     self.has_transient_error.store(true, Ordering::SeqCst);
                     return None;
                 };
-                visit(&batch)
-                    .map_err(|error| {
-                        log_failure(format!("cannot read the batch at offset {at}: {error}"))
-                    })
-                    .ok()??;
+                match visit(&batch) {
+                    Ok(Some(())) => (),
+                    Ok(None) => return None,
+                    Err(error) => {
+                        log_failure(format!("cannot read the batch at offset {at}: {error}"));
+                        return None;
+                    }
+                }
                 at = at.max(Offset::new(batch.header().last_offset())?.next());
             }
         }
@@ -229,15 +232,14 @@ impl CoordinatorLog {
         runtime: &CoordinatorRuntime,
         batch: &ValidBatch,
     ) -> Result<AppendStatus, WriteError> {
-        match self.partition.append_under(
-            Some(self.leader_epoch),
-            batch,
-            Acks::All,
-            runtime.clock.tick(),
-            runtime.clock.wall(),
-        )? {
-            written if !written.must_wait(Acks::All) => Ok(AppendStatus::Committed),
-            written => Ok(AppendStatus::Pending(written)),
+        let tick = runtime.clock.tick();
+        let now = runtime.clock.wall();
+        let written =
+            self.partition.append_under(Some(self.leader_epoch), batch, Acks::All, tick, now)?;
+        if written.must_wait(Acks::All) {
+            Ok(AppendStatus::Pending(written))
+        } else {
+            Ok(AppendStatus::Committed)
         }
     }
 
@@ -250,10 +252,11 @@ impl CoordinatorLog {
         let deadline =
             runtime.clock.tick().plus_ms(runtime.metadata.config().offsets_commit_timeout_ms);
         let end = written.end();
-        if written.needs_flush
-            && !runtime.flushes.begin(&self.partition, end, runtime.clock.wall()).succeeds().await
-        {
-            return Err(CommitError::Storage);
+        if written.needs_flush {
+            let flush = runtime.flushes.begin(&self.partition, end, runtime.clock.wall());
+            if !flush.succeeds().await {
+                return Err(CommitError::Storage);
+            }
         }
         match self.partition.committed(end, written.epoch, runtime.clock.tick(), deadline).await {
             Outcome::Committed => Ok(()),

@@ -136,6 +136,7 @@ impl<S: CoordinatorService> Coordinators<S> {
         {
             return Ok(known.clone());
         }
+
         if open
             .get(&index)
             .is_some_and(|known| known.log.is_newer_than(partition, offsets.leader_epoch))
@@ -143,6 +144,7 @@ impl<S: CoordinatorService> Coordinators<S> {
             // The leader epoch has advanced since it was read above. The client retries.
             return Err(Unavailable::NotCoordinator);
         }
+
         let created = Coordinator::begin(
             service,
             CoordinatorLog::new(partition.clone(), offsets.leader_epoch),
@@ -166,11 +168,13 @@ impl<S: CoordinatorService> Coordinators<S> {
         let table = service.runtime().partitions.table();
         let partitions =
             table.topic(S::TOPIC).map(|topic| &topic.partitions[..]).unwrap_or_default();
-        partitions
-            .iter()
-            .flatten()
-            .filter_map(|partition| self.for_partition(service, partition).ok())
-            .collect()
+        let mut coordinators = Vec::new();
+        for partition in partitions.iter().flatten() {
+            if let Ok(coordinator) = self.for_partition(service, partition) {
+                coordinators.push(coordinator);
+            }
+        }
+        coordinators
     }
 
     /// Retires the coordinators whose leader epoch has ended. If the node is isolated, its
@@ -181,10 +185,9 @@ impl<S: CoordinatorService> Coordinators<S> {
             self.forget(stale);
             stale.retire();
         }
-        self.all()
-            .iter()
-            .filter(|known| !known.log.is_active())
-            .for_each(|known| known.fail_pending());
+        for isolated in self.all().iter().filter(|known| !known.log.is_active()) {
+            isolated.fail_pending();
+        }
     }
 
     /// Removes a failed or retired coordinator. The next request or
@@ -234,6 +237,7 @@ impl<S: CoordinatorService> Coordinators<S> {
                 self.ensure_all(service);
             }
         }
+
         if service.runtime().clock.tick() >= retry_load_at {
             self.retry_load_at.store(u64::MAX, Ordering::SeqCst);
             self.ensure_all(service);

@@ -63,7 +63,8 @@ impl SessionClock {
         if self.is_stopped || !is_running || passed_ms > READ_GAP_MS_MAX {
             self.stopped_ms += passed_ms;
         }
-        (self.read_at, self.is_stopped) = (now, !is_running);
+        self.read_at = now;
+        self.is_stopped = !is_running;
         Tick::from_ms(now.as_ms().saturating_sub(self.stopped_ms))
     }
 
@@ -155,12 +156,13 @@ impl Coordinator<GroupService> {
             let mut state = self.lock()?;
             let ticket = state.next_ticket();
             let event = event(ticket);
-            match share::id_conflict(&state.core, &event)
-                .or_else(|| self.run_steps(service, &mut state, event, Some((ticket, txn))))
-            {
-                Some(reply) => return Ok(reply),
-                None => state.wait(ticket),
+            if let Some(rejection) = share::id_conflict(&state.core, &event) {
+                return Ok(rejection);
             }
+            if let Some(reply) = self.run_steps(service, &mut state, event, Some((ticket, txn))) {
+                return Ok(reply);
+            }
+            state.wait(ticket)
         };
         // Retiring a coordinator drops the senders. The clients then look for the new coordinator.
         receiver.await.map_err(|_| Unavailable::NotCoordinator)
@@ -190,8 +192,10 @@ impl Coordinator<GroupService> {
 
     /// Reports the pending requests whose clients have disconnected to the state machine.
     pub(super) fn check_disconnected(self: &Arc<Self>, service: &Arc<GroupService>) {
-        let disconnected = self.lock().map(|mut state| state.take_disconnected());
-        if let Some(tickets) = disconnected.ok().filter(|tickets| !tickets.is_empty()) {
+        let Ok(mut state) = self.lock() else { return };
+        let tickets = state.take_disconnected();
+        drop(state);
+        if !tickets.is_empty() {
             self.drive(service, Event::HungUp(tickets));
         }
     }
@@ -238,6 +242,7 @@ impl Coordinator<GroupService> {
         let mut events = VecDeque::from([event]);
         let mut effects = Vec::new();
         let mut own_reply = None;
+
         if events.front().is_some_and(|event| state.core.groups.needs_cluster(event)) {
             let cluster = service.groups.view.current(service);
             if !Arc::ptr_eq(&cluster, &state.core.cluster) {
@@ -245,18 +250,24 @@ impl Coordinator<GroupService> {
                 events.push_front(Event::Cluster(cluster));
             }
         }
+
         let now = self.now(service, &mut state.core);
         while let Some(event) = events.pop_front() {
             state.core.groups.step(now, event, &mut effects);
             for effect in effects.drain(..) {
                 match effect {
                     Effect::Append(id, records) => {
-                        events.extend(self.append(service, id, &records, TxnContext::None))
+                        let outcome = self.append(service, id, &records, TxnContext::None);
+                        events.extend(outcome);
                     }
                     Effect::AppendInTransaction(id, records) => {
-                        events.extend(self.append(service, id, &records, txn))
+                        let outcome = self.append(service, id, &records, txn);
+                        events.extend(outcome);
                     }
-                    Effect::AppendMarker(id) => events.extend(self.append_marker(service, id, txn)),
+                    Effect::AppendMarker(id) => {
+                        let outcome = self.append_marker(service, id, txn);
+                        events.extend(outcome);
+                    }
                     Effect::Reply(ticket, reply) if Some(ticket) == request => {
                         own_reply = Some(reply)
                     }
@@ -327,20 +338,14 @@ impl Coordinator<GroupService> {
     }
 
     async fn finish(self: Arc<Self>, service: Arc<GroupService>, id: AppendId, written: Written) {
-        let is_committed = self
-            .log
-            .wait_for_outcome(&service.runtime, written, |why| {
-                self.drive(&service, Event::Late(id, commit_failure(why)))
-            })
-            .await;
-        self.drive(
-            &service,
-            if is_committed {
-                Event::Committed(id)
-            } else {
-                Event::Refused(id, AppendFailure::NotLeader)
-            },
-        );
+        let on_late = |why| self.drive(&service, Event::Late(id, commit_failure(why)));
+        let is_committed = self.log.wait_for_outcome(&service.runtime, written, on_late).await;
+        let event = if is_committed {
+            Event::Committed(id)
+        } else {
+            Event::Refused(id, AppendFailure::NotLeader)
+        };
+        self.drive(&service, event);
     }
 }
 

@@ -82,10 +82,8 @@ impl GroupService {
             return Err(Unavailable::NotCoordinator);
         }
         let event = EndTransaction { producer_id: end.producer_id, commits: end.commits };
-        match coordinator
-            .submit(&self, TxnContext::End(end), |ticket| Event::EndTransaction(ticket, event))
-            .await?
-        {
+        let event = |ticket| Event::EndTransaction(ticket, event);
+        match coordinator.submit(&self, TxnContext::End(end), event).await? {
             Reply::EndTransaction(ended) => Ok(ended),
             other => unreachable!("unexpected reply to EndTransaction: {other:?}"),
         }
@@ -109,7 +107,8 @@ impl GroupService {
     ) -> Result<Vec<R>, Unavailable> {
         let mut found = Vec::new();
         for coordinator in self.groups.coordinators.ensure_all(self) {
-            found.extend(coordinator.read(|core| read(&core.groups)).await?);
+            let result = coordinator.read(|core| read(&core.groups)).await?;
+            found.extend(result);
         }
         Ok(found)
     }
@@ -120,12 +119,14 @@ impl GroupService {
         self: &Arc<Self>,
         mut read: impl FnMut(&Groups) -> R,
     ) -> Vec<Option<R>> {
-        self.groups
-            .coordinators
-            .ensure_all(self)
-            .iter()
-            .map(|coordinator| Some(read(&coordinator.lock().ok()?.core.groups)))
-            .collect()
+        let mut found = Vec::new();
+        for coordinator in &self.groups.coordinators.ensure_all(self) {
+            match coordinator.lock() {
+                Ok(state) => found.push(Some(read(&state.core.groups))),
+                Err(_) => found.push(None),
+            }
+        }
+        found
     }
 
     /// Returns the partition of `__consumer_offsets` that stores `group`, if this node leads it.
@@ -158,6 +159,7 @@ impl GroupService {
             if !deleted.is_empty() {
                 self.runtime.tasks.spawn(self.clone().delete_offsets_of(deleted));
             }
+
             let now = self.runtime.clock.tick();
             for coordinator in coordinators.all() {
                 coordinator.update_clock(&self);
@@ -177,6 +179,7 @@ impl GroupService {
                     coordinator.sweep(&self, Sweep::IfNeeded);
                 }
             }
+
             if now >= check_disconnects_at {
                 check_disconnects_at = now.plus_ms(DISCONNECT_CHECK_MS);
             }

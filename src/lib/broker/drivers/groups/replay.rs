@@ -31,10 +31,12 @@ pub(super) fn load_groups(
         if replay(&mut groups, batch, key, value, is_restored)?.is_some() {
             return Ok(Some(()));
         }
-        Ok(ShareRecord::decode(key, value)?.map(|record| match record {
+        let Some(record) = ShareRecord::decode(key, value)? else { return Ok(None) };
+        match record {
             ShareRecord::Member(..) | ShareRecord::Assignment(..) if is_restored => (),
             record => share.apply(record),
-        }))
+        }
+        Ok(Some(()))
     })?;
     Some((groups, share))
 }
@@ -50,12 +52,13 @@ fn replay(
     if batch.attributes.is_control() {
         let marker =
             ControlType::from_key(key).filter(|control| !matches!(control, ControlType::Other(_)));
-        return Ok(marker.map(|marker| {
-            groups
-                .replay_end(EndTransaction { producer_id, commits: marker == ControlType::Commit })
-        }));
+        let Some(marker) = marker else { return Ok(None) };
+        groups.replay_end(EndTransaction { producer_id, commits: marker == ControlType::Commit });
+        return Ok(Some(()));
     }
-    Ok(Record::decode(key, value)?.map(|record| match record {
+
+    let Some(record) = Record::decode(key, value)? else { return Ok(None) };
+    match record {
         record if batch.attributes.is_transactional() => {
             groups.replay_in_transaction(producer_id, record)
         }
@@ -65,5 +68,6 @@ fn replay(
             groups.replay(Record::Group(id, Some(empty)), WallMs(batch.max_timestamp));
         }
         record => groups.replay(record, WallMs(batch.max_timestamp)),
-    }))
+    }
+    Ok(Some(()))
 }

@@ -34,12 +34,16 @@ impl GroupService {
         let image = metadata.image();
         let own = image.settings(&Resource::Group(group.to_owned()));
         let (read_at, configs) = &mut *self.share_configs.0.locked();
-        if std::mem::replace(read_at, applied) != applied {
+        if *read_at != applied {
+            *read_at = applied;
             configs.clear();
         }
-        configs.get(own).copied().unwrap_or_else(|| {
-            *configs.entry(own.clone()).or_insert(ShareConfig::read(&metadata.layers(&image), own))
-        })
+        if let Some(config) = configs.get(own) {
+            return *config;
+        }
+        let config = ShareConfig::read(&metadata.layers(&image), own);
+        configs.insert(own.clone(), config);
+        config
     }
 
     /// Runs `step` at the coordinator of `group`, and waits until all state that it may have seen
@@ -53,7 +57,8 @@ impl GroupService {
         coordinator.loaded().await?;
         let (result, uncommitted) = {
             let core = &mut coordinator.lock()?.core;
-            (coordinator.share_step(self, core, step)?, core.last_share_append.clone())
+            let result = coordinator.share_step(self, core, step)?;
+            (result, core.last_share_append.clone())
         };
         if let Some(written) = uncommitted {
             coordinator.log.committed(&self.runtime, &written).await?;
@@ -88,9 +93,9 @@ impl GroupService {
 impl Coordinator<GroupService> {
     pub(super) fn expire_share_members(&self, service: &GroupService) {
         let Ok(mut state) = self.lock() else { return };
-        for key in
-            self.share_step(service, &mut state.core, |groups, env| groups.expire_members(env))
-        {
+        let expired =
+            self.share_step(service, &mut state.core, |groups, env| groups.expire_members(env));
+        for key in expired {
             let incident = Incident::MemberRemoved {
                 group: key.group_id.into(),
                 member: key.member_id,
@@ -187,9 +192,8 @@ impl Environment for StepEnvironment<'_> {
         let batch = batch.ok_or(ShareError::Invalid(
             "the change is too large: split it into several requests",
         ))?;
-        if let AppendStatus::Pending(written) =
-            self.log.append(runtime, &batch).map_err(|error| CommitError::from(&error))?
-        {
+        let status = self.log.append(runtime, &batch).map_err(|error| CommitError::from(&error))?;
+        if let AppendStatus::Pending(written) = status {
             *self.last_append = Some(Arc::new(written));
         }
         Ok(())

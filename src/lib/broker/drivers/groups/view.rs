@@ -53,9 +53,9 @@ impl ViewCache {
                 acls: image.access().acls.clone(),
             };
             view.rights = service.authorizer.as_ref().map(rights);
-            image.topics().for_each(|topic| {
-                view.add_topic(topic.name.clone(), topic.id, topic.partitions_count())
-            });
+            for topic in image.topics() {
+                view.add_topic(topic.name.clone(), topic.id, topic.partitions_count());
+            }
             if *newest.1 != view {
                 newest.1 = Arc::new(view);
             }

@@ -18,9 +18,10 @@ const MULTI_VOTER_MARK: char = '+';
 /// Records that all entries up to `index` are committed. The file is overwritten in place without a
 /// sync, because a lost or stale value only weakens the check.
 pub fn write(data: &Path, index: u64, is_only_voter: bool) {
-    let file = File::options().write(true).create(true).truncate(false).open(data.join(APPLIED));
+    let opened = File::options().write(true).create(true).truncate(false).open(data.join(APPLIED));
+    let Ok(file) = opened else { return };
     let first = if is_only_voter { '0' } else { MULTI_VOTER_MARK };
-    let _ = file.and_then(|file| file.write_all_at(format!("{first}{index:019}").as_bytes(), 0));
+    let _ = file.write_all_at(format!("{first}{index:019}").as_bytes(), 0);
 }
 
 /// Returns the recorded index, or fails if the log ends before it. Call it before the log gets a

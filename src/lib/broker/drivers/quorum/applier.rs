@@ -203,8 +203,8 @@ impl Applier {
                 for (id, name) in self.image.annotations().deleted_topics.iter() {
                     self.removed.note(name, *id, false);
                 }
-                let opened =
-                    self.publisher.open_partitions(&self.image, &std::mem::take(&mut self.removed));
+                let removed = std::mem::take(&mut self.removed);
+                let opened = self.publisher.open_partitions(&self.image, &removed);
                 self.opened = opened.is_ok();
                 if self.opened {
                     self.write_applied_index();
@@ -232,10 +232,9 @@ impl Applier {
                 Record::Cluster { id } => self.join(*id)?,
                 Record::RemoveTopic { id } if !self.opened => {
                     let is_missed = (1..index).contains(&self.startup_index);
-                    self.image
-                        .topic_by_id(*id)
-                        .into_iter()
-                        .for_each(|topic| self.removed.note(&topic.name, *id, is_missed));
+                    if let Some(topic) = self.image.topic_by_id(*id) {
+                        self.removed.note(&topic.name, *id, is_missed);
+                    }
                 }
                 _ => (),
             }
@@ -244,9 +243,11 @@ impl Applier {
             }
             self.image.apply(record);
         }
+
         if let Some(changes) = changes {
             changes.finish();
         }
+
         self.records_count += records.len();
         self.index = index;
         if is_stale {
@@ -265,12 +266,9 @@ impl Applier {
 
     fn send_snapshot(&self) {
         let state = Bytes::from(entry::encode(&self.image.to_records()));
+        let compact = driver::DriverCommand::Compact { index: self.index, state };
         // The driver may have stopped.
-        let _ = self
-            .publisher
-            .quorum
-            .driver
-            .send_blocking(driver::DriverCommand::Compact { index: self.index, state });
+        let _ = self.publisher.quorum.driver.send_blocking(compact);
     }
 
     /// Binds the data directory to the cluster id, or checks that it matches.

@@ -219,6 +219,7 @@ impl ControllerClient {
             if role.leader.is_some() {
                 leader_seen_at = Instant::now();
             }
+
             let may_be_removed = request.register.is_some() && leader_seen_at.elapsed() >= election;
             let attempt = async {
                 match role.leader {
@@ -242,6 +243,7 @@ impl ControllerClient {
                 Ok(done) => return self.wait_until_applied(done, deadline).await,
                 Err(error) => error,
             };
+
             // Do not retry an ISR change that may have been delivered. The replica retries by
             // itself, and must know that the first attempt may still be applied.
             let is_in_doubt =
@@ -292,6 +294,7 @@ impl ControllerClient {
         } else {
             PeerConnectionClass::Control
         };
+
         let response = self.call_controller(leader, class, request).await?;
         match response.outcome {
             DONE => {
@@ -378,10 +381,8 @@ impl ControllerClient {
         done: CommandResult,
         deadline: Instant,
     ) -> Result<Reply, ControlError> {
-        match self.metadata.wait_for(done.index, deadline).await {
-            true => Ok(done.reply),
-            false => Err(ControlError::TimedOut),
-        }
+        let is_applied = self.metadata.wait_for(done.index, deadline).await;
+        if is_applied { Ok(done.reply) } else { Err(ControlError::TimedOut) }
     }
 
     /// Rebuilds the reply to `command` from a remote controller's response.
@@ -400,6 +401,7 @@ impl ControllerClient {
             // The caller reads the outcome from the image.
             return Some(Reply::CredentialsAltered(Vec::new()));
         }
+
         let Command::AlterPartitions { from, changes } = command else { return None };
         let changes =
             changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect_map();
@@ -635,19 +637,25 @@ fn parse_request(
     peer: BrokerId,
     request: ControlRequest,
 ) -> Option<PeerRequest> {
-    let own = |id: i32| (id == peer.get()).then_some(());
     if let Some(register) = request.register {
-        own(register.broker)?;
+        if register.broker != peer.get() {
+            return None;
+        }
         return Some(PeerRequest::Command(Command::RegisterBroker(registration_of(register)?)));
     }
+
     if let Some(heartbeat) = request.heartbeat {
-        own(heartbeat.broker)?;
+        if heartbeat.broker != peer.get() {
+            return None;
+        }
         let applied = u64::try_from(heartbeat.applied).ok()?;
         let incarnation = incarnation_of(heartbeat.broker, heartbeat.epoch)?;
-        let intent = match (heartbeat.leaving, heartbeat.returning) {
-            (true, _) => Intent::Leave,
-            (false, true) => Intent::Return,
-            (false, false) => Intent::Serve,
+        let intent = if heartbeat.leaving {
+            Intent::Leave
+        } else if heartbeat.returning {
+            Intent::Return
+        } else {
+            Intent::Serve
         };
         return Some(PeerRequest::Beat(BrokerHeartbeat {
             life: incarnation,
@@ -656,17 +664,22 @@ fn parse_request(
             intent,
         }));
     }
+
     if let Some(alter) = request.alter {
-        own(alter.from)?;
+        if alter.from != peer.get() {
+            return None;
+        }
         let changes = alter.changes.iter().map(change_of).collect::<Option<_>>()?;
         return Some(PeerRequest::Command(Command::AlterPartitions {
             from: incarnation_of(alter.from, alter.epoch)?,
             changes,
         }));
     }
+
     if let Some(create) = request.create {
         return Some(PeerRequest::Command(on_demand(client, &create.names)));
     }
+
     if !request.first_user.is_empty() {
         return Some(PeerRequest::Command(Command::MakeFirstUser(
             request.first_user.into_iter().map(credential_of).collect(),
@@ -687,6 +700,7 @@ pub async fn handle_control(
             ..done(0)
         });
     }
+
     let handled = match parse_request(client, peer, request)? {
         PeerRequest::Beat(heartbeat) => {
             client.heartbeat_locally(heartbeat).await.map(|result| match result {

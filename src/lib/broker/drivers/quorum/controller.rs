@@ -116,6 +116,12 @@ struct PendingCommand {
     recipient: Recipient,
 }
 
+impl PendingCommand {
+    fn new(command: Command, recipient: Recipient) -> PendingCommand {
+        PendingCommand { command: AnyCommand::Command(command), recipient }
+    }
+}
+
 enum Recipient {
     Command(oneshot::Sender<Result<CommandResult, ControlError>>),
     Heartbeat(BrokerId, oneshot::Sender<Result<HeartbeatReply, ControlError>>),
@@ -125,8 +131,12 @@ enum Recipient {
 impl Recipient {
     fn reject(self, error: ControlError) {
         match self {
-            Recipient::Command(reply) => drop(reply.send(Err(error))),
-            Recipient::Heartbeat(_, reply) => drop(reply.send(Err(error))),
+            Recipient::Command(reply) => {
+                let _ = reply.send(Err(error));
+            }
+            Recipient::Heartbeat(_, reply) => {
+                let _ = reply.send(Err(error));
+            }
             Recipient::None => (),
         }
     }
@@ -150,7 +160,10 @@ impl RequestQueue {
     }
 
     fn try_next(&mut self) -> Option<ControllerRequest> {
-        self.early.pop_front().or_else(|| self.queue.try_recv().ok())
+        match self.early.pop_front() {
+            None => self.queue.try_recv().ok(),
+            early => early,
+        }
     }
 }
 
@@ -195,7 +208,11 @@ impl Controller {
                 }
                 continue;
             }
-            requests.early.drain(..).for_each(reject);
+
+            for request in requests.early.drain(..) {
+                reject(request);
+            }
+
             tokio::select! {
                 _ = self.quorum.roles.changed_from(role) => (),
                 // This node may have become the leader since `role` was read, and the sender may
@@ -212,11 +229,17 @@ impl Controller {
 fn reject(request: ControllerRequest) {
     match request {
         ControllerRequest::Command { reply, .. } => {
-            drop(reply.send(Err(ControlError::NotController)))
+            let _ = reply.send(Err(ControlError::NotController));
         }
         ControllerRequest::Heartbeat { reply, .. } => {
-            drop(reply.send(Err(ControlError::NotController)))
+            let _ = reply.send(Err(ControlError::NotController));
         }
+    }
+}
+
+fn reject_batch(batch: Vec<PendingCommand>, error: fn() -> ControlError) {
+    for pending in batch {
+        pending.recipient.reject(error());
     }
 }
 
@@ -251,6 +274,7 @@ impl Term<'_> {
         let mut members_at = now;
         let mut members = self.controller.quorum.roles.members();
         self.leases.begin(now, &self.controller.metadata.image(), self.role.before);
+
         loop {
             let wake = self
                 .leases
@@ -259,42 +283,47 @@ impl Term<'_> {
                 .min(members_at)
                 .min(balance_at)
                 .max(now);
+
+            let roles = &self.controller.quorum.roles;
             let mut batch = Vec::new();
             tokio::select! {
-                _ = self.controller.quorum.roles.changed_from(self.role) => return Some(()),
+                _ = roles.changed_from(self.role) => return Some(()),
                 changed = reachability.changed() => changed.ok()?,
                 // React at once: growing from one voter to three passes through two, when any
                 // failure loses the majority.
-                () = self.controller.quorum.roles.members_changed_from(&members) => members_at = now,
+                () = roles.members_changed_from(&members) => members_at = now,
                 () = tokio::time::sleep(Duration::from_millis(wake.ms_since(now))) => (),
                 request = requests.next() => self.handle_request(request?, &mut batch),
             }
+
             while batch.len() < limits::CONTROLLER_BATCH_MAX
                 && let Some(request) = requests.try_next()
             {
                 self.handle_request(request, &mut batch);
             }
+
             now = self.now();
             // If the task woke late, the process was paused. That time must not count against the
             // brokers' leases.
             self.leases.prolong(now.ms_since(wake));
             let expired = self.fence(now, &mut batch);
+
             if now >= balance_at {
                 balance_at = now.plus_ms(balance_every_ms);
                 if settings.auto_leader_rebalance {
-                    batch.push(PendingCommand {
-                        command: AnyCommand::Command(Command::BalanceLeaders),
-                        recipient: Recipient::None,
-                    });
+                    batch.push(PendingCommand::new(Command::BalanceLeaders, Recipient::None));
                 }
             }
+
             if !batch.is_empty() || self.controller.metadata.image().cluster_id() == Uuid::ZERO {
                 self.commit(batch, requests).await;
                 members_at = now;
             }
-            if std::mem::take(&mut self.has_more_to_balance) {
+            if self.has_more_to_balance {
+                self.has_more_to_balance = false;
                 balance_at = now;
             }
+
             self.renew_unfenced_leases(expired);
             if now >= members_at {
                 members_at = now.plus_ms(MEMBERS_CHECK_MS);
@@ -360,10 +389,7 @@ impl Term<'_> {
             || peers.incarnation(broker) == Some(incarnation)
         {
             let life = BrokerRef { broker, epoch: before.epoch };
-            batch.push(PendingCommand {
-                command: AnyCommand::Command(Command::FenceBroker(life)),
-                recipient: Recipient::None,
-            });
+            batch.push(PendingCommand::new(Command::FenceBroker(life), Recipient::None));
         }
     }
 
@@ -385,20 +411,11 @@ impl Term<'_> {
             .is_ok_and(|registered| heartbeat.applied >= registered);
         let recipient = Recipient::Heartbeat(id, reply);
         if heartbeat.intent == Intent::Leave {
-            batch.push(PendingCommand {
-                command: AnyCommand::Command(Command::BeginShutdown(heartbeat.life)),
-                recipient,
-            });
+            batch.push(PendingCommand::new(Command::BeginShutdown(heartbeat.life), recipient));
         } else if heartbeat.intent == Intent::Return {
-            batch.push(PendingCommand {
-                command: AnyCommand::Command(Command::EndShutdown(heartbeat.life)),
-                recipient,
-            });
+            batch.push(PendingCommand::new(Command::EndShutdown(heartbeat.life), recipient));
         } else if broker.fenced && heartbeat.ready && caught_up {
-            batch.push(PendingCommand {
-                command: AnyCommand::Command(Command::UnfenceBroker(heartbeat.life)),
-                recipient,
-            });
+            batch.push(PendingCommand::new(Command::UnfenceBroker(heartbeat.life), recipient));
         } else {
             self.send_reply(recipient, None);
         }
@@ -433,10 +450,7 @@ impl Term<'_> {
             if life.broker == self.controller.metadata.node_id() {
                 self.leases.renew(now, *life);
             } else {
-                batch.push(PendingCommand {
-                    command: AnyCommand::Command(Command::FenceBroker(*life)),
-                    recipient: Recipient::None,
-                });
+                batch.push(PendingCommand::new(Command::FenceBroker(*life), Recipient::None));
             }
         }
         gone
@@ -456,26 +470,24 @@ impl Term<'_> {
         } else {
             BTreeSet::new()
         };
+
         let mut image = ClusterImage::clone(&snapshot.image);
         let mut records = Vec::new();
         let mut replies = Vec::new();
         if image.cluster_id() == Uuid::ZERO {
-            // If all nodes have lost their metadata but this one has partitions, use a new cluster
-            // id. Under the old id, the partitions would be treated as deleted.
-            let is_new =
-                |_: &Uuid| self.controller.dir.partitions().is_ok_and(|found| found.is_empty());
-            records.extend(first_records(
-                self.controller.metadata.noted_cluster().filter(is_new).unwrap_or_else(random_id),
-                random_id(),
-            ));
-            records.iter().for_each(|record| image.apply(record));
+            records.extend(first_records(self.first_cluster_id(), random_id()));
+            for record in &records {
+                image.apply(record);
+            }
         }
+
         let me = self.controller.metadata.node_id();
         if image.annotations().replica_limits.get(&me) != Some(&*REPLICA_LIMIT) {
             let record = Annotation::ReplicaLimit(me, *REPLICA_LIMIT).to_record();
             image.apply(&record);
             records.push(record);
         }
+
         let contacts =
             contacts_of(me, self.controller.quorum.incarnation(), &self.controller.peers);
         for pending in batch {
@@ -497,7 +509,11 @@ impl Term<'_> {
                 }
                 AnyCommand::Internal(command) => command.decide(&image, &rules),
             };
-            more.iter().for_each(|record| image.apply(record));
+
+            for record in &more {
+                image.apply(record);
+            }
+
             records.extend(more);
             // A standalone broker is unfenced in the same entry, which saves one fsync at startup.
             if let Reply::Registered(Ok(epoch)) = reply
@@ -505,7 +521,9 @@ impl Term<'_> {
             {
                 let unfence = Command::UnfenceBroker(BrokerRef { broker: me, epoch });
                 let more = decide(&image, &unfence, &mut rules).records;
-                more.iter().for_each(|record| image.apply(record));
+                for record in &more {
+                    image.apply(record);
+                }
                 records.extend(more);
             }
             replies.push(reply);
@@ -513,11 +531,21 @@ impl Term<'_> {
         (records, replies)
     }
 
+    /// Returns the cluster id for an empty metadata log. Reads the data directory.
+    ///
+    /// If all nodes have lost their metadata but this one has partitions, the id is a new one.
+    /// Under the old id, the partitions would be treated as deleted.
+    fn first_cluster_id(&self) -> Uuid {
+        let Some(noted) = self.controller.metadata.noted_cluster() else { return random_id() };
+        let partitions = self.controller.dir.partitions();
+        if partitions.is_ok_and(|found| found.is_empty()) { noted } else { random_id() }
+    }
+
     /// A Metadata response has no message, so only the log can say that a topic does not fit in
     /// memory.
     fn log_rejected_auto_creation(&mut self, command: &AnyCommand, reply: &Reply) {
-        if let (AnyCommand::Command(Command::CreateTopics { topics, .. }), Reply::Created(results)) =
-            (command, reply)
+        if let AnyCommand::Command(Command::CreateTopics { topics, .. }) = command
+            && let Reply::Created(results) = reply
             && topics.iter().all(|topic| topic.sending.is_none())
             && let Some((topic, Err(error))) = results
                 .iter()
@@ -529,7 +557,10 @@ impl Term<'_> {
             self.auto_creation_logged_at = Some(self.now());
             let node = self.controller.metadata.node_id().get();
             let event = "replica_limit";
-            tracing::warn!(target: "klog::broker", node, %event, "cannot create topic {topic} automatically: {error}");
+            tracing::warn!(
+                target: "klog::broker", node, %event,
+                "cannot create topic {topic} automatically: {error}"
+            );
         }
     }
 
@@ -546,21 +577,21 @@ impl Term<'_> {
     /// driver therefore accepts the entry only in this term, and only directly after the entries
     /// that the decision has seen.
     async fn commit(&mut self, batch: Vec<PendingCommand>, requests: &mut RequestQueue) {
-        let reject = |batch: Vec<PendingCommand>, error: &dyn Fn() -> ControlError| {
-            batch.into_iter().for_each(|pending| pending.recipient.reject(error()));
-        };
         let driver = &self.controller.quorum.driver;
         loop {
             let before = self.controller.metadata.snapshot();
             // A later term's controller may have changed this image, and only a proposal would be
             // fenced, not a reply without an entry.
             if self.controller.quorum.roles.role() != self.role {
-                return reject(batch, &|| ControlError::NotController);
+                reject_batch(batch, || ControlError::NotController);
+                return;
             }
+
             let (records, replies) = self.decide(&batch, &before);
-            batch.iter().zip(&replies).for_each(|(pending, reply)| {
-                self.log_rejected_auto_creation(&pending.command, reply)
-            });
+            for (pending, reply) in batch.iter().zip(&replies) {
+                self.log_rejected_auto_creation(&pending.command, reply);
+            }
+
             // Another node may have become the controller and changed the state that a reply
             // reports. Committing an empty entry proves that this node still leads.
             let has_other_voters = self.controller.quorum.roles.members().voters.len() > 1;
@@ -569,54 +600,62 @@ impl Term<'_> {
                 AnyCommand::Internal(_) => true,
             };
             if records.is_empty() && !batch.iter().any(needs_entry) {
-                return self.send_replies(batch, replies, before.index);
+                self.send_replies(batch, replies, before.index);
+                return;
             }
+
             let hit_limit = |reply: &Reply| {
                 matches!(reply, Reply::Balanced { moved_count: limits::ELECTIONS_PER_BALANCE_MAX })
             };
             self.has_more_to_balance = replies.iter().any(hit_limit);
             let entry = entry::encode(&records);
             let basis = EntryBasis { term: self.role.term, applied: before.index };
-            let index =
-                match driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await {
-                    Ok(Ok(proposed)) => proposed.index,
-                    // Raft appended an entry of its own. Decide again after it, because a broker
-                    // epoch is the index of its registration.
-                    Ok(Err(ProposeError::Behind { last_index })) => {
-                        self.await_applied(last_index, requests).await;
+            let proposed =
+                driver.call(|reply| DriverCommand::Propose { entry, basis, reply }).await;
+            let index = match proposed {
+                Ok(Ok(proposed)) => proposed.index,
+                // Raft appended an entry of its own. Decide again after it, because a broker
+                // epoch is the index of its registration.
+                Ok(Err(ProposeError::Behind { last_index })) => {
+                    self.await_applied(last_index, requests).await;
+                    continue;
+                }
+                // The role is about to change, or a leadership transfer is in progress. If the
+                // transfer fails, this node continues.
+                Ok(Err(ProposeError::NotLeader)) => {
+                    let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
+                    let role_change = self.controller.quorum.roles.changed_from(self.role);
+                    if tokio::time::timeout(backoff, role_change).await.is_err() {
                         continue;
                     }
-                    // The role is about to change, or a leadership transfer is in progress. If the
-                    // transfer fails, this node continues.
-                    Ok(Err(ProposeError::NotLeader)) => {
-                        let backoff = Duration::from_millis(PROPOSE_BACKOFF_MS);
-                        match tokio::time::timeout(
-                            backoff,
-                            self.controller.quorum.roles.changed_from(self.role),
-                        )
-                        .await
-                        {
-                            Ok(_) => return reject(batch, &|| ControlError::NotController),
-                            Err(_) => continue,
-                        }
-                    }
-                    Err(_) => return reject(batch, &|| ControlError::Stopping),
-                };
+                    reject_batch(batch, || ControlError::NotController);
+                    return;
+                }
+                Err(_) => {
+                    reject_batch(batch, || ControlError::Stopping);
+                    return;
+                }
+            };
             self.await_applied(index, requests).await;
             let controller = self.controller;
             // The entry at `index` is this proposal only if the role has not changed. Both events
             // may have happened before this task woke.
             if controller.quorum.roles.role() != self.role {
-                return reject(batch, &|| ControlError::Lost);
+                reject_batch(batch, || ControlError::Lost);
+                return;
             }
+
             let incidents = incidents::find_in_records(
                 &before.image,
                 &controller.metadata.image(),
                 &records,
                 |id| controller.peers.is_dead(id),
             );
-            incidents.iter().for_each(|incident| controller.notices.log_incident(incident));
-            return self.send_replies(batch, replies, index);
+            for incident in &incidents {
+                controller.notices.log_incident(incident);
+            }
+            self.send_replies(batch, replies, index);
+            return;
         }
     }
 
@@ -646,7 +685,8 @@ impl Term<'_> {
         loop {
             tokio::time::sleep(HEARTBEAT_POLL_INTERVAL).await;
             let step = self.controller.watchdog.current();
-            let is_progressing = std::mem::replace(&mut before, step) != step && step.is_some();
+            let is_progressing = before != step && step.is_some();
+            before = step;
             let image = self.controller.metadata.image();
             let serves = |life: BrokerRef| {
                 image
@@ -679,7 +719,9 @@ impl Term<'_> {
     /// Sends a result. The recipient may have stopped waiting.
     fn send_reply(&self, recipient: Recipient, done: Option<CommandResult>) {
         match (recipient, done) {
-            (Recipient::Command(reply), Some(done)) => drop(reply.send(Ok(done))),
+            (Recipient::Command(reply), Some(done)) => {
+                let _ = reply.send(Ok(done));
+            }
             (Recipient::Heartbeat(id, reply), _) => {
                 let fenced =
                     self.controller.metadata.image().broker(id).is_none_or(|broker| broker.fenced);
@@ -709,7 +751,10 @@ impl Term<'_> {
             next_member_change(&members, &image, &unregistered, &active, &behind),
             Some(MembershipChange::AddVoter(_))
         );
-        self.lacks_voter_since = self.lacks_voter_since.filter(|_| lacks_voter);
+        if !lacks_voter {
+            self.lacks_voter_since = None;
+        }
+
         if (lacks_voter || !members.voters.is_disjoint(&unregistered))
             && let Ok(status) = self.controller.quorum.status().await
         {
@@ -727,12 +772,13 @@ impl Term<'_> {
                 );
             }
         }
+
         match next_member_change(&members, &image, &unregistered, &active, &behind) {
             None => (),
             // A leader does not remove itself. It transfers leadership, and its successor removes
             // it.
             Some(MembershipChange::Remove(id)) if id == me => {
-                drop(driver.try_send(DriverCommand::TransferLeadership))
+                let _ = driver.try_send(DriverCommand::TransferLeadership);
             }
             // One change at a time. A rejected one is retried at the next check.
             Some(change) => {

@@ -178,6 +178,7 @@ impl Driver {
             silent_ticks: 0,
             step: None,
         };
+
         let mut out = Vec::new();
         loop {
             self.quorum.drain(&mut out)?;
@@ -199,6 +200,7 @@ impl Driver {
                 left -= 1;
                 next = if left > 0 { self.queue.try_recv().ok() } else { None };
             }
+
             if Instant::now() >= state.next_tick {
                 self.quorum.tick();
                 state.silent_ticks = state.silent_ticks.saturating_add(1);
@@ -232,17 +234,20 @@ impl Driver {
         state.step = self.watchdog.current().map(|step| (step, ticks_at(step)));
         // Until a transfer starts, try at every tick. Then count again, so that stalled nodes do
         // not pass leadership around at once.
-        if state.step.is_some_and(|(_, ticks)| TICK * ticks >= self.stall_timeout)
-            && self.transfer_leadership()
-        {
-            state.step = None;
+        let is_stalled = state.step.is_some_and(|(_, ticks)| TICK * ticks >= self.stall_timeout);
+        if is_stalled {
+            let has_started = self.transfer_leadership();
+            if has_started {
+                state.step = None;
+            }
         }
     }
 
     /// Starts a leadership transfer. Returns `false` if this node is not the leader or has no
     /// successor.
     fn transfer_leadership(&mut self) -> bool {
-        self.quorum.best_heir().is_some_and(|successor| self.quorum.transfer_to(successor).is_ok())
+        let Some(successor) = self.quorum.best_heir() else { return false };
+        self.quorum.transfer_to(successor).is_ok()
     }
 
     fn wait(&self, state: &LoopState) -> Result<DriverCommand, RecvTimeoutError> {
@@ -290,9 +295,15 @@ impl Driver {
                 };
                 let _ = reply.send(proposed);
             }
-            DriverCommand::TransferLeadership => _ = self.transfer_leadership(),
-            DriverCommand::Status(reply) => drop(reply.send(self.quorum.status())),
-            DriverCommand::Report(reply) => drop(reply.send(self.quorum.report())),
+            DriverCommand::TransferLeadership => {
+                self.transfer_leadership();
+            }
+            DriverCommand::Status(reply) => {
+                let _ = reply.send(self.quorum.status());
+            }
+            DriverCommand::Report(reply) => {
+                let _ = reply.send(self.quorum.report());
+            }
             DriverCommand::ReceiveReport { peer, origin, report, reply } => {
                 let contradicts = self.quorum.receive_report(peer, origin, report);
                 let _ = reply.send(contradicts);
@@ -331,30 +342,7 @@ impl Driver {
                     self.applier.send(applier::ApplierCommand::Commit { index, entry })
                 }
                 Output::Role { leader, term, i_lead } => {
-                    if let Some(leader) = leader.filter(|leader| i_lead || *leader != self.me) {
-                        tracing::info!(target: "klog::raft", node = self.me.get(), controller = leader.get(), term, "controller elected");
-                    }
-                    if let Some(other) = leader.filter(|leader| *leader != self.me) {
-                        memory.last_other_leader = Some(other);
-                        memory.silent_ticks = 0;
-                    }
-                    let for_ms =
-                        u64::try_from((TICK * memory.silent_ticks).as_millis()).unwrap_or(u64::MAX);
-                    let before = if i_lead {
-                        memory
-                            .last_other_leader
-                            .take()
-                            .map(|broker| SilentBroker { broker, for_ms })
-                    } else {
-                        None
-                    };
-                    let role = self.roles.next(Role { leader, term, i_lead, before });
-                    // A loss of leadership is published at once. A win is published by the applier,
-                    // after all earlier entries.
-                    if !i_lead {
-                        self.roles.publish(role);
-                    }
-                    self.applier.send(applier::ApplierCommand::Role(role))
+                    self.change_role(Role { leader, term, i_lead, before: None }, memory)
                 }
                 Output::Members { voters, learners } => {
                     self.roles.publish_members(voters, learners);
@@ -363,6 +351,7 @@ impl Driver {
                 Output::SnapshotWanted => self.request_snapshot(memory),
             };
         }
+
         if self.quorum.log_grown_bytes() > self.snapshot_bytes && !memory.snapshot_requested {
             let _ = self.request_snapshot(memory);
         }
@@ -370,6 +359,39 @@ impl Driver {
             // A message that cannot be sent now is dropped. Raft retransmits.
             let _ = self.peers.post(to, 0, &RaftRequest { messages });
         }
+    }
+
+    /// Logs and publishes a leader change. A win also names the previous leader.
+    fn change_role(
+        &self,
+        mut role: Role,
+        state: &mut LoopState,
+    ) -> Result<(), SendError<applier::ApplierCommand>> {
+        let Role { leader, term, i_lead, .. } = role;
+        if let Some(leader) = leader.filter(|leader| i_lead || *leader != self.me) {
+            tracing::info!(
+                target: "klog::raft", node = self.me.get(), controller = leader.get(), term,
+                "controller elected"
+            );
+        }
+
+        if let Some(other) = leader.filter(|leader| *leader != self.me) {
+            state.last_other_leader = Some(other);
+            state.silent_ticks = 0;
+        }
+        let for_ms = u64::try_from((TICK * state.silent_ticks).as_millis()).unwrap_or(u64::MAX);
+        if i_lead {
+            let previous = state.last_other_leader.take();
+            role.before = previous.map(|broker| SilentBroker { broker, for_ms });
+        }
+
+        let role = self.roles.next(role);
+        // A loss of leadership is published at once. A win is published by the applier, after all
+        // earlier entries.
+        if !i_lead {
+            self.roles.publish(role);
+        }
+        self.applier.send(applier::ApplierCommand::Role(role))
     }
 
     fn request_snapshot(

@@ -234,6 +234,7 @@ impl Elections {
                     .push(partition.key());
             }
         }
+
         let requests = by_broker.iter().map(|(&(broker, epoch), keys)| {
             self.reports_of(BrokerRef { broker, epoch }, keys, snapshot, contacts)
         });
@@ -244,6 +245,7 @@ impl Elections {
                 reports.entry(*key).or_default().insert(*broker, report);
             }
         }
+
         let mut surveys = Vec::new();
         for partition in offline {
             let reports = reports.remove(&partition.key()).unwrap_or_default();
@@ -275,13 +277,8 @@ impl Elections {
         let response = if candidate.broker == self.controller.metadata.node_id() {
             self.describe_logs(&request).await
         } else {
-            tokio::time::timeout(
-                REQUEST_TIMEOUT,
-                self.controller.peers.call_dedicated(candidate.broker, 0, &request),
-            )
-            .await
-            .ok()?
-            .ok()?
+            let call = self.controller.peers.call_dedicated(candidate.broker, 0, &request);
+            tokio::time::timeout(REQUEST_TIMEOUT, call).await.ok()?.ok()?
         };
         if response.broker_epoch != candidate.epoch.get() {
             return None;
@@ -297,7 +294,10 @@ impl Elections {
         let index = u64::try_from(request.metadata_index).unwrap_or(0);
         let is_current =
             self.controller.metadata.wait_for(index, Instant::now() + REQUEST_TIMEOUT).await;
-        let Some(epoch) = self.controller.broker_epoch().filter(|_| is_current) else {
+        if !is_current {
+            return DescribeLogsResponse::default();
+        }
+        let Some(epoch) = self.controller.broker_epoch() else {
             return DescribeLogsResponse::default();
         };
         let table = self.partitions.table();

@@ -38,9 +38,8 @@ pub fn decode(mut entry: Bytes) -> Result<Vec<Record>, RecordError> {
             .ok()
             .and_then(|len| usize::try_from(len).ok())
             .filter(|len| *len <= entry.len());
-        records.push(Record::decode(
-            entry.split_to(len.ok_or_else(|| out_of_range("record length"))?),
-        )?);
+        let bytes = entry.split_to(len.ok_or_else(|| out_of_range("record length"))?);
+        records.push(Record::decode(bytes)?);
     }
     Ok(records)
 }

@@ -67,27 +67,30 @@ impl HealthCheck {
             .is_some_and(|broker| broker.in_controlled_shutdown);
         let hangs =
             self.sync.observe(self.flushes.oldest(), Instant::now()) >= self.stall_timeout();
-        let is_unhealthy =
-            match self.disk.check(self.partitions.dir(), hangs || self.has_io_errors(&image)) {
-                DiskState::Good => false,
-                // Heartbeats are synchronized after a controller change. Without randomness, two
-                // nodes could leave and return together forever.
-                DiskState::Faltering => {
-                    may_step_aside(&image, self.metadata.node_id())
-                        && (is_shutting_down || fastrand::bool())
-                }
-                DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
-            };
+        let is_faltering = hangs || self.has_io_errors(&image);
+        let disk_state = self.disk.check(self.partitions.dir(), is_faltering);
+        let is_unhealthy = match disk_state {
+            DiskState::Good => false,
+            // Heartbeats are synchronized after a controller change. Without randomness, two
+            // nodes could leave and return together forever.
+            DiskState::Faltering => {
+                may_step_aside(&image, self.metadata.node_id())
+                    && (is_shutting_down || fastrand::bool())
+            }
+            DiskState::Full | DiskState::Unwritable | DiskState::Failing => true,
+        };
+
         let others = || {
             image.brokers().any(|broker| broker.id != self.metadata.node_id() && broker.is_active())
         };
-        match (is_unhealthy, is_shutting_down) {
+        if is_shutting_down {
             // A real shutdown is never cancelled.
-            (_, true) if self.quorum.is_stopping.load(Ordering::Relaxed) => Intent::Leave,
-            (true, true) => Intent::Leave,
-            (true, false) if others() => Intent::Leave,
-            (false, true) => Intent::Return,
-            (_, false) => Intent::Serve,
+            let is_stopping = self.quorum.is_stopping.load(Ordering::Relaxed);
+            if is_stopping || is_unhealthy { Intent::Leave } else { Intent::Return }
+        } else if is_unhealthy && others() {
+            Intent::Leave
+        } else {
+            Intent::Serve
         }
     }
 
@@ -98,7 +101,8 @@ impl HealthCheck {
         let is_behind = self.quorum.last_ack().is_some_and(|(_, index)| applied < index);
         let position = is_behind.then(|| (applied, self.partitions.watchdog().current()));
         let is_stalled = self.applier.observe(position, Instant::now()) >= self.stall_timeout();
-        if std::mem::replace(&mut self.was_stalled, is_stalled) != is_stalled {
+        if self.was_stalled != is_stalled {
+            self.was_stalled = is_stalled;
             self.partitions.notices().log(if is_stalled {
                 &Notice::MetadataStalled
             } else {

@@ -123,15 +123,16 @@ impl Lifecycle {
             }
             .into());
         }
+
         self.adopt(incarnation)?;
         self.wait_for_clocks().await;
         let (reply, opened) = oneshot::channel();
         let mut incomplete = IncompleteLogs::default();
-        if self.quorum.applier.send(applier::ApplierCommand::Open(reply)).is_ok()
-            && let Ok(opened) = opened.await
-        {
+        let sent = self.quorum.applier.send(applier::ApplierCommand::Open(reply)).is_ok();
+        if sent && let Ok(opened) = opened.await {
             incomplete = opened?;
         }
+
         let empty_logs_report = self.report_incomplete_logs(&registration, &incomplete).await;
         if is_recovering {
             self.controller.report(self.log_epochs()).await;
@@ -142,6 +143,7 @@ impl Lifecycle {
             // forever.
             let _ = tokio::time::timeout(REPORT_TIMEOUT, self.controller.report(Vec::new())).await;
         }
+
         loop {
             match self.heartbeat(incarnation, Intent::Serve).await {
                 Ok(HeartbeatReply::Known { fenced: false, index }) => {
@@ -238,7 +240,9 @@ impl Lifecycle {
     fn warn_about_peers(&self) {
         let warning =
             voters::peers_mismatch(&self.initial_voters, &self.quorum.roles.members().voters);
-        if let Some(warning) = warning.filter(|_| !self.initial_voters.is_empty()) {
+        if !self.initial_voters.is_empty()
+            && let Some(warning) = warning
+        {
             let node = self.metadata.node_id().get();
             let event = "peers_mismatch";
             tracing::warn!(target: "klog::broker", node, %event, "{warning}");
@@ -280,37 +284,38 @@ impl Lifecycle {
             else {
                 return;
             };
-            waits.retain(|(topic, index), wait| {
-                let now = image.topic_by_id(*topic).and_then(|topic| topic.partition(*index));
-                // Keep watching while this replica is out of sync, because the listed leader may
-                // have died in the same power failure.
-                let now = now.filter(|now| {
+
+            let state_of = |(topic, index): &(TopicId, PartitionIndex)| {
+                image.topic_by_id(*topic).and_then(|topic| topic.partition(*index))
+            };
+            // Keep watching while this replica is out of sync, because the listed leader may have
+            // died in the same power failure.
+            waits.retain(|log, _| {
+                state_of(log).is_some_and(|now| {
                     now.leader.is_none() || now.emptied.contains(&incarnation.broker)
-                });
-                let checks = |awaited| {
-                    wait.filter(|(before, _)| *before == awaited)
-                        .map_or(0, |(_, checks)| checks + 1)
-                };
-                *wait = now
-                    .filter(|now| now.elr.is_empty())
-                    .and_then(Partition::heir)
-                    .map(|awaited| (awaited, checks(awaited)));
-                now.is_some()
+                })
             });
+
+            for (log, wait) in &mut waits {
+                let awaited =
+                    state_of(log).filter(|now| now.elr.is_empty()).and_then(Partition::heir);
+                let same_wait = wait.filter(|(before, _)| Some(*before) == awaited);
+                let checks = same_wait.map_or(0, |(_, checks)| checks + 1);
+                *wait = awaited.map(|awaited| (awaited, checks));
+            }
+
             let timed_out = || {
                 waits.iter().filter_map(|(log, wait)| {
                     Some((*log, wait.filter(|(_, checks)| *checks >= RECOVERY_SESSIONS_MAX)?.0))
                 })
             };
-            if let Some((_, awaited)) = timed_out().next().filter(|_| broker.is_active()) {
+            if broker.is_active()
+                && let Some((_, awaited)) = timed_out().next()
+            {
                 let logs = LogCondition::Bare(timed_out().map(|(log, _)| log).collect());
+                let report = Command::RegisterBroker(Registration { logs, ..registration.clone() });
                 // If this fails, the next check retries.
-                if self
-                    .controller
-                    .control(Command::RegisterBroker(Registration { logs, ..registration.clone() }))
-                    .await
-                    .is_ok()
-                {
+                if self.controller.control(report).await.is_ok() {
                     self.partitions.notices().log_once(&Notice::RecoveryTimeout { heir: awaited });
                 }
             }
@@ -383,17 +388,16 @@ impl Lifecycle {
                 .broker(registration.broker)
                 .is_some_and(|me| me.incarnation == registration.incarnation)
         };
+
         // By then, the session of a process that has exited has expired.
         let mut warn_at = Some(
             Instant::now()
                 + Duration::from_millis(self.metadata.config().broker_session_ms.saturating_mul(2)),
         );
         loop {
-            let is_duplicate = match self
-                .controller
-                .control(Command::RegisterBroker(registration.clone()))
-                .await
-            {
+            let reply =
+                self.controller.control(Command::RegisterBroker(registration.clone())).await;
+            let is_duplicate = match reply {
                 Ok(Reply::Registered(Ok(epoch))) if is_applied() => {
                     return BrokerRef { broker: registration.broker, epoch };
                 }
@@ -476,9 +480,11 @@ impl Lifecycle {
                 tokio::time::sleep(RETRY_BACKOFF).await;
                 continue;
             }
+
             if self.metadata.image().departed().contains(&self.metadata.node_id()) {
                 self.partitions.notices().log_once(&Notice::Unregistered);
             }
+
             let role = self.quorum.roles.role();
             let sent = Instant::now();
             let before = silent_steps.load(Ordering::Relaxed);
@@ -498,7 +504,8 @@ impl Lifecycle {
                 response = tokio::time::timeout(timeout, request) => {
                     if let Ok(Ok(HeartbeatReply::Known { index, .. })) = response {
                         let (interval, session) = self.heartbeat_timing();
-                        *self.quorum.last_ack.locked() = Some((sent..sent + interval + session, index));
+                        let recent = sent..sent + interval + session;
+                        *self.quorum.last_ack.locked() = Some((recent, index));
                         silent_steps.fetch_sub(before, Ordering::Relaxed);
                         self.set_isolated(false);
                     } else if let Ok(Ok(HeartbeatReply::Stale)) = response {
@@ -507,6 +514,7 @@ impl Lifecycle {
                 }
                 _ = self.quorum.roles.changed_from(role) => continue,
             }
+
             let fenced = async {
                 // Drop the returned guard here, so that it is not held during the sleep below.
                 let _ = snapshot
@@ -533,32 +541,35 @@ impl Lifecycle {
         loop {
             let (_, session) = self.heartbeat_timing();
             tokio::time::sleep((session / SESSION_STEPS).max(Duration::from_millis(1))).await;
-            let is_long = silent_steps.fetch_add(1, Ordering::Relaxed) + 1 >= SESSION_STEPS;
-            is_logged &= is_long;
-            if is_long {
-                // A peer is dead if it recently refused a connection. Right after a pause, the
-                // peers have not been tried again yet.
-                let now = Instant::now();
-                let since = now
-                    .checked_sub(session.max(DEATH_PROOF_TTL_MIN))
-                    .filter(|_| !self.quorum.pause_detector.may_be_stale(now));
-                let is_dead = |id| {
-                    since.map_or(self.peers.is_dead(id), |since| {
-                        self.peers.is_still_dead(id, since.into_std())
-                    })
-                };
-                let is_isolated = self.controller.may_be_outvoted(|id| !is_dead(id))
-                    || self.peer_knows_controller(session).await;
-                // A heartbeat may have been acknowledged during the checks above.
-                self.set_isolated(
-                    is_isolated && silent_steps.load(Ordering::Relaxed) >= SESSION_STEPS,
-                );
-                if !is_isolated
-                    && self.quorum.roles.role().leader.is_none()
-                    && !std::mem::replace(&mut is_logged, true)
-                {
-                    self.partitions.notices().log_incident(&Incident::NoController);
-                }
+            let steps = silent_steps.fetch_add(1, Ordering::Relaxed) + 1;
+            let is_long = steps >= SESSION_STEPS;
+            if !is_long {
+                is_logged = false;
+                continue;
+            }
+            // A peer is dead if it recently refused a connection. Right after a pause, the peers
+            // have not been tried again yet.
+            let now = Instant::now();
+            let since = if self.quorum.pause_detector.may_be_stale(now) {
+                None
+            } else {
+                now.checked_sub(session.max(DEATH_PROOF_TTL_MIN))
+            };
+            let is_dead = |id| {
+                since.map_or(self.peers.is_dead(id), |since| {
+                    self.peers.is_still_dead(id, since.into_std())
+                })
+            };
+            let mut is_isolated = self.controller.may_be_outvoted(|id| !is_dead(id));
+            if !is_isolated {
+                is_isolated = self.peer_knows_controller(session).await;
+            }
+
+            // A heartbeat may have been acknowledged during the checks above.
+            self.set_isolated(is_isolated && silent_steps.load(Ordering::Relaxed) >= SESSION_STEPS);
+            if !is_isolated && !is_logged && self.quorum.roles.role().leader.is_none() {
+                is_logged = true;
+                self.partitions.notices().log_incident(&Incident::NoController);
             }
         }
     }
@@ -578,7 +589,8 @@ impl Lifecycle {
             let mut interval = pause_min / 2;
             loop {
                 tokio::time::sleep(interval).await;
-                let fresh_until = std::mem::replace(&mut now, Instant::now()) + pause_min;
+                let fresh_until = now + pause_min;
+                now = Instant::now();
                 if now > fresh_until {
                     missed = Some((fresh_until, now));
                 }
@@ -615,11 +627,9 @@ impl Lifecycle {
 
     /// Tells the partitions whether other nodes may have taken over their leadership.
     fn set_isolated(&self, is_isolated: bool) {
-        if self
-            .quorum
-            .isolated
-            .send_if_modified(|known| std::mem::replace(known, is_isolated) != is_isolated)
-        {
+        let update = |known: &mut bool| std::mem::replace(known, is_isolated) != is_isolated;
+        let has_changed = self.quorum.isolated.send_if_modified(update);
+        if has_changed {
             self.partitions.cut_off(self.clock.tick(), is_isolated);
             self.partitions.notices().log_incident(if is_isolated {
                 &Incident::Isolated
@@ -637,7 +647,11 @@ impl Lifecycle {
             .image()
             .brokers()
             .any(|broker| broker.id != self.metadata.node_id() && !broker.fenced);
-        let Some(incarnation) = self.quorum.life().filter(|_| others) else { return };
+        if !others {
+            return;
+        }
+
+        let Some(incarnation) = self.quorum.life() else { return };
         let leaving = async {
             if let Ok(HeartbeatReply::Known { index, .. }) =
                 self.heartbeat(incarnation, Intent::Leave).await
@@ -645,8 +659,10 @@ impl Lifecycle {
                 self.metadata.wait_for(index, Instant::now() + HANDOVER_TIMEOUT).await;
             }
             let role = self.quorum.roles.role();
-            if role.i_lead && self.quorum.driver.try_send(DriverCommand::TransferLeadership).is_ok()
-            {
+            if !role.i_lead {
+                return;
+            }
+            if self.quorum.driver.try_send(DriverCommand::TransferLeadership).is_ok() {
                 self.quorum.roles.changed_from(role).await;
             }
         };

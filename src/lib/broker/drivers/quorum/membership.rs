@@ -33,6 +33,7 @@ pub(super) fn next_member_change(
     if let Some(missing) = image.brokers().map(|broker| broker.id).find(|id| !is_member(id)) {
         return Some(MembershipChange::AddLearner(missing));
     }
+
     // A voter without a registration is still expected to start, unless it was unregistered.
     let is_departing = |id: &BrokerId| unregistered.contains(id) && image.broker(*id).is_none();
     let staying_count = members.voters.iter().filter(|id| !is_departing(id)).count();
@@ -47,11 +48,12 @@ pub(super) fn next_member_change(
         |followers_count| Voting { voters_count: staying_count, followers_count }.lacks_voter();
     if lacks_voter(candidates.clone().count()) {
         let mut candidates = candidates.filter(|id| !behind.contains(id));
-        return lacks_voter(candidates.clone().count())
-            .then(|| candidates.next())
-            .flatten()
-            .map(MembershipChange::AddVoter);
+        if !lacks_voter(candidates.clone().count()) {
+            return None;
+        }
+        return candidates.next().map(MembershipChange::AddVoter);
     }
+
     let votes = |id: &BrokerId| active.contains(id) && (serves(id) || is_departing(id));
     let others_elect = |id: &BrokerId| {
         2 * members.voters.iter().filter(|other| *other != id && votes(other)).count()
@@ -91,6 +93,7 @@ mod tests {
             &'static [i32],
             Option<(&'static str, i32)>,
         );
+
         let rows: [Row; 18] = [
             (&[1, 2, 3], &[4], &[1, 2, 3, 4], &[], None),
             (&[1, 2, 3], &[], &[1, 2, 3, 4], &[], Some(("follows", 4))),

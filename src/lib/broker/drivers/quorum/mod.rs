@@ -148,6 +148,7 @@ impl QuorumHandle {
             Some(cluster) => cluster.voters.keys().copied().collect(),
             None => BTreeSet::from([config.node_id]),
         };
+
         let mut seed = [0; 8];
         getrandom::fill(&mut seed).expect("the system always has randomness");
         let tick_ms = u64::try_from(TICK.as_millis()).expect("some milliseconds");
@@ -160,42 +161,12 @@ impl QuorumHandle {
             heartbeat_ticks: (election_ticks / HEARTBEATS_PER_TIMEOUT).min(HEARTBEAT_TICKS_MAX),
             seed: u64::from_le_bytes(seed),
         };
-        // Without this node the others must still be a majority.
-        let can_refetch = quorum.voters.iter().filter(|id| **id != config.node_id).count() >= 2;
-        let mut opened = Quorum::open(disk, quorum.clone());
-        if let Err(
-            error @ (RaftError::Foreign { .. }
-            | RaftError::Damaged { .. }
-            | RaftError::NoSnapshot
-            | RaftError::NoLog),
-        ) = &opened
-            && can_refetch
-            && let Ok(kept) = quarantine::quarantine(data)
-        {
-            let node = config.node_id.get();
-            let event = "file_damaged";
-            let kept = kept.display();
-            tracing::error!(target: "klog::broker", node, %event, "{error}: moved it to {kept}; fetching the metadata from the other voters");
-            opened = Quorum::open(
-                FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?,
-                quorum,
-            );
-        }
-        let mut quorum = opened.map_err(|error| match error {
-            RaftError::Foreign { .. }
-            | RaftError::Damaged { .. }
-            | RaftError::NoSnapshot
-            | RaftError::NoLog => StartError::DamagedQuorum {
-                folder: data.join(QUORUM),
-                error,
-                has_others: config.has_other_voters(),
-            },
-            other => other.into(),
-        })?;
+        let mut quorum = open_or_quarantine(disk, quorum, config, data)?;
         if !recovery::is_pending(data) {
             let applied = applied_index::check(data, &quorum.status())?;
             quorum.assume_committed(applied);
         }
+
         quorum.await_all_voters(STARTUP_WAIT_TICKS);
         quorum.await_reports(STARTUP_WAIT_TICKS);
         let (driver, driver_queue) = DriverInbox::new();
@@ -285,6 +256,56 @@ impl QuorumHandle {
     }
 }
 
+/// Opens the metadata log. A damaged one is moved aside if the other voters can replace it.
+fn open_or_quarantine(
+    disk: FolderDisk,
+    quorum: QuorumConfig,
+    config: &ServerConfig,
+    data: &Path,
+) -> Result<Quorum<FolderDisk>, StartError> {
+    let is_damage = |error: &RaftError| {
+        matches!(
+            error,
+            RaftError::Foreign { .. }
+                | RaftError::Damaged { .. }
+                | RaftError::NoSnapshot
+                | RaftError::NoLog
+        )
+    };
+    // Without this node the others must still be a majority.
+    let can_refetch = quorum.voters.iter().filter(|id| **id != config.node_id).count() >= 2;
+
+    let mut opened = Quorum::open(disk, quorum.clone());
+    if let Err(error) = &opened
+        && is_damage(error)
+        && can_refetch
+    {
+        let moved = quarantine::quarantine(data);
+        if let Ok(kept) = moved {
+            let node = config.node_id.get();
+            let event = "file_damaged";
+            let kept = kept.display();
+            tracing::error!(
+                target: "klog::broker", node, %event,
+                "{error}: moved it to {kept}; fetching the metadata from the other voters"
+            );
+            let disk =
+                FolderDisk::open(&data.join(QUORUM)).map_err(|error| RaftError::Io { error })?;
+            opened = Quorum::open(disk, quorum);
+        }
+    }
+
+    match opened {
+        Ok(quorum) => Ok(quorum),
+        Err(error) if is_damage(&error) => Err(StartError::DamagedQuorum {
+            folder: data.join(QUORUM),
+            error,
+            has_others: config.has_other_voters(),
+        }),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Starts the Raft driver and applier threads, and returns the controller task's queue. The threads
 /// run until [`QuorumHandle::stop`].
 pub fn start(
@@ -309,6 +330,7 @@ pub fn start(
         stall_timeout: Duration::from_millis(metadata.config().broker_session_ms / 2)
             .max(limits::DISK_STALL_MIN),
     };
+
     let own = handle.clone();
     let watching = supervisor.clone();
     let driving = thread("klog-quorum", move || {
@@ -322,8 +344,12 @@ pub fn start(
         run_thread(&own, &watching, "the metadata applier", || {
             Applier::new(publisher, startup_index).run(&applier)
         });
-    })
-    .inspect_err(|_| handle.stop())?;
+    });
+    if applying.is_err() {
+        handle.stop();
+    }
+
+    let applying = applying?;
     handle.threads.locked().extend([driving, applying]);
     Ok(controller)
 }
@@ -385,17 +411,24 @@ pub async fn maintain_peer_connections(
             image.brokers().filter_map(|broker| Some((broker.id, broker.internal.as_ref()?)));
         // Later sources override earlier ones. An address announced by a caller must not override a
         // known one: the caller may be a second process with the id of a running node.
-        let mut addresses = BTreeMap::from_iter(
-            referred.borrow_and_update().clone().filter(|_| handle.life().is_none()),
-        );
+        let mut addresses = BTreeMap::new();
+        let referral = referred.borrow_and_update().clone();
+        if let Some((id, address)) = referral
+            && handle.life().is_none()
+        {
+            addresses.insert(id, address);
+        }
+
         addresses.extend(
             callers.borrow_and_update().iter().map(|caller| (caller.id, caller.address.clone())),
         );
         addresses.extend(registered.map(|(id, (host, port))| (id, address_text(host, *port))));
         addresses.extend(initial_voters.clone());
         drop(image);
+
         for (&id, address) in &addresses {
-            if peers.learn(id, address) {
+            let is_new = peers.learn(id, address);
+            if is_new {
                 let peers = peers.clone();
                 let notices = notices.clone();
                 watched.spawn(async move {
@@ -410,6 +443,7 @@ pub async fn maintain_peer_connections(
                 });
             }
         }
+
         // An unregistered voter may still be needed to commit its own removal.
         let members = handle.roles.members();
         for id in peers
@@ -419,6 +453,7 @@ pub async fn maintain_peer_connections(
         {
             peers.forget(id);
         }
+
         tokio::select! {
             changed = snapshot.changed() => if changed.is_err() { return },
             _ = callers.changed() => (),

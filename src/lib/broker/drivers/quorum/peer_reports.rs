@@ -111,18 +111,17 @@ async fn request_report(
             };
         }
     };
+
     let Ok(report) = QuorumReport::decode(response.report) else {
         forget(quorum, peer).await;
         return Outcome::Settled;
     };
+
     let is_same_cluster = peer_cluster == cluster || peer_cluster == Uuid::ZERO;
     let origin =
         if is_same_cluster { ReportOrigin::SameCluster } else { ReportOrigin::OtherCluster };
-    match quorum
-        .driver
-        .call(|reply| DriverCommand::ReceiveReport { peer, origin, report, reply })
-        .await
-    {
+    let receive = |reply| DriverCommand::ReceiveReport { peer, origin, report, reply };
+    match quorum.driver.call(receive).await {
         Ok(false) => Outcome::Settled,
         Ok(true) | Err(_) => Outcome::Repeat,
     }

@@ -20,5 +20,6 @@ pub(super) fn quarantine(data: &Path) -> io::Result<PathBuf> {
     make_private(&quorum)?;
     let kept = quorum.join("quarantine");
     fs::rename(&aside, &kept)?;
-    sync_folder(data).map(|()| kept)
+    sync_folder(data)?;
+    Ok(kept)
 }

@@ -40,13 +40,10 @@ impl ControllerClient {
                 }
                 // A controller that supports this API records its own limit with its first change.
                 Some(controller) if self.replica_limit_of(controller).is_none() => return,
-                Some(controller) => tokio::time::timeout(
-                    TIMEOUT,
-                    self.peers.call_dedicated(controller, 0, &request),
-                )
-                .await
-                .ok()
-                .and_then(Result::ok),
+                Some(controller) => {
+                    let call = self.peers.call_dedicated(controller, 0, &request);
+                    tokio::time::timeout(TIMEOUT, call).await.ok().and_then(Result::ok)
+                }
                 None => None,
             };
             if response.is_some_and(|response| response.error_code == 0) {
@@ -71,43 +68,39 @@ impl ControllerClient {
         broker: BrokerId,
         request: &BrokerReportRequest,
     ) -> BrokerReportResponse {
-        let committed: Result<(), ControlError> = async {
-            if self.has_static_cordon(broker) != request.is_cordoned {
-                self.commit_locally(InternalCommand::Annotate(Annotation::StaticCordon(
-                    broker,
-                    request.is_cordoned,
-                )))
-                .await?;
-            }
-            if let Some(limit) = usize::try_from(request.replica_limit)
-                .ok()
-                .filter(|limit| self.replica_limit_of(broker) != Some(*limit))
-            {
-                self.commit_locally(InternalCommand::Annotate(Annotation::ReplicaLimit(
-                    broker, limit,
-                )))
-                .await?;
-            }
+        let error_code = match self.commit_report(broker, request).await {
+            Ok(()) => 0,
+            Err(error) => to_wire::control(&error).code(),
+        };
+        BrokerReportResponse { error_code }
+    }
+
+    async fn commit_report(
+        &self,
+        broker: BrokerId,
+        request: &BrokerReportRequest,
+    ) -> Result<(), ControlError> {
+        if self.has_static_cordon(broker) != request.is_cordoned {
+            let cordon = Annotation::StaticCordon(broker, request.is_cordoned);
+            self.commit_locally(InternalCommand::Annotate(cordon)).await?;
+        }
+
+        if let Ok(limit) = usize::try_from(request.replica_limit)
+            && self.replica_limit_of(broker) != Some(limit)
+        {
+            let limit = Annotation::ReplicaLimit(broker, limit);
+            self.commit_locally(InternalCommand::Annotate(limit)).await?;
+        }
+
+        if !request.logs.is_empty() {
             let parse = |log: &LogEpoch| {
-                Some((
-                    log.topic_id,
-                    PartitionIndex::new(log.partition)?,
-                    LeaderEpoch::new(log.leader_epoch)?,
-                ))
+                let index = PartitionIndex::new(log.partition)?;
+                Some((log.topic_id, index, LeaderEpoch::new(log.leader_epoch)?))
             };
-            if !request.logs.is_empty() {
-                self.commit_locally(InternalCommand::RecoverLogs(
-                    broker,
-                    request.logs.iter().filter_map(parse).collect(),
-                ))
-                .await?;
-            }
-            Ok(())
+            let logs = request.logs.iter().filter_map(parse).collect();
+            self.commit_locally(InternalCommand::RecoverLogs(broker, logs)).await?;
         }
-        .await;
-        BrokerReportResponse {
-            error_code: committed.map_or_else(|error| to_wire::control(&error).code(), |()| 0),
-        }
+        Ok(())
     }
 
     fn has_static_cordon(&self, broker: BrokerId) -> bool {

@@ -39,12 +39,17 @@ impl StoredMetadata {
     /// Reads the newest metadata in these data directories. Skips damaged logs, and fails if no
     /// directory has a valid one.
     pub fn read(data_dirs: &[impl AsRef<Path>]) -> io::Result<StoredMetadata> {
-        let quorums = data_dirs
-            .iter()
-            .map(|data| data.as_ref().join(QUORUM))
-            .filter(|quorum| quorum.join(QUORUM_LOG).exists());
-        let logs = quorums.filter_map(|quorum| offline::read(FolderDisk::open(&quorum).ok()?).ok());
-        let newest = logs.filter_map(StoredMetadata::replay).max_by_key(|metadata| metadata.last);
+        let mut valid = Vec::new();
+        for data in data_dirs {
+            let quorum = data.as_ref().join(QUORUM);
+            if !quorum.join(QUORUM_LOG).exists() {
+                continue;
+            }
+            let Ok(disk) = FolderDisk::open(&quorum) else { continue };
+            let Ok(log) = offline::read(disk) else { continue };
+            valid.extend(StoredMetadata::replay(log));
+        }
+        let newest = valid.into_iter().max_by_key(|metadata| metadata.last);
         newest.ok_or_else(|| io::Error::other("no node has a valid metadata log"))
     }
 
@@ -77,7 +82,7 @@ impl StoredMetadata {
         let epoch = highest_epoch(old).max(highest_epoch(new)).next();
         let mut image = ClusterImage::default();
         for record in new.to_records() {
-            image.apply(&match record {
+            let record = match record {
                 // A fenced broker can register at once. It keeps its partitions, so the start needs
                 // no elections.
                 Record::Broker(broker) => {
@@ -108,8 +113,10 @@ impl StoredMetadata {
                     continue;
                 }
                 other => other,
-            });
+            };
+            image.apply(&record);
         }
+
         let roles = old
             .annotations()
             .quorum_roles
@@ -132,6 +139,7 @@ impl StoredMetadata {
         for annotation in roles.chain(reserved).chain([Annotation::RestoreEpoch(epoch)]) {
             image.apply(&annotation.to_record());
         }
+
         // Broker epochs are indexes of the metadata log, so they continue to rise too.
         StoredMetadata {
             image,
@@ -149,8 +157,8 @@ impl StoredMetadata {
         make_private(data)?;
         remove_tree(&data.join(QUORUM))?;
         let state = Bytes::from(entry::encode(&self.image.to_records()));
-        offline::write(FolderDisk::open(&data.join(QUORUM))?, self.last, state, voters, observers)
-            .map_err(io::Error::other)
+        let disk = FolderDisk::open(&data.join(QUORUM))?;
+        offline::write(disk, self.last, state, voters, observers).map_err(io::Error::other)
     }
 }
 

@@ -84,8 +84,10 @@ impl ControllerClient {
         let voters = self.voters_after(status, id, role)?;
         self.await_majority(&voters, (role == QuorumRole::Voter).then_some(id), barrier).await?;
         if id == self.metadata.node_id() {
-            return Err(self.resign().await.into());
+            let error = self.resign().await;
+            return Err(error.into());
         }
+
         // The role is recorded first, so that no later controller undoes the change.
         self.commit_locally(InternalCommand::Annotate(Annotation::QuorumRole(id, role))).await?;
         let proposed = self.quorum.driver.call(|reply| match role {
@@ -107,6 +109,7 @@ impl ControllerClient {
         if !self.metadata.wait_for(index, Instant::now() + COMMIT_TIMEOUT).await {
             return Err(ControlError::TimedOut.into());
         }
+
         // Another leader may have replaced the entry.
         if self.leader_status().await?.voters == voters {
             Ok(())
@@ -123,15 +126,19 @@ impl ControllerClient {
     ) -> Result<BTreeSet<BrokerId>, VoterError> {
         let Status { mut voters, learners, .. } = status;
         match role {
-            QuorumRole::Voter if !voters.insert(id) => Err(VoterError::AlreadyVoter(id)),
+            QuorumRole::Voter if voters.contains(&id) => return Err(VoterError::AlreadyVoter(id)),
             QuorumRole::Voter if self.metadata.image().broker(id).is_none() => {
-                Err(VoterError::Unknown(id))
+                return Err(VoterError::Unknown(id));
             }
-            QuorumRole::Voter if !learners.contains(&id) => Err(VoterError::Behind(id)),
-            QuorumRole::Observer if !voters.remove(&id) => Err(VoterError::NotVoter { id, voters }),
-            QuorumRole::Observer if voters.is_empty() => Err(VoterError::LastVoter(id)),
-            QuorumRole::Voter | QuorumRole::Observer => Ok(voters),
-        }
+            QuorumRole::Voter if !learners.contains(&id) => return Err(VoterError::Behind(id)),
+            QuorumRole::Voter => voters.insert(id),
+            QuorumRole::Observer if !voters.contains(&id) => {
+                return Err(VoterError::NotVoter { id, voters });
+            }
+            QuorumRole::Observer if voters.len() == 1 => return Err(VoterError::LastVoter(id)),
+            QuorumRole::Observer => voters.remove(&id),
+        };
+        Ok(voters)
     }
 
     /// Waits until the added node and a majority of `voters` have the entry at `index`.
@@ -171,9 +178,10 @@ impl ControllerClient {
         while Instant::now() < deadline {
             // A transfer fails if the successor does not catch up within an election timeout.
             let _ = self.quorum.driver.try_send(DriverCommand::TransferLeadership);
-            if !role.i_lead
-                || timeout(TRANSFER_BACKOFF, self.quorum.roles.changed_from(role)).await.is_ok()
-            {
+            if !role.i_lead {
+                return ControlError::NotController;
+            }
+            if timeout(TRANSFER_BACKOFF, self.quorum.roles.changed_from(role)).await.is_ok() {
                 return ControlError::NotController;
             }
         }
@@ -181,12 +189,10 @@ impl ControllerClient {
     }
 
     async fn leader_status(&self) -> Result<Status, ControlError> {
-        self.quorum
-            .status()
-            .await
-            .ok()
-            .filter(|status| status.i_lead)
-            .ok_or(ControlError::NotController)
+        match self.quorum.status().await {
+            Ok(status) if status.i_lead => Ok(status),
+            Ok(_) | Err(_) => Err(ControlError::NotController),
+        }
     }
 }
 

@@ -28,7 +28,8 @@ impl Replicator {
             let interval =
                 if logged == Agreement::Agrees { SAMPLE_INTERVAL } else { SAMPLE_INTERVAL_SKEWED };
             // Confirm a change before logging it, because the peers' clocks may have been set too.
-            if clock.update() != logged || sampled_at.elapsed() >= interval {
+            let unconfirmed = clock.update();
+            if unconfirmed != logged || sampled_at.elapsed() >= interval {
                 self.peers.sample_clocks().await;
                 sampled_at = Instant::now();
             }

@@ -74,17 +74,14 @@ impl Fetcher {
         leader: BrokerId,
         inbox: Arc<FetcherInbox>,
     ) -> Fetcher {
-        let followed = BTreeMap::new();
-        let fetchable = BTreeMap::new();
-        let changed = BTreeSet::new();
         Fetcher {
             replicator,
             leader,
             inbox,
-            followed,
+            followed: BTreeMap::new(),
             backoffs: BTreeMap::new(),
-            fetchable,
-            changed,
+            fetchable: BTreeMap::new(),
+            changed: BTreeSet::new(),
             session: FollowerSession::default(),
         }
     }
@@ -102,19 +99,21 @@ impl Fetcher {
                 self.wait(self.next_backoff_end()).await;
                 continue;
             }
-            match self.fetch().await {
-                true => backoff_ms = 0,
-                false => {
-                    // The leader may be down or shutting down. Refresh all partitions, because they
-                    // may get another leader at any moment.
-                    let followed: Vec<Key> = self.followed.keys().copied().collect();
-                    followed.into_iter().for_each(|key| _ = self.refresh_partition(key));
-                    backoff_ms = (backoff_ms * 2).clamp(BACKOFF_MS_MIN, self.backoff_ms_max());
-                    let until = self.replicator.clock.tick().plus_ms(backoff_ms);
-                    self.session.restart();
-                    self.wait(Some(until)).await;
-                }
+            if self.fetch().await {
+                backoff_ms = 0;
+                continue;
             }
+
+            // The leader may be down or shutting down. Refresh all partitions, because they may get
+            // another leader at any moment.
+            let followed: Vec<Key> = self.followed.keys().copied().collect();
+            for key in followed {
+                self.refresh_partition(key);
+            }
+            backoff_ms = (backoff_ms * 2).clamp(BACKOFF_MS_MIN, self.backoff_ms_max());
+            let until = self.replicator.clock.tick().plus_ms(backoff_ms);
+            self.session.restart();
+            self.wait(Some(until)).await;
         }
     }
 
@@ -160,7 +159,9 @@ impl Fetcher {
             fresh.insert(key);
         }
         fresh.extend(self.backoffs.iter().filter(|(_, until)| **until <= now).map(|(key, _)| *key));
-        fresh.retain(|key| self.refresh_partition(*key));
+        for key in &fresh {
+            self.refresh_partition(*key);
+        }
         self.apply_throttle(now);
         fresh.retain(|key| self.fetchable.contains_key(key));
         fresh
@@ -197,35 +198,28 @@ impl Fetcher {
         }
     }
 
-    /// Ends a partition's backoff and computes its next fetch. Drops the partition and returns
-    /// `false` if it no longer follows this leader.
-    fn refresh_partition(&mut self, key: Key) -> bool {
+    /// Ends a partition's backoff and computes its next fetch. Drops the partition if it no longer
+    /// follows this leader.
+    fn refresh_partition(&mut self, key: Key) {
         self.changed.insert(key);
         self.backoffs.remove(&key);
-        let Some(followed) = self.followed.get(&key) else { return false };
+        let Some(followed) = self.followed.get(&key) else { return };
         match followed.partition.copy_ask().filter(|(fetch, _)| fetch.leader == self.leader) {
-            Some((fetch, log_start)) => {
-                self.fetchable.insert(
-                    key,
-                    PartitionFetch {
-                        position: fetch,
-                        log_start,
-                        compaction: followed.partition.compaction_report(),
-                    },
-                );
-                true
+            Some((position, log_start)) => {
+                let compaction = followed.partition.compaction_report();
+                self.fetchable.insert(key, PartitionFetch { position, log_start, compaction });
             }
             None => {
                 self.fetchable.remove(&key);
                 self.followed.remove(&key);
-                false
             }
         }
     }
 
     /// Suspends a partition with exponential backoff.
     fn back_off(&mut self, key: Key) {
-        let (now, backoff_max) = (self.replicator.clock.tick(), self.backoff_ms_max());
+        let now = self.replicator.clock.tick();
+        let backoff_max = self.backoff_ms_max();
         self.fetchable.remove(&key);
         self.changed.insert(key);
         if let Some(followed) = self.followed.get_mut(&key) {
@@ -239,13 +233,17 @@ impl Fetcher {
     /// backs off, and is not fetched until a flush succeeds.
     async fn flush(&mut self) {
         let now = self.replicator.clock.wall();
-        let due = |key: &Key| {
-            let partition =
-                &self.followed.get(key).filter(|_| self.fetchable.contains_key(key))?.partition;
-            let end = partition.with_log(|log| log.flush_due(now).then(|| log.end()))??;
-            Some((*key, self.replicator.flushes.begin(partition, end, now)))
-        };
-        for (key, flush) in self.changed.iter().filter_map(due).collect::<Vec<_>>() {
+        let mut started = Vec::new();
+        for key in self.changed.iter().filter(|key| self.fetchable.contains_key(key)) {
+            let Some(Followed { partition, .. }) = self.followed.get(key) else { continue };
+            let due = partition.with_log(|log| log.flush_due(now).then(|| log.end()));
+            if let Some(end) = due.flatten() {
+                let flush = self.replicator.flushes.begin(partition, end, now);
+                started.push((*key, flush));
+            }
+        }
+
+        for (key, flush) in started {
             if !flush.succeeds().await {
                 self.back_off(key);
             }
@@ -275,15 +273,18 @@ impl Fetcher {
             tokio::select! {
                 response = &mut delayed => break response,
                 () = self.wait(until) => {
-                    fresh.extend(self.refresh());
+                    let refreshed = self.refresh();
+                    fresh.extend(refreshed);
                     // An ISR change leaves the fetch as it is. A separate one would only wait
                     // behind this node's requests to the controller, if that is the leader, and
                     // stall the other partitions.
-                    fresh.retain(|key| self.fetchable.get(key).is_some_and(|fetch| self.session.sent(key) != Some(fetch)));
+                    fresh.retain(|key| self.has_unsent_fetch(key));
                     if !fresh.is_empty() {
                         // Do not repeat after a timeout. The late response still uses bandwidth,
                         // and more of them would slow the delayed fetch.
-                        repeat_at = self.fetch_fresh(&fresh).await.then(|| self.replicator.clock.tick().plus_ms(RELEASE_RETRY_MS));
+                        let is_in_time = self.fetch_fresh(&fresh).await;
+                        let now = self.replicator.clock.tick();
+                        repeat_at = is_in_time.then(|| now.plus_ms(RELEASE_RETRY_MS));
                         // After a failover, `fresh` has thousands of partitions. Repeat only a few;
                         // the rest can wait for the session's next request.
                         fresh = fresh.into_iter().take(REPEATED_PARTITIONS_MAX).collect();
@@ -293,17 +294,24 @@ impl Fetcher {
         };
         let Ok(response) = response else { return false };
         let was_full = self.session.is_new();
-        if !self.session.handle_response(&response) {
+        let is_accepted = self.session.handle_response(&response);
+        if !is_accepted {
             // If only the session was lost, retry at once with a full request. If a full request
             // was rejected, back off.
             return !was_full;
         }
+
         let requested: BTreeMap<Key, PartitionFetch> = keys(&response)
             .into_iter()
             .filter_map(|key| Some((key, *self.session.sent(&key)?)))
             .collect_map();
         self.handle_response(response, &requested).await;
         true
+    }
+
+    /// Returns whether a partition's next fetch differs from the one in the leader's session.
+    fn has_unsent_fetch(&self, key: &Key) -> bool {
+        self.fetchable.get(key).is_some_and(|fetch| self.session.sent(key) != Some(fetch))
     }
 
     /// Fetches new partitions outside the session, without a delay and with a small byte limit.
@@ -350,28 +358,31 @@ impl Fetcher {
                     tokio::task::yield_now().await;
                     began = Instant::now();
                 }
+
                 let Some(key) = key(topic.topic_id, result.partition_index) else { continue };
                 let (Some(requested), Some(followed)) =
                     (requested.get(&key), self.followed.get(&key))
                 else {
                     continue;
                 };
+
                 self.charge_throttle(&followed.partition, &result);
                 if let Some(records) = result.records.bytes().filter(|records| !records.is_empty())
                 {
-                    if starts_epoch(requested, records)
-                        && first_new_epoch.get_or_insert_with(Instant::now).elapsed()
-                            >= NEW_EPOCHS_TIME_MAX
-                    {
-                        continue;
+                    if starts_epoch(requested, records) {
+                        let since = *first_new_epoch.get_or_insert_with(Instant::now);
+                        if since.elapsed() >= NEW_EPOCHS_TIME_MAX {
+                            continue;
+                        }
                     }
                     self.session.served(key);
                 }
+
                 let action = self
                     .handle_partition(Arc::clone(&followed.partition), *requested, result)
                     .await;
                 match action {
-                    Ok(FetcherAction::Ignored) => _ = self.refresh_partition(key),
+                    Ok(FetcherAction::Ignored) => self.refresh_partition(key),
                     Ok(
                         action @ (FetcherAction::AskOn
                         | FetcherAction::NoteRecoveryPoint
@@ -387,16 +398,7 @@ impl Fetcher {
                     Err(CopyError::Append(
                         AppendError::Damaged(_) | AppendError::NotNext { .. },
                     )) => {
-                        // This makes the leader verify the batch, and repair it if the damage is in
-                        // its log.
-                        if let Some(end) = followed.partition.with_log(Log::end) {
-                            let read = self.replicator.read_from_peer(
-                                &followed.partition,
-                                self.leader,
-                                end,
-                            );
-                            let _ = tokio::time::timeout(REPORT_TIMEOUT, read).await;
-                        }
+                        self.report_corrupt_batch(&followed.partition).await;
                         self.back_off(key);
                     }
                     // Retry a failed append or truncation later, when the disk may have space
@@ -416,11 +418,19 @@ impl Fetcher {
                 }
             }
         }
+
         if checkpoint_all {
             self.replicator.partitions.spawn_blocking("a checkpoint", Partitions::checkpoint).await;
         } else if checkpoint_start {
             self.replicator.partitions.checkpoint_offsets().await;
         }
+    }
+
+    /// Makes the leader verify the next batch, and repair it if the damage is in its log.
+    async fn report_corrupt_batch(&self, partition: &Partition) {
+        let Some(end) = partition.with_log(Log::end) else { return };
+        let read = self.replicator.read_from_peer(partition, self.leader, end);
+        let _ = tokio::time::timeout(REPORT_TIMEOUT, read).await;
     }
 
     /// Applies one partition's response. If the fetch offset was out of range, also looks up and
@@ -483,8 +493,9 @@ impl Fetcher {
                 .await
                 .ok()?;
             let result = response.topics.into_iter().next()?.partitions.into_iter().next()?;
-            *slot =
-                Offset::new(result.offset).filter(|_| result.error_code == ErrorCode::None.code());
+            if result.error_code == ErrorCode::None.code() {
+                *slot = Offset::new(result.offset);
+            }
         }
         let [start, end] = found;
         Some((start?, end?))
@@ -542,6 +553,7 @@ async fn apply_response(
             .await
             .unwrap_or(Ok(FetcherAction::Rest));
     }
+
     if result.records.bytes().is_some_and(|records| starts_epoch(&requested, records)) {
         let append =
             move |_: &Partitions| apply_records(&partition, &requested, &result, tick, wall);

@@ -42,22 +42,29 @@ impl Replicator {
             tokio::select! {
                 // Each batch gets its own task. A request can take long without a controller, and
                 // must not delay other partitions.
-                made = proposals.take() => drop(requests.spawn(Arc::clone(&self).propose(made).boxed())),
+                batch = proposals.take() => {
+                    requests.spawn(Arc::clone(&self).propose(batch).boxed());
+                }
                 Some(told) = requests.join_next() => {
                     if !matches!(joined(told), Some(BatchOutcome::Settled)) {
                         check_at = check_at.min(Instant::now() + CHECK_INTERVAL_MIN);
                     }
                 }
                 Ok(()) = reachability.changed() => {
-                    let before = std::mem::replace(&mut dead, reachability.borrow_and_update().dead.clone());
+                    let now_dead = reachability.borrow_and_update().dead.clone();
+                    let before = std::mem::replace(&mut dead, now_dead);
                     // This activates the idle partitions that have the dead node as a follower.
                     for id in dead.difference(&before) {
                         let tick = self.clock.tick();
-                        self.partitions.table().partitions().for_each(|partition| partition.died(tick, *id));
+                        for partition in self.partitions.table().partitions() {
+                            partition.died(tick, *id);
+                        }
                     }
                     check_at = self.check_lag(interval, &dead);
                 }
-                () = tokio::time::sleep_until(check_at) => check_at = self.check_lag(interval, &dead),
+                () = tokio::time::sleep_until(check_at) => {
+                    check_at = self.check_lag(interval, &dead);
+                }
             }
         }
     }
@@ -69,13 +76,16 @@ impl Replicator {
         let tick = self.clock.tick();
         let interval =
             if dead.is_empty() { interval } else { interval.min(DEAD_PEER_CHECK_INTERVAL) };
-        let next = self.partitions.activity().members(PartitionSet::Active).into_iter().filter_map(
-            |partition| {
-                dead.iter().for_each(|id| partition.died(tick, *id));
-                partition.ring(tick)
-            },
-        );
-        let delay = next.min().map_or(interval, |at| Duration::from_millis(at.ms_since(tick)));
+        let mut next = None;
+        for partition in self.partitions.activity().members(PartitionSet::Active) {
+            for id in dead {
+                partition.died(tick, *id);
+            }
+            let deadline = partition.ring(tick);
+            next = [next, deadline].into_iter().flatten().min();
+        }
+
+        let delay = next.map_or(interval, |at| Duration::from_millis(at.ms_since(tick)));
         Instant::now() + delay.clamp(CHECK_INTERVAL_MIN, interval.max(CHECK_INTERVAL_MIN))
     }
 

@@ -47,10 +47,10 @@ impl Replicator {
         let leaders = &self.partitions.replication().leaders;
         let mut known = BTreeSet::new();
         loop {
-            for (leader, inbox) in
-                leaders.all().into_iter().filter(|(leader, _)| known.insert(*leader))
-            {
-                tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run().boxed());
+            for (leader, inbox) in leaders.all() {
+                if known.insert(leader) {
+                    tasks.spawn(Fetcher::new(Arc::clone(&self), leader, inbox).run().boxed());
+                }
             }
             tokio::select! {
                 () = leaders.added.notified() => (),

@@ -56,12 +56,8 @@ impl Replicator {
                     running.remove(&key);
                 }
             }
-            for partition in self
-                .partitions
-                .spawn_blocking("log repair", needing_repair)
-                .await
-                .unwrap_or_default()
-            {
+            let damaged = self.partitions.spawn_blocking("log repair", needing_repair).await;
+            for partition in damaged.unwrap_or_default() {
                 let key = (partition.topic_id(), partition.tp().partition);
                 if running.insert(key) {
                     let replicator = Arc::clone(&self);
@@ -89,6 +85,7 @@ impl Replicator {
                 let _ =
                     timeout(RESIGN_TIMEOUT, self.controller.alter_partitions(vec![change])).await;
             }
+
             if !known.is_empty() && (is_new || Instant::now() >= retry_at) {
                 let _permit = permits.repairs.acquire().await;
                 let began = Instant::now();
@@ -98,15 +95,15 @@ impl Replicator {
                 }
                 self.log_damage(partition, &mut known);
             }
+
             let is_done = partition.with_log(Log::needs_repair) != Some(true);
             // Resumes replication if it was paused.
             self.partitions.replication().leaders.follow(partition);
             if is_done {
                 // A coordinator may have failed to load.
-                self.partitions
-                    .moved(partition.tp().topic.as_str())
-                    .into_iter()
-                    .for_each(|moved| moved.notify_one());
+                if let Some(moved) = self.partitions.moved(partition.tp().topic.as_str()) {
+                    moved.notify_one();
+                }
                 return;
             }
             sleep(POLL_EVERY).await;
@@ -118,9 +115,10 @@ impl Replicator {
         let partition = Arc::clone(partition);
         let now = self.clock.wall();
         let scrub = move |partitions: &Partitions| {
-            if partitions.dir().check_in_place().is_ok()
-                && let Err(error) = partition.scrub_suspects(now)
-            {
+            if partitions.dir().check_in_place().is_err() {
+                return;
+            }
+            if let Err(error) = partition.scrub_suspects(now) {
                 partitions.faults().file_failed(FileOperation::Scrub, &error);
             }
         };
@@ -138,18 +136,16 @@ impl Replicator {
         let job = self.partitions.spawn_blocking("log repair", move |partitions| {
             let read = |peer, from| {
                 let (reply, replied) = oneshot::channel();
-                requests
-                    .blocking_send((peer, from, reply))
-                    .ok()
-                    .and_then(|()| replied.blocking_recv().ok())
-                    .unwrap_or(PeerRead::Unavailable)
+                if requests.blocking_send((peer, from, reply)).is_err() {
+                    return PeerRead::Unavailable;
+                }
+                replied.blocking_recv().unwrap_or(PeerRead::Unavailable)
             };
             own.repair(me, now, &read, &|| partitions.checkpoint().map_err(io::Error::other))
         });
         while let Some((peer, from, reply)) = requested.recv().await {
-            let _ = reply.send(
-                self.read_from_peer(partition, peer, from).await.unwrap_or(PeerRead::Unavailable),
-            );
+            let read = self.read_from_peer(partition, peer, from).await;
+            let _ = reply.send(read.unwrap_or(PeerRead::Unavailable));
         }
         job.await
     }
@@ -207,8 +203,8 @@ impl Replicator {
         let notices = self.partitions.notices();
         let dir = self.partitions.dir().partition(partition.tp());
         if partition.with_log(Log::repair_stage).flatten() != Some(RepairStage::NoCopy) {
-            return notices
-                .log_once(&Notice::RepairDelayed { folder: dir, why: error.to_string() });
+            notices.log_once(&Notice::RepairDelayed { folder: dir, why: error.to_string() });
+            return;
         }
         for damage in partition
             .with_log(Log::damage)
@@ -234,7 +230,9 @@ fn needing_repair(partitions: &Partitions) -> Vec<Arc<Partition>> {
             partitions.faults().repaired_files.fetch_add(1, Ordering::Relaxed);
             partitions.notices().log(&Notice::Restored { file });
         }
-        found.extend(needs_repair.then_some(partition));
+        if needs_repair {
+            found.push(partition);
+        }
     }
     found
 }

@@ -57,7 +57,9 @@ impl Replicator {
 
     /// Takes one throttled step, and returns the job unless it is over.
     async fn scrub_step(&self, partition: &Arc<Partition>, mut job: ScrubJob) -> Option<ScrubJob> {
-        let (partition, now, rate) = (Arc::clone(partition), self.clock.wall(), self.scrub_rate()?);
+        let partition = Arc::clone(partition);
+        let now = self.clock.wall();
+        let rate = self.scrub_rate()?;
         let step = move |partitions: &Partitions| {
             let bytes_len = job.step(rate.min(STEP_BYTES_MAX));
             partitions.faults().scrubbed_bytes.fetch_add(bytes_len, Ordering::Relaxed);
@@ -65,20 +67,18 @@ impl Replicator {
                 return (Some(job), bytes_len);
             }
             // Files are not missing just because the whole directory is.
-            if partitions.dir().check_in_place().is_ok()
-                && let Some(Err(error)) =
-                    partition.with_log_for_repair(|log| log.scrubbed(job, now))
-            {
+            if partitions.dir().check_in_place().is_err() {
+                return (None, bytes_len);
+            }
+            let applied = partition.with_log_for_repair(|log| log.scrubbed(job, now));
+            if let Some(Err(error)) = applied {
                 partitions.faults().file_failed(FileOperation::Scrub, &error);
             }
             (None, bytes_len)
         };
         let (job, bytes_len) = self.partitions.spawn_blocking("log scrubbing", step).await?;
-        sleep(
-            Duration::from_secs_f64(bytes_len.max(STEP_BYTES_MIN) as f64 / rate as f64)
-                .min(STEP_PAUSE_MAX),
-        )
-        .await;
+        let pause = Duration::from_secs_f64(bytes_len.max(STEP_BYTES_MIN) as f64 / rate as f64);
+        sleep(pause.min(STEP_PAUSE_MAX)).await;
         job
     }
 

@@ -66,6 +66,7 @@ impl FollowerSession {
             request.topics = self.ordered_topics(fetchable, limits);
             return request;
         }
+
         let differs =
             |key: &&Key| fetchable.contains_key(*key) && self.sent.get(*key) != fetchable.get(*key);
         let mut changes: Vec<_> = changed

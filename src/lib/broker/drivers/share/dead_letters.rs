@@ -110,6 +110,7 @@ impl ShareService {
                 config.prefix
             ));
         }
+
         let Some(topic) = image.topic(&config.topic) else {
             if !config.may_create {
                 return Err(format!(
@@ -122,6 +123,7 @@ impl ShareService {
                 .unwrap_or_else(|| "waiting for the controller".to_owned());
             return Err(format!("the topic is not created yet: {why}"));
         };
+
         let layers = self.groups.runtime.metadata.layers(image);
         let own = image.settings(&Resource::Topic(config.topic.clone()));
         if !DeadLetterConfig::is_enabled_on(&layers, own) {
@@ -149,6 +151,7 @@ impl ShareService {
             let Ok(Reply::Created(mut results)) = reply else { return None };
             return results.pop()?.1.err().map(|error| error.to_string());
         }
+
         let configs =
             settings.into_iter().map(|(name, value)| RequestConfig { name, value }).collect();
         let topic = RequestTopic {
@@ -163,7 +166,8 @@ impl ShareService {
             timeout_ms: TIMEOUT_MS,
             validate_only: false,
         };
-        self.call(controller_id, CREATE_TOPICS_VERSION, &request).await?.topics.pop()?.error_message
+        let mut response = self.call(controller_id, CREATE_TOPICS_VERSION, &request).await?;
+        response.topics.pop()?.error_message
     }
 
     /// Appends a batch with `acks=all`, on this node or another.
@@ -204,17 +208,17 @@ impl ShareService {
                 Err((result.error_code.into(), result.error_message))
             };
         }
+
         let partition = runtime
             .partitions
             .table()
             .topic_by_id(topic.id)
             .and_then(|topic| topic.partition(index).cloned());
         let partition = partition.ok_or_else(unavailable)?;
-        let (rules, now, epoch) = (
-            partition.rules(),
-            runtime.clock.wall(),
-            partition.marks(None).map_err(|_| unavailable())?.leader_epoch,
-        );
+        let rules = partition.rules();
+        let now = runtime.clock.wall();
+        let epoch = partition.marks(None).map_err(|_| unavailable())?.leader_epoch;
+
         // Validation compresses the batch if the topic has a codec.
         let valid = spawn_blocking_isolated("a validation of dead letters", move || {
             validate(&batch, &rules, now)
@@ -265,6 +269,7 @@ impl BatchParams {
                 waiting.next();
                 continue;
             }
+
             let found =
                 self.source.content(from..from + 1, false).map_err(|error| error.to_string())?;
             let (content, end) = found.ok_or("they are not replicated yet")?;
@@ -284,9 +289,10 @@ impl BatchParams {
                 // limit if a member never acknowledges.
                 let is_gap =
                     matches!(content, Content::Empty) || (batch.is_some() && original.is_none());
-                if !(is_gap && letters.cause == Cause::DeliveryLimit)
-                    && self.append(builder, offset, letters, original).is_err()
-                {
+                if is_gap && letters.cause == Cause::DeliveryLimit {
+                    continue;
+                }
+                if self.append(builder, offset, letters, original).is_err() {
                     return Ok(offset);
                 }
             }

@@ -94,7 +94,9 @@ impl Drop for QueuedFetch {
     fn drop(&mut self) {
         let Ok(mut state) = self.leader.state.lock() else { return };
         state.queue.retain(|other| !Arc::ptr_eq(other, &self.waiter));
-        state.queue.first().inspect(|first| first.wake());
+        if let Some(first) = state.queue.first() {
+            first.wake();
+        }
     }
 }
 
@@ -133,10 +135,14 @@ impl ShareLeader {
     ) -> Result<Option<R>, ShareError> {
         let mut state = self.state.locked();
         state.fetched_at = now;
-        state.failure.map_or(Ok(()), Err)?;
+        if let Some(failure) = state.failure {
+            return Err(failure);
+        }
         let if_ready = |loaded: &mut Loaded| {
-            (loaded.stored_sequence >= loaded.required_sequence)
-                .then(|| acquire(&mut loaded.partition))
+            if loaded.stored_sequence < loaded.required_sequence {
+                return None;
+            }
+            Some(acquire(&mut loaded.partition))
         };
         Ok(self.change(&mut state, now, config, if_ready).flatten())
     }
@@ -183,7 +189,9 @@ impl ShareLeader {
             if config.has_dead_letter_topic {
                 self.archiving.notify_one();
             }
-            state.queue.first().inspect(|first| first.wake());
+            if let Some(first) = state.queue.first() {
+                first.wake();
+            }
         }
         Some(result)
     }
@@ -206,7 +214,9 @@ impl ShareLeader {
         self.unregister(&service);
         let mut state = self.state.locked();
         state.failure = Some(failure);
-        state.queue.iter().for_each(|waiter| waiter.wake());
+        for waiter in &state.queue {
+            waiter.wake();
+        }
     }
 
     async fn load(&self, service: &Arc<ShareService>) -> Result<(), ShareError> {
@@ -221,16 +231,14 @@ impl ShareLeader {
             .end_of_epoch(Some(self.epoch), log_epoch)
             .map_err(|_| ShareError::FencedState)?;
         truncate(&mut state, epoch_end.map_or(self.offsets()?.log_end, |(_, end)| end).get());
+
         if state.start_offset < 0 {
             let start = match service.groups.share_config(&self.key.0).offset_reset {
                 OffsetReset::Earliest => offsets.log_start,
                 OffsetReset::Latest => offsets.high_watermark,
                 OffsetReset::ByDuration(ms) => {
-                    self.offset_at(
-                        WallMs(service.groups.runtime.clock.wall().0.saturating_sub(ms).max(0)),
-                        offsets.high_watermark,
-                    )
-                    .await?
+                    let time = service.groups.runtime.clock.wall().0.saturating_sub(ms).max(0);
+                    self.offset_at(WallMs(time), offsets.high_watermark).await?
                 }
             };
             // The start offset must be stored before any delivery, or the next leader could choose
@@ -238,15 +246,19 @@ impl ShareLeader {
             state.start_offset = start.get();
             state.sequence = stored_sequence + 1;
         }
+
         let loaded = Loaded {
             partition: SharePartition::new(&state),
             stored_sequence,
             required_sequence: state.sequence,
             unconfirmed: Vec::new(),
         };
+
         let mut state = self.state.locked();
         state.loaded = Some(loaded);
-        state.queue.iter().for_each(|waiter| waiter.wake());
+        for waiter in &state.queue {
+            waiter.wake();
+        }
         Ok(())
     }
 
@@ -288,7 +300,8 @@ impl ShareLeader {
                     if self.unload_if_idle(service, now) {
                         return Ok(());
                     }
-                    self.update(now, &service.groups.share_config(&self.key.0), SharePartition::touch);
+                    let config = service.groups.share_config(&self.key.0);
+                    self.update(now, &config, SharePartition::touch);
                 }
             }
         }
@@ -307,11 +320,13 @@ impl ShareLeader {
                 self.archiving.notified().await;
                 continue;
             };
+
             // Until the state is stored, another leader can deliver these records again, and a
             // member can accept them.
             if stored.await.is_err() {
                 continue;
             }
+
             match service.write_dead_letters(group, &source, &letters).await {
                 Ok(end) => {
                     self.update(
@@ -324,7 +339,8 @@ impl ShareLeader {
                 }
                 Err((topic, why)) => {
                     let now = Instant::now();
-                    if now >= *warn_at.get_or_insert(now + WARN_AFTER) {
+                    let due = *warn_at.get_or_insert(now + WARN_AFTER);
+                    if now >= due {
                         warn_at = Some(now + WARN_INTERVAL);
                         let incident = Incident::DeadLettersBlocked {
                             group: group.clone(),
@@ -347,8 +363,11 @@ impl ShareLeader {
         let mut state = self.state.locked();
         let loaded = state.loaded.as_mut()?;
         let letters = loaded.partition.dead_letters();
-        let sequence = loaded.partition.sequence();
-        (!letters.is_empty()).then(|| (letters, loaded.when_stored(sequence)))
+        if letters.is_empty() {
+            return None;
+        }
+        let stored = loaded.when_stored(loaded.partition.sequence());
+        Some((letters, stored))
     }
 
     fn unstored(&self) -> Option<PartitionState> {
@@ -362,8 +381,12 @@ impl ShareLeader {
 
     fn stored(&self, sequence: i64) {
         let State { loaded: Some(loaded), queue, .. } = &mut *self.state.locked() else { return };
-        if std::mem::replace(&mut loaded.stored_sequence, sequence) < loaded.required_sequence {
-            queue.iter().for_each(|waiter| waiter.wake());
+        let was_paused = loaded.stored_sequence < loaded.required_sequence;
+        loaded.stored_sequence = sequence;
+        if was_paused {
+            for waiter in queue {
+                waiter.wake();
+            }
         }
         loaded.confirm();
     }
@@ -374,7 +397,8 @@ impl ShareLeader {
         service: &Arc<ShareService>,
         state: Option<PartitionState>,
     ) -> Result<Option<PartitionState>, ShareError> {
-        let (group_id, (topic_id, partition)) = (self.key.0.to_string(), self.key.1);
+        let group_id = self.key.0.to_string();
+        let (topic_id, partition) = self.key.1;
         let operation = StateOperation {
             group_id,
             topic_id,
@@ -383,11 +407,11 @@ impl ShareLeader {
             state,
             supports_dead_letters: true,
         };
+
         let mut backoff = BACKOFF_MIN;
         loop {
-            if let result @ (Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) =
-                service.execute(operation.clone()).await
-            {
+            let result = service.execute(operation.clone()).await;
+            if matches!(result, Ok(_) | Err(ShareError::FencedState | ShareError::NoState)) {
                 return result;
             }
             tokio::time::sleep(backoff).await;
@@ -408,9 +432,9 @@ impl ShareLeader {
 
     fn unload_if_idle(self: &Arc<Self>, service: &ShareService, now: Tick) -> bool {
         let mut state = self.state.locked();
-        let is_idle =
-            state.is_unused(now) && state.loaded.take_if(|loaded| loaded.is_settled()).is_some();
+        let is_idle = state.is_unused(now) && state.loaded.as_ref().is_some_and(Loaded::is_settled);
         if is_idle {
+            state.loaded = None;
             // A fetch that found this leader a moment ago gets a retriable error.
             state.failure = Some(ShareError::FencedState);
             drop(state);

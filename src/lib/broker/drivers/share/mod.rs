@@ -44,7 +44,9 @@ impl Drop for ShareConnection {
         // A panic may have poisoned the locks. Acquisition locks still expire.
         if !std::thread::panicking() {
             let closed = self.service.sessions().disconnect(self.id);
-            closed.iter().for_each(|session| self.service.release_all(session));
+            for session in &closed {
+                self.service.release_all(session);
+            }
         }
     }
 }
@@ -92,8 +94,8 @@ impl ShareService {
     /// Releases the records of a closed session, including those in partitions that it had
     /// forgotten.
     pub fn release_all(&self, session: &SessionKey) {
-        let (now, config) =
-            (self.groups.runtime.clock.tick(), self.groups.share_config(&session.group));
+        let now = self.groups.runtime.clock.tick();
+        let config = self.groups.share_config(&session.group);
         let range = (session.group.clone(), (TopicId::ZERO, 0))
             ..=(session.group.clone(), (TopicId::from_bytes([0xff; 16]), i32::MAX));
         let leaders: Vec<_> =

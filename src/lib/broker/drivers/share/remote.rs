@@ -67,6 +67,7 @@ impl ShareService {
                 request.topics.push(RequestTopic { name: topic.name.to_string(), partitions });
             }
         }
+
         let responses = join_all(
             requests
                 .iter()
@@ -128,16 +129,11 @@ impl ShareService {
             while !queued.is_empty() {
                 let (operations, senders): (Vec<_>, Vec<_>) =
                     queued.drain(..queued.len().min(OPERATIONS_PER_REQUEST_MAX)).unzip();
-                let Some(response) = self
-                    .call(coordinator, 0, &ShareStateRequest { operations, reports: Vec::new() })
-                    .await
-                else {
-                    break;
-                };
-                senders
-                    .into_iter()
-                    .zip(response.results)
-                    .for_each(|(sender, result)| drop(sender.send(result)));
+                let request = ShareStateRequest { operations, reports: Vec::new() };
+                let Some(response) = self.call(coordinator, 0, &request).await else { break };
+                for (sender, result) in senders.into_iter().zip(response.results) {
+                    let _ = sender.send(result);
+                }
             }
         }
     }

@@ -87,30 +87,40 @@ impl ShareService {
         if reports.is_empty() {
             return Vec::new();
         }
-        let prepare = |report: &StateReport| {
-            let table = self.groups.runtime.partitions.table();
-            let partition =
-                table.topic_by_id(report.topic_id)?.partition(report.partition)?.clone();
-            let epoch = partition.marks(None).ok()?.leader_epoch;
+
+        let mut scans = Vec::with_capacity(reports.len());
+        for report in &reports {
+            let Some(source) = self.source_of(report) else {
+                scans.push(None);
+                continue;
+            };
             if is_archiving(&report.state) {
-                self.leader(&report.group_id.as_str().into(), &partition, epoch);
+                // Loading the share-partition resumes its dead letters.
+                self.leader(&report.group_id.as_str().into(), &source.partition, source.epoch);
             }
             let is_read_committed = self.groups.share_config(&report.group_id).is_read_committed;
-            Some((
-                Source { partition, epoch },
-                deliverable(&report.state, report.end_offset),
-                is_read_committed,
-            ))
-        };
-        let scans: Vec<_> = reports.iter().map(prepare).collect();
+            let ranges = deliverable(&report.state, report.end_offset);
+            scans.push(Some((source, ranges, is_read_committed)));
+        }
+
         let count = move || {
-            let counts = scans.iter().map(|scan| {
-                scan.as_ref()
-                    .map_or(0, |(source, ranges, committed)| source.count_empty(ranges, *committed))
-            });
-            counts.collect::<Vec<i64>>()
+            let mut counts = vec![0; scans.len()];
+            for (count, scan) in counts.iter_mut().zip(&scans) {
+                if let Some((source, ranges, is_read_committed)) = scan {
+                    *count = source.count_empty(ranges, *is_read_committed);
+                }
+            }
+            counts
         };
         spawn_blocking_isolated("a lag lookup", count).await.unwrap_or_default()
+    }
+
+    /// Returns the partition of a report, if this node leads it.
+    fn source_of(&self, report: &StateReport) -> Option<Source> {
+        let table = self.groups.runtime.partitions.table();
+        let partition = table.topic_by_id(report.topic_id)?.partition(report.partition)?.clone();
+        let epoch = partition.marks(None).ok()?.leader_epoch;
+        Some(Source { partition, epoch })
     }
 
     /// Returns the counts of the leaders that respond. klog 0.1.1 returns none.
@@ -150,10 +160,9 @@ impl ShareService {
         let counts = if leader == self.groups.runtime.metadata.node_id() {
             self.handle_reports(reports).await
         } else {
-            self.call(leader, 0, &ShareStateRequest { operations: Vec::new(), reports })
-                .await
-                .unwrap_or_default()
-                .empty_counts
+            let request = ShareStateRequest { operations: Vec::new(), reports };
+            let response = self.call(leader, 0, &request).await;
+            response.unwrap_or_default().empty_counts
         };
         ids.into_iter().zip(counts).collect()
     }

@@ -54,15 +54,19 @@ impl Source {
             is_read_committed,
             source: ReadFrom::Memory,
         };
+
         let mut loads_count = 0;
         let span = loop {
             match self.partition.read_span(&params) {
-                Err(PartitionReadError::Read(ReadError::OnDisk(uncached))) => drop(uncached.load()),
+                Err(PartitionReadError::Read(ReadError::OnDisk(uncached))) => {
+                    let _ = uncached.load();
+                }
                 result => break result?,
             }
             loads_count += 1;
             params.source = ReadFrom::after_loads(loads_count);
         };
+
         // A read that finds nothing proves a gap only between the log start offset after it and the
         // upper bound before it.
         let log_start = self.partition.marks(Some(epoch))?.log_start.get();
@@ -71,6 +75,7 @@ impl Source {
         if from < log_start {
             return Ok(Some((Content::Deleted, log_start)));
         }
+
         let Some(span) = span else { return Ok((from < upper).then_some((Content::Empty, upper))) };
         let end = span.skipped.iter().fold(span.offsets.start, |end, skipped| {
             if skipped.start <= end { skipped.end } else { end }
@@ -78,6 +83,7 @@ impl Source {
         if end > from {
             return Ok(Some((Content::Empty, end)));
         }
+
         let header = header_of(&span.slice)?;
         let content = if header.attributes.is_control() {
             Content::Empty
@@ -91,17 +97,20 @@ impl Source {
     /// an error or [`READS_MAX`] reads.
     pub fn count_empty(&self, ranges: &[Range<i64>], is_read_committed: bool) -> i64 {
         let mut count = 0;
-        let mut reads = 0..READS_MAX;
+        let mut reads_count = 0;
         for range in ranges {
             let mut at = range.start;
             let mut step = 0_i64;
             while at < range.end {
+                if reads_count == READS_MAX {
+                    return count;
+                }
+                reads_count += 1;
+
                 // The reads grow within a long aborted transaction.
                 let offsets = at..at.saturating_add(step).saturating_add(step + 1);
-                let next = match reads
-                    .next()
-                    .and_then(|_| self.content(offsets, is_read_committed).ok()?)
-                {
+                let content = self.content(offsets, is_read_committed);
+                let next = match content.ok().flatten() {
                     Some((Content::Deleted | Content::Empty, end)) => end,
                     Some((Content::Batch(slice), end)) => {
                         first_record(&slice, at..end).unwrap_or(at)

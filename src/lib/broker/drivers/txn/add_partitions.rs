@@ -72,6 +72,7 @@ impl TxnService {
             Some(coordinator) => coordinator,
             None => return all(ErrorCode::CoordinatorNotAvailable),
         };
+
         let transaction = RequestTransaction {
             transactional_id: transactional_id.to_owned(),
             producer_id,
@@ -83,12 +84,14 @@ impl TxnService {
         if is_first {
             self.runtime.tasks.spawn(send_queued(self.clone(), coordinator));
         }
+
         let Ok(Some(result)) = result.await else { return all(ErrorCode::CoordinatorNotAvailable) };
         let code =
             |tp: &TopicPartition| code_of(&result, tp).unwrap_or(ErrorCode::UnknownServerError);
         partitions
             .iter()
-            .map(|(tp, _)| Some(code(tp)).filter(|code| code.is_error()).map_or(Ok(()), Err))
+            .map(|(tp, _)| code(tp))
+            .map(|code| if code.is_error() { Err(code) } else { Ok(()) })
             .collect()
     }
 
@@ -138,9 +141,9 @@ async fn send_queued(service: Arc<TxnService>, coordinator: BrokerId) {
         let mut results = results.into_iter();
         for (sent, sender) in request.transactions.iter().zip(senders) {
             // Results are in request order. The receiver may have stopped waiting.
-            let _ = sender.send(
-                results.next().filter(|result| result.transactional_id == sent.transactional_id),
-            );
+            let result =
+                results.next().filter(|result| result.transactional_id == sent.transactional_id);
+            let _ = sender.send(result);
         }
     }
 }

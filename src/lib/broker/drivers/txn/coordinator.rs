@@ -68,10 +68,10 @@ impl CoordinatorService for TxnService {
         let restore_epoch = self.runtime.metadata.image().annotations().restore_epoch;
         log.replay(&self.runtime, |batch, key, value| {
             let is_restored = (0..restore_epoch.get()).contains(&batch.leader_epoch);
-            Ok(decode(key, value)?.map(|(id, txn)| {
-                transactions
-                    .replay((id, if is_restored { txn.and_then(after_restore) } else { txn }))
-            }))
+            let Some((id, txn)) = decode(key, value)? else { return Ok(None) };
+            let txn = if is_restored { txn.and_then(after_restore) } else { txn };
+            transactions.replay((id, txn));
+            Ok(Some(()))
         })?;
         let mut effects = Vec::new();
         transactions.replayed(&mut effects);
@@ -110,7 +110,11 @@ impl Coordinator<TxnService> {
             let ticket = state.next_ticket();
             let (reply, marking) =
                 self.run_steps(service, &mut state, Event::Ask(ticket, id, request), Some(ticket));
-            (reply.map_or_else(|| Submitted::Pending(state.wait(ticket)), Submitted::Done), marking)
+            let submitted = match reply {
+                Some(reply) => Submitted::Done(reply),
+                None => Submitted::Pending(state.wait(ticket)),
+            };
+            (submitted, marking)
         };
         self.start_markers(service, marking);
         Ok(submitted)
@@ -157,7 +161,8 @@ impl Coordinator<TxnService> {
             for effect in effects.drain(..) {
                 match effect {
                     Effect::Append(append, records) => {
-                        events.extend(self.append(service, append, &records))
+                        let outcome = self.append(service, append, &records);
+                        events.extend(outcome);
                     }
                     Effect::Reply(ticket, reply) if Some(ticket) == request => {
                         own_reply = Some(reply)
@@ -200,20 +205,14 @@ impl Coordinator<TxnService> {
     }
 
     async fn finish(self: Arc<Self>, service: Arc<TxnService>, append: AppendId, written: Written) {
-        let is_committed = self
-            .log
-            .wait_for_outcome(&service.runtime, written, |why| {
-                self.drive(&service, Event::Late(append, failure(why)))
-            })
-            .await;
-        self.drive(
-            &service,
-            if is_committed {
-                Event::Committed(append)
-            } else {
-                Event::Refused(append, AppendFailure::NotLeader)
-            },
-        );
+        let on_late = |why| self.drive(&service, Event::Late(append, failure(why)));
+        let is_committed = self.log.wait_for_outcome(&service.runtime, written, on_late).await;
+        let event = if is_committed {
+            Event::Committed(append)
+        } else {
+            Event::Refused(append, AppendFailure::NotLeader)
+        };
+        self.drive(&service, event);
     }
 }
 

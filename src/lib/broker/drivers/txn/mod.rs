@@ -117,15 +117,20 @@ impl TxnService {
         loop {
             coordinators.wait_for_deadline(&self, abort_check_at.min(expiry_check_at)).await;
             let tick = self.runtime.clock.tick();
-            let due = |at: Tick, event: Event| (at <= tick).then_some(event);
-            let forget_unused = due(expiry_check_at, Event::ForgetUnused)
-                .filter(|_| self.runtime.partitions.faults().clocks.is_trusted());
-            let events = [due(abort_check_at, Event::AbortOverdue), forget_unused];
+            let is_due = |at: Tick| at <= tick;
+            let aborts_overdue = is_due(abort_check_at);
+            let forgets_unused =
+                is_due(expiry_check_at) && self.runtime.partitions.faults().clocks.is_trusted();
             for coordinator in coordinators.all() {
-                if coordinator.next_deadline().is_some_and(|at| at <= tick) {
+                if coordinator.next_deadline().is_some_and(is_due) {
                     coordinator.drive(&self, Event::TimePassed);
                 }
-                events.iter().flatten().for_each(|look| coordinator.drive(&self, look.clone()));
+                if aborts_overdue {
+                    coordinator.drive(&self, Event::AbortOverdue);
+                }
+                if forgets_unused {
+                    coordinator.drive(&self, Event::ForgetUnused);
+                }
             }
             if tick >= abort_check_at {
                 abort_check_at = later(self.runtime.metadata.config().transaction_abort_check_ms);

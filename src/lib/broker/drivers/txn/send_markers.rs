@@ -37,14 +37,16 @@ pub(super) async fn write(
     let mut backoff = BACKOFF_MIN;
     loop {
         {
-            let Some(service) = service.upgrade().filter(|_| coordinator.log.is_current()) else {
+            let Some(service) = service.upgrade() else { return };
+            if !coordinator.log.is_current() {
                 return;
-            };
+            }
             if coordinator.log.is_active() {
                 send_once(&service, &coordinator, &marking, &mut remaining).await;
             }
             if remaining.is_empty() {
-                return coordinator.drive(&service, Event::Marked(marking.id, marking.producer));
+                coordinator.drive(&service, Event::Marked(marking.id, marking.producer));
+                return;
             }
         }
         tokio::time::sleep(backoff).await;
@@ -65,16 +67,22 @@ async fn send_once(
     let mut local = None;
     let mut remote = Vec::new();
     for (leader, topics) in by_leader {
-        match leader == service.runtime.metadata.node_id() {
-            true => local = Some(marker(topics)),
-            false => remote.push(send(service, leader, marker(topics))),
+        if leader == service.runtime.metadata.node_id() {
+            local = Some(marker(topics));
+        } else {
+            let result = send(service, leader, marker(topics));
+            remote.push(result);
         }
     }
+
     if let Some(marker) = local {
         let response =
             service.write_txn_markers(WriteTxnMarkersRequest { markers: vec![marker] }).await;
-        response.markers.iter().for_each(|result| remove_completed(result, remaining));
+        for result in &response.markers {
+            remove_completed(result, remaining);
+        }
     }
+
     for result in remote {
         if let Ok(Some(result)) = result.await {
             remove_completed(&result, remaining);
@@ -100,10 +108,16 @@ fn by_leader(
     if !log.is_published_in(image) {
         return by_leader;
     }
-    remaining.retain(|tp| {
-        let Some(topic) = image.topic(tp.topic.as_str()) else { return false };
-        let Some(partition) = topic.partition(tp.partition) else { return false };
-        let Some(leader) = partition.leader else { return true };
+
+    let find = |tp: &TopicPartition| {
+        let topic = image.topic(tp.topic.as_str())?;
+        Some((topic, topic.partition(tp.partition)?))
+    };
+    remaining.retain(|tp| find(tp).is_some());
+
+    for tp in remaining.iter() {
+        let Some((topic, partition)) = find(tp) else { continue };
+        let Some(leader) = partition.leader else { continue };
         let topics = by_leader.entry(leader).or_default();
         let mut named =
             topics.pop_if(|last| last.topic_id == topic.id).unwrap_or_else(|| RequestTopic {
@@ -114,8 +128,7 @@ fn by_leader(
         named.partition_indexes.push(tp.partition.get());
         named.leader_epochs.push(partition.leader_epoch.get());
         topics.push(named);
-        true
-    });
+    }
     by_leader
 }
 
@@ -148,9 +161,7 @@ fn remove_completed(result: &ResponseMarker, remaining: &mut BTreeSet<TopicParti
                 ErrorCode::InvalidProducerEpoch => true,
                 _ => false,
             };
-            if let Some(partition) =
-                PartitionIndex::new(partition.partition_index).filter(|_| is_written)
-            {
+            if is_written && let Some(partition) = PartitionIndex::new(partition.partition_index) {
                 remaining.remove(&TopicPartition { topic: name.clone(), partition });
             }
         }
@@ -181,8 +192,8 @@ async fn send_queued(service: Arc<TxnService>, to: BrokerId) {
         let mut results = sent.map(|response| response.markers).unwrap_or_default().into_iter();
         for (sender, sent) in senders.into_iter().zip(&request.markers) {
             // Results are in request order. The receiver may have stopped waiting.
-            let _ =
-                sender.send(results.next().filter(|result| result.producer_id == sent.producer_id));
+            let result = results.next().filter(|result| result.producer_id == sent.producer_id);
+            let _ = sender.send(result);
         }
     }
 }

@@ -28,14 +28,15 @@ impl TxnService {
         if mode == InTxn::Verify && !self.runtime.metadata.config().transaction_verification {
             return partitions.iter().map(|_| Ok(TxnProof::Trusted)).collect();
         }
+
         let now = self.runtime.clock.wall();
-        let begin = |(partition, base_sequence): &(Arc<Partition>, i32)| {
+        let mut proofs = Vec::with_capacity(partitions.len());
+        for (partition, base_sequence) in partitions {
             let producer = ProducerStamp { base_sequence: *base_sequence, ..producer };
-            partition
-                .begin_verification(producer, mode == InTxn::Add, now)
-                .map_err(|error| to_wire::write(&error))
-        };
-        let mut proofs: Vec<Result<TxnProof, ErrorCode>> = partitions.iter().map(begin).collect();
+            let proof = partition.begin_verification(producer, mode == InTxn::Add, now);
+            proofs.push(proof.map_err(|error| to_wire::write(&error)));
+        }
+
         let open = |proof: &Result<TxnProof, ErrorCode>| matches!(proof, Ok(TxnProof::Verified(_)));
         let unknown = partitions.iter().zip(&proofs).filter(|(_, proof)| open(proof));
         let unknown: Vec<_> = unknown
@@ -44,6 +45,7 @@ impl TxnService {
         if unknown.is_empty() {
             return proofs;
         }
+
         let mut results = self
             .add_or_verify(mode, transactional_id, producer.id, producer.epoch, &unknown)
             .await

@@ -60,7 +60,8 @@ impl TxnService {
             for (name, indexes) in deduplicate(marker.topics) {
                 let mut write = Vec::with_capacity(indexes.len());
                 for (index, target) in indexes {
-                    write.push((index, self.append_marker(&name, index, target, &end).await));
+                    let progress = self.append_marker(&name, index, target, &end).await;
+                    write.push((index, progress));
                     // A request may name millions of partitions, so yield to other tasks.
                     tokio::task::consume_budget().await;
                 }
@@ -68,16 +69,15 @@ impl TxnService {
             }
             started.push((marker.producer_id, topics));
         }
+
         let mut response = WriteTxnMarkersResponse::default();
         for (producer_id, write) in started {
             let mut topics = Vec::with_capacity(write.len());
             for (name, write) in write {
                 let mut partitions = Vec::with_capacity(write.len());
                 for (partition_index, write) in write {
-                    partitions.push(ResponsePartition {
-                        partition_index,
-                        error_code: self.wait_for_commit(write, deadline).await.code(),
-                    });
+                    let error_code = self.wait_for_commit(write, deadline).await.code();
+                    partitions.push(ResponsePartition { partition_index, error_code });
                 }
                 topics.push(ResponseTopic { name, partitions });
             }
@@ -97,6 +97,7 @@ impl TxnService {
         if end.producer_id < 0 || end.producer_epoch < 0 {
             return MarkerWrite::Done(ErrorCode::InvalidProducerEpoch);
         }
+
         let table = self.runtime.partitions.table();
         let known = table.topic(topic);
         if known.zip(target.topic).is_some_and(|(known, target)| known.id != target) {
@@ -105,6 +106,7 @@ impl TxnService {
         let Some(partition) = known.and_then(|topic| topic.partition(index)) else {
             return MarkerWrite::Done(self.runtime.metadata.missing_replica_error(known, index));
         };
+
         if topic == OFFSETS_TOPIC {
             // The marker makes the transaction's offsets visible, so it goes through the group
             // coordinator that holds them.
@@ -120,19 +122,18 @@ impl TxnService {
                 Poll::Pending => MarkerWrite::Groups(ending),
             };
         }
-        let (tick, now) = (self.runtime.clock.tick(), self.runtime.clock.wall());
-        match partition.append_under(
-            target.leader_epoch,
-            &ValidBatch::marker(end, now),
-            Acks::All,
-            tick,
-            now,
-        ) {
+
+        let tick = self.runtime.clock.tick();
+        let now = self.runtime.clock.wall();
+        let marker = ValidBatch::marker(end, now);
+        match partition.append_under(target.leader_epoch, &marker, Acks::All, tick, now) {
             Ok(written) if !written.must_wait(Acks::All) => MarkerWrite::Done(ErrorCode::None),
             Ok(written) => {
-                let flush = written
-                    .needs_flush
-                    .then(|| self.runtime.flushes.begin(partition, written.end(), now));
+                let flush = if written.needs_flush {
+                    Some(self.runtime.flushes.begin(partition, written.end(), now))
+                } else {
+                    None
+                };
                 MarkerWrite::Pending(Arc::clone(partition), written, flush)
             }
             Err(error) => MarkerWrite::Done(to_wire::write(&error)),
@@ -150,11 +151,9 @@ impl TxnService {
         {
             return ErrorCode::KafkaStorageError;
         }
-        to_wire::outcome(
-            partition
-                .committed(written.end(), written.epoch, self.runtime.clock.tick(), deadline)
-                .await,
-        )
+        let tick = self.runtime.clock.tick();
+        let outcome = partition.committed(written.end(), written.epoch, tick, deadline).await;
+        to_wire::outcome(outcome)
     }
 }
 
