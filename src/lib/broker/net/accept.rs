@@ -100,7 +100,9 @@ impl Drop for Entry {
         let Some((from, _)) = open.sockets.remove(&self.id) else { return };
         match open.by_address.get_mut(&from) {
             Some(count) if *count > 1 => *count -= 1,
-            Some(_) | None => drop(open.by_address.remove(&from)),
+            Some(_) | None => {
+                open.by_address.remove(&from);
+            }
         }
         drop(open);
         self.connections.ended.notify_one();
@@ -123,17 +125,21 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             ));
         }
     }
+
     let descriptors = os::sys::descriptor_limit().unwrap_or(u64::MAX);
     let descriptor_limit = descriptors / DESCRIPTORS_FOR_CLIENTS.1 * DESCRIPTORS_FOR_CLIENTS.0;
     let descriptor_limit = usize::try_from(descriptor_limit).unwrap_or(usize::MAX);
     loop {
-        while let Some(limit) = Some(node.settings().connections_max.min(descriptor_limit))
-            .filter(|limit| connections.count() >= *limit)
-        {
+        loop {
+            let limit = node.settings().connections_max.min(descriptor_limit);
+            if connections.count() < limit {
+                break;
+            }
             node.partitions.notices().log_once(&Notice::ConnectionLimit(limit));
             // Use a timeout, because the limit may be raised during the wait.
             let _ = tokio::time::timeout(ACCEPT_BACKOFF, connections.ended.notified()).await;
         }
+
         let next = tokio::select! {
             next = accept_next(&mut listeners) => Some(next),
             () = node.quorum.cut_off_comes_to(true) => None,
@@ -146,7 +152,9 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             }
             None => {
                 let Ok(closed) = deregister_last(listeners.len(), &mut listeners) else { return };
-                closed.iter().for_each(|(socket, ..)| _ = os::stop_listening(socket));
+                for (socket, ..) in &closed {
+                    let _ = os::stop_listening(socket);
+                }
                 node.quorum.cut_off_comes_to(false).await;
                 closed
             }
@@ -168,7 +176,10 @@ pub async fn accept(acceptors: Vec<Acceptor>, node: Arc<Node>, connections: Arc<
             if !role.is_optional {
                 listen_again(&node, &socket, address).await;
             } else if let Err(error) = os::listen_again(&socket, address) {
-                tracing::warn!(target: "klog::broker", "cannot listen on {address} again ({error}); the listener now serves only IPv4");
+                tracing::warn!(
+                    target: "klog::broker",
+                    "cannot listen on {address} again ({error}); the listener now serves only IPv4"
+                );
                 continue;
             }
             let Ok(again) = TcpListener::from_std(socket) else { return };
@@ -193,15 +204,14 @@ async fn accept_next(
     listeners: &mut Listeners,
 ) -> (io::Result<(TcpStream, SocketAddr)>, Arc<Listener>) {
     poll_fn(|waker| {
-        let ready = listeners.iter().enumerate().find_map(|(at, (socket, role))| {
-            match socket.poll_accept(waker) {
-                Poll::Ready(accepted) => Some((at, (accepted, Arc::clone(&role.listener)))),
-                Poll::Pending => None,
+        for (at, (socket, role)) in listeners.iter().enumerate() {
+            if let Poll::Ready(accepted) = socket.poll_accept(waker) {
+                let listener = Arc::clone(&role.listener);
+                listeners.rotate_left(at + 1);
+                return Poll::Ready((accepted, listener));
             }
-        });
-        let Some((at, next)) = ready else { return Poll::Pending };
-        listeners.rotate_left(at + 1);
-        Poll::Ready(next)
+        }
+        Poll::Pending
     })
     .await
 }
@@ -227,11 +237,13 @@ fn deregister_last(
     count: usize,
     listeners: &mut Listeners,
 ) -> io::Result<Vec<(std::net::TcpListener, SocketAddr, SocketRole)>> {
-    let last = listeners.split_off(listeners.len() - count).into_iter();
-    last.map(|(socket, role)| {
-        socket.local_addr().and_then(|address| Ok((socket.into_std()?, address, role)))
-    })
-    .collect()
+    let mut closed = Vec::with_capacity(count);
+    for (socket, role) in listeners.split_off(listeners.len() - count) {
+        let address = socket.local_addr()?;
+        let socket = socket.into_std()?;
+        closed.push((socket, address, role));
+    }
+    Ok(closed)
 }
 
 /// Makes a socket listen again at its address.
@@ -259,14 +271,16 @@ fn start_connection(
     let _ = enable_keepalive(&stream);
     let stream = Arc::new(stream);
     let Some(entry) = connections.register(&stream, peer.ip(), &node.settings()) else {
-        return node.partitions.notices().log_closed(CloseReason::TooManyConnections);
+        node.partitions.notices().log_closed(CloseReason::TooManyConnections);
+        return;
     };
     let throttle = node.quotas.connect(node.clock().tick(), peer.ip());
     let serving = Arc::clone(node);
     node.tasks.serve(async move {
         if !throttle.is_zero() {
             // Delay the close, because the client would reconnect immediately.
-            return tokio::time::sleep(throttle).await;
+            tokio::time::sleep(throttle).await;
+            return;
         }
         super::connection::serve(serving, listener, stream, peer, local).await;
         drop(entry);

@@ -82,7 +82,8 @@ pub async fn serve(
             };
             if let Some(certificate) = transport.certificate() {
                 let Some(user) = tls.user_of(certificate) else {
-                    return cx.node.partitions.notices().log_closed(CloseReason::NoPrincipal);
+                    cx.node.partitions.notices().log_closed(CloseReason::NoPrincipal);
+                    return;
                 };
                 cx.user = user.into();
             }
@@ -90,6 +91,7 @@ pub async fn serve(
             transport
         }
     };
+
     let mut session_expiry = None;
     if !cx.listener.sasl.is_empty() {
         let Some(authenticated) = sasl::authenticate(cx, &mut transport).await else { return };
@@ -100,13 +102,8 @@ pub async fn serve(
 
 /// Performs the TLS handshake with a client. Returns `None` if it fails or times out.
 pub async fn handshake(tls: &Tls, socket: Arc<TcpStream>, notices: &Notices) -> Option<Transport> {
-    tokio::time::timeout(
-        TLS_HANDSHAKE_TIMEOUT,
-        Transport::secure(socket, tls.config(notices), notices),
-    )
-    .await
-    .ok()?
-    .ok()
+    let securing = Transport::secure(socket, tls.config(notices), notices);
+    tokio::time::timeout(TLS_HANDSHAKE_TIMEOUT, securing).await.ok()?.ok()
 }
 
 /// An authenticated caller on the inter-broker listener.
@@ -285,7 +282,10 @@ impl Connection {
             while let Some(frame) = self.next_frame().transpose() {
                 let result = match frame {
                     Ok(frame) => self.handle_request(frame, now).await,
-                    Err(end) => self.drain_pending(0).await.and(Err(end)),
+                    Err(end) => {
+                        let drained = self.drain_pending(0).await;
+                        drained.and(Err(end))
+                    }
                 };
                 if let Err(end) = result {
                     if matches!(end, Disconnect::Rejected) {
@@ -300,12 +300,16 @@ impl Connection {
                 }
                 now = self.yield_if_busy().await?;
             }
+
             self.flush().await?;
-            match self.pending.is_empty() {
-                true => self.read().await?,
-                false => self.read_or_complete().await?,
+            if self.pending.is_empty() {
+                self.read().await?;
+            } else {
+                self.read_or_complete().await?;
             }
-            if std::mem::take(&mut self.needs_memory) {
+
+            if self.needs_memory {
+                self.needs_memory = false;
                 Box::pin(self.read_reserved()).await?;
             }
             self.apply_throttle().await?;
@@ -337,11 +341,10 @@ impl Connection {
     /// Waits for `until` without reading from the socket. After a Produce with `acks=0`, a closed
     /// socket does not end the wait, because the client's last requests may still be unread.
     async fn wait_muted<T>(&mut self, until: impl Future<Output = T>) -> Result<T, ClientGone> {
-        match self.coalescer.expects_no_response {
-            true => {
-                tokio::time::timeout(self.idle_timer.idle_max, until).await.map_err(|_| ClientGone)
-            }
-            false => self.idle_timer.wait_for(self.transport.socket(), until).await,
+        if self.coalescer.expects_no_response {
+            tokio::time::timeout(self.idle_timer.idle_max, until).await.map_err(|_| ClientGone)
+        } else {
+            self.idle_timer.wait_for(self.transport.socket(), until).await
         }
     }
 
@@ -381,16 +384,19 @@ impl Connection {
         if self.outbox.waiting() == 0 {
             return Ok(());
         }
+
         self.wait_for_faults().await;
         if let (ConnectionKind::Client, Some(metrics)) = (&self.kind, &self.cx.node.meter) {
             metrics.sent(self.outbox.waiting());
         }
+
         if let ConnectionKind::Internal { gate, user_timeout, .. } = &mut self.kind {
             user_timeout.raise(self.transport.socket(), self.outbox.waiting() as u64);
             if !gate.delay().is_zero() {
                 gate.wait_out_delay(tokio::time::Instant::now()).await;
             }
         }
+
         loop {
             match self.transport.send(&mut self.outbox) {
                 Ok(SendStatus::All) => break,
@@ -437,7 +443,8 @@ impl Connection {
 
     /// Takes the next complete frame from the buffer, without its length prefix.
     fn next_frame(&mut self) -> Result<Option<Bytes>, Disconnect> {
-        Ok(self.frame_length()?.and_then(|length| self.inbox.take_frame(length)))
+        let Some(length) = self.frame_length()? else { return Ok(None) };
+        Ok(self.inbox.take_frame(length))
     }
 
     /// Returns the length of the first frame in the buffer, once its prefix has arrived. Fails if
@@ -466,6 +473,7 @@ impl Connection {
             // Boxed because it is rare, and would otherwise enlarge the future of every connection.
             return Box::pin(self.reauthenticate(frame)).await;
         }
+
         let is_produce = frame.starts_with(&PRODUCE);
         let pending_max = if is_produce { PENDING_MAX - 1 } else { 0 };
         let has_to_wait = self.pending.len() > pending_max;
@@ -480,10 +488,12 @@ impl Connection {
             // it.
             self.cx.node.interceptor.load();
         }
+
         self.coalescer.has_next = is_produce && self.produce_follows();
         if !self.pending.is_empty() {
             return self.handle_pipelined(frame).await;
         }
+
         let mut reply =
             dispatch::begin(&mut self.cx, frame, self.outbox.answers(), &mut self.coalescer)?;
         loop {
@@ -504,7 +514,8 @@ impl Connection {
                 Reply::Pipelined(work) => return self.enqueue(work).await,
                 Reply::Suspended(work) => {
                     self.flush_before_wait().await?;
-                    reply = work.await(self.outbox.answers(), &mut self.coalescer)?;
+                    let resume = work.await;
+                    reply = resume(self.outbox.answers(), &mut self.coalescer)?;
                 }
             }
         }
@@ -536,7 +547,9 @@ impl Connection {
                         self.outbox.answers().throttle(responses.throttle_ms());
                     } else {
                         self.pending.push_back(Slot::Ready(responses));
-                        self.unpolled_count += usize::from(self.unpolled_count > 0);
+                        if self.unpolled_count > 0 {
+                            self.unpolled_count += 1;
+                        }
                     }
                     return self.write_coalesced().await;
                 }
@@ -599,7 +612,8 @@ impl Connection {
             return Ok(());
         }
         self.coalescer.end().map_err(|WriteFailed| Disconnect::Broken)?;
-        let first = self.pending.len().saturating_sub(std::mem::take(&mut self.unpolled_count));
+        let first = self.pending.len().saturating_sub(self.unpolled_count);
+        self.unpolled_count = 0;
         for slot in self.pending.iter_mut().skip(first) {
             // The first poll starts the flush and the wait for replication, which then proceed
             // without further polls.
@@ -687,9 +701,8 @@ impl Connection {
         });
         match self.idle_timer.wait_for(self.transport.socket(), woken).await? {
             Woken::Completed(responses) => {
-                if let Some(Slot::Pending(_)) =
-                    self.pending.pop_front_if(|slot| matches!(slot, Slot::Pending(_)))
-                {
+                if let Some(Slot::Pending(_)) = self.pending.front() {
+                    self.pending.pop_front();
                     self.outbox.append(responses?);
                 }
                 // One follower fetch often completes many responses.

@@ -32,31 +32,26 @@ pub async fn listen(mut listener: Acceptor, node: Arc<Node>) {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
+
         let slot = pending.enter(from.ip());
         let node = node.clone();
         let supervisor = node.tasks.supervisor().clone();
-        serving.spawn(
-            supervisor
-                .connection(Box::pin(async move {
-                    let Some((tls, caller, incoming)) =
-                        slot.during(Box::pin(handshake(&node, &mut stream))).await
-                    else {
-                        return;
-                    };
-                    let serving = connection::serve_internal(
-                        Arc::clone(&node),
-                        Arc::new(stream),
-                        tls,
-                        caller,
-                        number,
-                    );
-                    match incoming {
-                        Some(peer) => node.peers.track_incoming(peer, serving).await,
-                        None => serving.await,
-                    }
-                }))
-                .boxed(),
-        );
+        let connection = Box::pin(async move {
+            let authenticated = slot.during(Box::pin(handshake(&node, &mut stream))).await;
+            let Some((tls, caller, incoming)) = authenticated else { return };
+            let serving = connection::serve_internal(
+                Arc::clone(&node),
+                Arc::new(stream),
+                tls,
+                caller,
+                number,
+            );
+            match incoming {
+                Some(peer) => node.peers.track_incoming(peer, serving).await,
+                None => serving.await,
+            }
+        });
+        serving.spawn(supervisor.connection(connection).boxed());
     }
 }
 
@@ -68,13 +63,8 @@ async fn handshake(
 ) -> Option<(Option<Box<ServerConnection>>, Caller, Option<IncomingPeer>)> {
     let config = node.peers.handshake_config()?;
     let _ = stream.set_nodelay(true);
-    let (admitted, tls) = tokio::time::timeout(
-        HANDSHAKE_TIMEOUT,
-        node.peers.security.accept(stream, node.id(), &config),
-    )
-    .await
-    .ok()?
-    .ok()?;
+    let accepting = node.peers.security.accept(stream, node.id(), &config);
+    let (admitted, tls) = tokio::time::timeout(HANDSHAKE_TIMEOUT, accepting).await.ok()?.ok()?;
     let tls = tls.map(Box::new);
     let Some(peer) = admitted.peer else { return Some((tls, Caller::Operator, None)) };
     // Otherwise a connection that the peer has abandoned would stay open forever, and TCP's
@@ -83,9 +73,10 @@ async fn handshake(
     let mut gate = node.peers.gate(peer);
     gate.pass().await;
     node.peers.heard(peer);
-    let incoming = admitted
-        .address
-        .filter(|_| admitted.lane == PeerConnectionClass::Raft)
-        .map(|address| IncomingPeer { id: peer, address });
+    let is_persistent = admitted.lane == PeerConnectionClass::Raft;
+    let incoming = match admitted.address {
+        Some(address) if is_persistent => Some(IncomingPeer { id: peer, address }),
+        Some(_) | None => None,
+    };
     Some((tls, Caller::Node(peer, gate), incoming))
 }

@@ -64,6 +64,7 @@ impl IdleTimer {
         if let Poll::Ready(done) = poll_fn(|task| Poll::Ready(work.as_mut().poll(task))).await {
             return Ok(done);
         }
+
         let began = Instant::now();
         let end = began + self.idle_max;
         let mut closed_at = None;
@@ -81,9 +82,11 @@ impl IdleTimer {
                 () = self.timer.as_mut() => (),
             }
             let now = Instant::now();
-            let grace_end =
-                has_closed(stream).then(|| *closed_at.get_or_insert(now) + self.close_grace);
-            let end = grace_end.map_or(end, |at| end.min(at));
+            let mut end = end;
+            if has_closed(stream) {
+                let closed_at = *closed_at.get_or_insert(now);
+                end = end.min(closed_at + self.close_grace);
+            }
             if now >= end {
                 return Err(ClientGone);
             }

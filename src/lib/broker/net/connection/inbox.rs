@@ -27,8 +27,8 @@ const LARGE_FRAME_BYTES: usize = 64 << 10;
 const TRUSTED_BYTES: usize = 2 << 20;
 
 /// How long a client may stall with a reservation that others wait for. The time that it waited for
-/// the reservation is deducted, down to
-/// [`GRACE_MIN`]: it could fill the socket buffers during that wait, and a queue of stalled clients must drain quickly.
+/// the reservation is deducted, down to [`GRACE_MIN`]: it could fill the socket buffers during that
+/// wait, and a queue of stalled clients must drain quickly.
 const GRACE_MAX: Duration = Duration::from_secs(5);
 const GRACE_MIN: Duration = Duration::from_secs(1);
 /// The rate that such a client must sustain after the grace period, in bytes per second.
@@ -76,7 +76,9 @@ impl Inbox {
         self.bytes = BytesMut::new();
         self.read_bytes = READ_BYTES_MIN;
         self.exceeds_lease = false;
-        self.lease.iter_mut().for_each(Reservation::release);
+        if let Some(lease) = &mut self.lease {
+            lease.release();
+        }
     }
 
     /// Whether the client has stalled within a request while holding a lease that others could use.
@@ -104,9 +106,11 @@ impl Inbox {
             } else {
                 len + read_len
             };
-            if capacity <= UNCOUNTED_BYTES
-                || self.lease.as_mut().is_none_or(|lease| lease.try_grow_to(capacity))
-            {
+            let may_grow = match &mut self.lease {
+                Some(lease) if capacity > UNCOUNTED_BYTES => lease.try_grow_to(capacity),
+                Some(_) | None => true,
+            };
+            if may_grow {
                 grow(&mut self.bytes, capacity)?;
             } else if len + missing <= UNCOUNTED_BYTES {
                 grow(&mut self.bytes, UNCOUNTED_BYTES)?;
@@ -114,6 +118,7 @@ impl Inbox {
                 return Ok(None);
             }
         }
+
         let received =
             transport.receive(&mut self.bytes, if is_large { missing } else { usize::MAX })?;
         if !is_large && received >= read_len {

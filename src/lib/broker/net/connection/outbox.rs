@@ -95,7 +95,11 @@ impl Outbox {
             .gaps
             .get(self.gaps_sent)
             .is_some_and(|gap| gap.at < self.responses.writer.bytes.len());
-        let is_corked = is_region_followed && set_corked(stream, true).is_ok();
+        if !is_region_followed {
+            return self.send_now_parts(stream);
+        }
+
+        let is_corked = set_corked(stream, true).is_ok();
         let sent = self.send_now_parts(stream);
         if is_corked {
             set_corked(stream, false)?;
@@ -140,7 +144,11 @@ impl Outbox {
                 self.sent += stream.try_io(Interest::WRITABLE, || {
                     Ok(send(stream.as_raw_fd(), part, NO_SIGPIPE)?)
                 })?;
-                return Ok(self.sent == self.responses.writer.bytes.len() && self.done());
+                let is_done = self.sent == self.responses.writer.bytes.len();
+                if is_done {
+                    self.reset();
+                }
+                return Ok(is_done);
             };
             // `MSG_MORE` holds these bytes in the kernel, so that they share a packet with the
             // region. The part of a large region before its first page boundary is copied and sent
@@ -156,7 +164,12 @@ impl Outbox {
             self.advance_region(sent - of_part);
             return Ok(false);
         }
-        let Some(slice) = self.responses.slices.front() else { return Ok(self.done()) };
+
+        let Some(slice) = self.responses.slices.front() else {
+            self.reset();
+            return Ok(true);
+        };
+
         let sent = self.gap_sent;
         let next = slice.part(0, self.gap_resident);
         let sent = stream.try_io(Interest::WRITABLE, || sendfile(stream.as_fd(), &next, sent))?;
@@ -170,6 +183,7 @@ impl Outbox {
         if let Some(on_disk) = self.next_uncached() {
             return Ok(Chunk::OnDisk(on_disk));
         }
+
         let gap = self.responses.writer.gaps.get(self.gaps_sent);
         let until = gap.map_or(self.responses.writer.bytes.len(), |gap| gap.at);
         if self.sent < until {
@@ -183,10 +197,12 @@ impl Outbox {
             self.sent += part.len();
             return Ok(Chunk::Copy(part));
         }
+
         let Some(slice) = self.responses.slices.front() else {
-            self.done();
+            self.reset();
             return Ok(Chunk::Nothing);
         };
+
         let part =
             slice.part(self.gap_sent, bytes_max.min(self.gap_resident - self.gap_sent)).to_vec()?;
         self.advance_region(part.len());
@@ -196,16 +212,16 @@ impl Outbox {
     /// Advances the position in the current region.
     fn advance_region(&mut self, bytes_len: usize) {
         self.gap_sent += bytes_len;
-        if self.responses.slices.pop_front_if(|slice| slice.bytes_len == self.gap_sent).is_some() {
+        if self.region().is_some_and(|slice| slice.bytes_len == self.gap_sent) {
+            self.responses.slices.pop_front();
             self.gaps_sent += 1;
             self.gap_sent = 0;
             self.gap_resident = 0;
         }
     }
 
-    /// Resets the outbox after everything was sent, and frees excess capacity. Always returns
-    /// `true`.
-    fn done(&mut self) -> bool {
+    /// Resets the outbox after everything was sent, and frees excess capacity.
+    fn reset(&mut self) {
         self.responses.writer.bytes.clear();
         self.responses.writer.bytes.shrink_to(KEPT_BYTES);
         self.responses.writer.gaps.clear();
@@ -213,7 +229,6 @@ impl Outbox {
         self.gaps_sent = 0;
         self.gap_sent = 0;
         self.gap_resident = 0;
-        true
     }
 
     /// Frees all memory if the outbox is empty.
@@ -229,7 +244,8 @@ impl Outbox {
 pub async fn load(region: FileSlice) {
     let (loaded, receiver) = oneshot::channel();
     spawn_blocking_isolated("a disk read", move || {
-        let _ = loaded.send(region.load());
+        let result = region.load();
+        let _ = loaded.send(result);
         let _ = region.read_ahead();
     });
     // A read error recurs when the region is sent, and is reported there.

@@ -180,31 +180,24 @@ impl SaslExchange<'_> {
             }
             _ => None,
         };
-        if let Some(interception) = &mut interception
-            && Box::pin(interception.fail_authentication(self.outbox.answers())).await?
-        {
-            self.send().await?;
-            return Err(Close);
+        if let Some(interception) = &mut interception {
+            let is_failed =
+                Box::pin(interception.fail_authentication(self.outbox.answers())).await?;
+            if is_failed {
+                self.send().await?;
+                return Err(Close);
+            }
         }
-        let complete =
-            |result| interception.map_or((), |interception| interception.complete_with(result));
-        let responses = self.outbox.answers();
+
+        let complete = |result| {
+            if let Some(interception) = interception {
+                interception.complete_with(result);
+            }
+        };
         match (api, selection) {
             (Api::ApiVersions, selection) => {
                 self.selection = selection;
-                let mut coalescer = WriteCoalescer::default();
-                let mut reply = dispatch::begin(&mut self.cx, frame, responses, &mut coalescer)?;
-                if let Reply::Suspended(work) = reply {
-                    reply = work.await(responses, &mut coalescer)?;
-                }
-                match reply {
-                    Reply::Done => (),
-                    Reply::Pending(work) | Reply::Pipelined(work) => {
-                        self.outbox.append(work.await?)
-                    }
-                    Reply::Suspended(_) => return Err(Close),
-                }
-                self.send().await?;
+                self.handle_api_versions(frame).await?;
                 Ok(None)
             }
             (
@@ -227,7 +220,7 @@ impl SaslExchange<'_> {
                     &cx,
                     &SaslHandshakeResponse { error_code: error.code(), mechanisms },
                     &[],
-                    responses,
+                    self.outbox.answers(),
                 );
                 complete(error);
                 if mechanism.is_none() {
@@ -255,33 +248,11 @@ impl SaslExchange<'_> {
                 let (user, response) = match stepped {
                     Ok((user, auth_bytes)) => {
                         let lifetime = user.as_ref().and(self.lifetime).unwrap_or_default();
-                        let session_lifetime_ms =
-                            i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
-                        (
-                            user,
-                            SaslAuthenticateResponse {
-                                auth_bytes,
-                                session_lifetime_ms,
-                                ..SaslAuthenticateResponse::default()
-                            },
-                        )
+                        (user, success_response(auth_bytes, lifetime))
                     }
                     Err(_) => {
                         tokio::time::sleep(self.failure_delay).await;
-                        let text = format!(
-                            "Authentication failed during authentication due to invalid \
-                             credentials with SASL mechanism {}",
-                            mechanism.name()
-                        );
-                        let error_code = ErrorCode::SaslAuthenticationFailed.code();
-                        (
-                            None,
-                            SaslAuthenticateResponse {
-                                error_code,
-                                error_message: Some(text),
-                                ..SaslAuthenticateResponse::default()
-                            },
-                        )
+                        (None, failure_response(mechanism))
                     }
                 };
                 responder.send_unthrottled(&cx, &response, &[], self.outbox.answers());
@@ -292,6 +263,26 @@ impl SaslExchange<'_> {
             // As in Kafka, any other request closes the connection without a response.
             (_, _) => Err(close_connection(&self.cx, CloseReason::Unauthenticated)),
         }
+    }
+
+    async fn handle_api_versions(&mut self, frame: Bytes) -> Result<(), Close> {
+        let responses = self.outbox.answers();
+        let mut coalescer = WriteCoalescer::default();
+        let mut reply = dispatch::begin(&mut self.cx, frame, responses, &mut coalescer)?;
+        if let Reply::Suspended(work) = reply {
+            let resume = work.await;
+            reply = resume(responses, &mut coalescer)?;
+        }
+        match reply {
+            Reply::Done => (),
+            Reply::Pending(work) | Reply::Pipelined(work) => {
+                let response = work.await?;
+                self.outbox.append(response);
+            }
+            Reply::Suspended(_) => return Err(Close),
+        }
+        self.send().await?;
+        Ok(())
     }
 
     fn log_rejection(&self, error: &ScramError) {
@@ -340,7 +331,10 @@ impl SaslExchange<'_> {
             // The reason has been logged.
             Stage::Rejected => return Err(ScramError::Password),
         };
-        match stepped.inspect_err(|error| self.log_rejection(error))? {
+        if let Err(error) = &stepped {
+            self.log_rejection(error);
+        }
+        match stepped? {
             Outcome::Authenticated(user, response) => Ok((Some(user), response)),
             Outcome::Challenge(stage, challenge) => {
                 self.selection = Some(Selection { stage, ..selection });
@@ -358,17 +352,18 @@ impl SaslExchange<'_> {
             .token_validators
             .get(&self.cx.listener.name)
             .expect("a listener that offers OAUTHBEARER has a validator");
-        let (user, valid_for) =
-            match Box::pin(validator.validate(token, self.cx.node.clock().wall())).await {
-                Ok(valid) => valid,
-                Err(error) => {
-                    self.log_failure(error.to_string());
-                    return Ok(Outcome::Challenge(
-                        Stage::Rejected,
-                        Bytes::from_static(br#"{"status":"invalid_token"}"#),
-                    ));
-                }
-            };
+        let validated = Box::pin(validator.validate(token, self.cx.node.clock().wall())).await;
+        let (user, valid_for) = match validated {
+            Ok(valid) => valid,
+            Err(error) => {
+                self.log_failure(error.to_string());
+                return Ok(Outcome::Challenge(
+                    Stage::Rejected,
+                    Bytes::from_static(br#"{"status":"invalid_token"}"#),
+                ));
+            }
+        };
+
         if authorization_id.is_some_and(|id| id != user)
             || self.is_reauthentication && *user != *self.cx.user
         {
@@ -445,14 +440,12 @@ impl SaslExchange<'_> {
         let length = u32::from_be_bytes(prefix) as usize;
         if length > self.request_bytes_max {
             let is_request = length <= self.cx.node.settings().socket_request_bytes_max;
-            return Err(close_connection(
-                &self.cx,
-                if is_request {
-                    CloseReason::Unauthenticated
-                } else {
-                    oversized_frame_reason(prefix)
-                },
-            ));
+            let reason = if is_request {
+                CloseReason::Unauthenticated
+            } else {
+                oversized_frame_reason(prefix)
+            };
+            return Err(close_connection(&self.cx, reason));
         }
         Ok(self.read(length).await?)
     }
@@ -476,6 +469,27 @@ impl SaslExchange<'_> {
             }
         }
         Ok(self.inbox.split_to(bytes_len).freeze())
+    }
+}
+
+fn success_response(auth_bytes: Bytes, lifetime: Duration) -> SaslAuthenticateResponse {
+    SaslAuthenticateResponse {
+        auth_bytes,
+        session_lifetime_ms: i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX),
+        ..SaslAuthenticateResponse::default()
+    }
+}
+
+fn failure_response(mechanism: LoginMechanism) -> SaslAuthenticateResponse {
+    let text = format!(
+        "Authentication failed during authentication due to invalid credentials with SASL \
+         mechanism {}",
+        mechanism.name()
+    );
+    SaslAuthenticateResponse {
+        error_code: ErrorCode::SaslAuthenticationFailed.code(),
+        error_message: Some(text),
+        ..SaslAuthenticateResponse::default()
     }
 }
 

@@ -71,7 +71,9 @@ impl Transport {
     /// Wraps a socket and its established TLS session, if any.
     pub fn new(socket: Arc<TcpStream>, mut tls: Option<Box<ServerConnection>>) -> Transport {
         // `send` bounds the buffer itself.
-        tls.iter_mut().for_each(|tls| tls.set_buffer_limit(None));
+        if let Some(tls) = &mut tls {
+            tls.set_buffer_limit(None);
+        }
         Transport { socket, has_more: tls.is_some(), tls }
     }
 
@@ -86,6 +88,7 @@ impl Transport {
         if socket.peek(&mut first).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         if first != [HANDSHAKE_RECORD] {
             notices.log_closed(CloseReason::NoTls);
             // Closing a socket with unread data sends a reset, which would look like a network
@@ -93,12 +96,14 @@ impl Transport {
             let _ = socket.try_read(&mut [0; 4096]);
             return Err(io::ErrorKind::InvalidData.into());
         }
+
         let mut tls = Box::new(ServerConnection::new(config).map_err(io::Error::other)?);
         while tls.is_handshaking() || tls.wants_write() {
             if tls.wants_write() {
                 match tls.write_tls(&mut SocketIo(&socket)) {
                     Err(error) if would_block(&error) => socket.writable().await?,
-                    written => drop(written?),
+                    Err(error) => return Err(error),
+                    Ok(_) => (),
                 }
                 continue;
             }
@@ -228,6 +233,8 @@ fn receive_plain(socket: &TcpStream, into: &mut BytesMut, capacity: usize) -> io
             Ok(_) | Err(_) => Ok(()),
         }
     });
-    all.or_else(|error| if would_block(&error) { Ok(()) } else { Err(error) })?;
-    received
+    match all {
+        Err(error) if !would_block(&error) => Err(error),
+        Ok(()) | Err(_) => received,
+    }
 }

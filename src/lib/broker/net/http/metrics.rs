@@ -27,7 +27,9 @@ pub fn page(node: &Arc<Node>) -> String {
     holdbacks(node, &mut page);
     clock(node, &mut page);
     groups(node, &mut page);
-    node.meter.iter().for_each(|metrics| requests(metrics, &mut page));
+    if let Some(metrics) = &node.meter {
+        requests(metrics, &mut page);
+    }
     process(&mut page);
     page.0
 }
@@ -91,6 +93,7 @@ fn cluster(node: &Node, page: &mut Page) {
                 u32::from(partition.replicas.iter().any(|id| partition.misses(*id)));
         }
     }
+
     let brokers = image.brokers().filter(|broker| !broker.fenced).count();
     let is_controller = node.controller_client.controller_id() == Some(me);
     let has_controller = node.controller_client.controller_id().is_some();
@@ -114,6 +117,7 @@ fn cluster(node: &Node, page: &mut Page) {
         "Number of partitions with a replica on this node.",
         f64::from(hosted),
     );
+
     // Without a controller, failures are not recorded, and these metrics would wrongly look
     // healthy.
     if has_controller {
@@ -156,13 +160,12 @@ fn partitions(node: &Node, page: &mut Page) {
         below_min += u32::from(partition.is_below_min());
         newest.push((labels.clone(), offsets.high_watermark.get() as f64));
         oldest.push((labels.clone(), offsets.log_start.get() as f64));
-        in_sync.extend(
-            node.controller_client
-                .controller_id()
-                .map(|_| (labels.clone(), known.isr.len() as f64)),
-        );
+        if node.controller_client.controller_id().is_some() {
+            in_sync.push((labels.clone(), known.isr.len() as f64));
+        }
         replicas.push((labels, known.replicas.len() as f64));
     }
+
     if node.controller_client.controller_id().is_some() {
         let help = "Number of partitions led by this node whose ISR is below min.insync.replicas. \
              They reject acks=all writes.";
@@ -172,12 +175,14 @@ fn partitions(node: &Node, page: &mut Page) {
             f64::from(below_min),
         );
     }
+
     page.add(
         "kafka_topic_partition_current_offset",
         "gauge",
         "High watermark. Its rate is the incoming record rate.",
         newest,
     );
+
     page.add("kafka_topic_partition_oldest_offset", "gauge", "Log start offset.", oldest);
     page.add(
         "kafka_topic_partition_in_sync_replica",
@@ -203,6 +208,7 @@ fn replica_health(node: &Node, page: &mut Page) {
         help,
         node.partitions.unopened_count() as f64,
     );
+
     // A damaged replica is never idle.
     let stages: Vec<RepairStage> =
         active.iter().filter_map(|partition| partition.with_log(Log::repair_stage)?).collect();
@@ -217,6 +223,7 @@ fn replica_health(node: &Node, page: &mut Page) {
         "Number of damaged replicas on this node for which no good copy exists.",
         lost as f64,
     );
+
     for (name, help, counter) in [
         ("klog_log_damaged_files_total", "Partition files found damaged.", &faults.damaged_files),
         ("klog_log_repaired_files_total", "Partition files repaired.", &faults.repaired_files),
@@ -275,6 +282,7 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
         };
         groups.list().map(one).collect::<Vec<_>>()
     });
+
     let help = "Number of __consumer_offsets partitions that this node leads but has not loaded. \
          Their groups are unavailable and have no metrics.";
     page.gauge(
@@ -305,36 +313,29 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
         for (tp, offset) in committed {
             let labels = format!("{group},{}", partition_labels(&tp));
             positions.push((labels.clone(), offset as f64));
-            // The lag of an offset past the end is unknown. A follower's high watermark may trail a
-            // valid offset, but its log end may not.
-            if let Some(Ok(offsets)) = node
-                .partition(&tp)
-                .filter(|_| is_in_sync(&tp))
-                .map(|partition| partition.marks_of_any(None))
-                && offset <= offsets.log_end.get()
+            if is_in_sync(&tp)
+                && let Some(lag) = lag_of(node, &tp, offset)
             {
-                let lag = offsets
-                    .high_watermark
-                    .get()
-                    .saturating_sub(offset.max(offsets.log_start.get()))
-                    .max(0);
                 lags.push((labels, lag as f64));
             }
         }
         unknown.push((group, (lags_if_all - lags.len()) as f64));
     }
+
     page.add(
         "kafka_consumergroup_members",
         "gauge",
         "Number of members in a group that this node coordinates.",
         members,
     );
+
     page.add(
         "kafka_consumergroup_current_offset",
         "gauge",
         "Committed offset of the group.",
         positions,
     );
+
     page.add(
         "kafka_consumergroup_lag",
         "gauge",
@@ -342,6 +343,7 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
          node.",
         lags,
     );
+
     let help = "Number of the group's partitions without a lag metric. For these, subtract \
          kafka_consumergroup_current_offset from kafka_topic_partition_current_offset. A negative \
          result means that the committed offset is past the end of the log.";
@@ -349,6 +351,19 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
     let help = "Number of partitions in the group's topics that have no committed offset. Their \
          records are in no lag metric.";
     page.add("klog_consumergroup_partitions_without_offset", "gauge", help, uncommitted);
+}
+
+/// Returns the lag of a committed offset in this node's replica.
+///
+/// The lag of an offset past the end is unknown. A follower's high watermark may trail a valid
+/// offset, but its log end may not.
+fn lag_of(node: &Node, tp: &TopicPartition, offset: i64) -> Option<i64> {
+    let offsets = node.partition(tp)?.marks_of_any(None).ok()?;
+    if offset > offsets.log_end.get() {
+        return None;
+    }
+    let next = offset.max(offsets.log_start.get());
+    Some(offsets.high_watermark.get().saturating_sub(next).max(0))
 }
 
 fn requests(metrics: &RequestMetrics, page: &mut Page) {
@@ -378,7 +393,11 @@ fn requests(metrics: &RequestMetrics, page: &mut Page) {
         let counts: Vec<u64> =
             requests.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).collect();
         let total: u64 = counts.iter().sum();
-        let Some(api) = Api::try_from(key).ok().filter(|_| total > 0) else { continue };
+        if total == 0 {
+            continue;
+        }
+
+        let Ok(api) = Api::try_from(key) else { continue };
         let labels = format!("request=\"{}\"", api.name());
         let mut upto = 0;
         for (end_us, count) in BUCKETS_US.iter().zip(&counts) {
@@ -389,6 +408,7 @@ fn requests(metrics: &RequestMetrics, page: &mut Page) {
                 upto,
             );
         }
+
         page.sample(&format!("{NAME}_bucket"), &format!("{labels},le=\"+Inf\""), total);
         page.sample(
             &format!("{NAME}_sum"),
@@ -407,6 +427,7 @@ fn process(page: &mut Page) {
         "The running klog version.",
         vec![(format!("version=\"{}\"", env!("CARGO_PKG_VERSION")), 1.0)],
     );
+
     let memory = crate::os::sys::memory_use(None).unwrap_or_default();
     for (name, help, value) in [
         (
@@ -425,7 +446,9 @@ fn process(page: &mut Page) {
             crate::os::sys::descriptors_count().map(|count| count as u64),
         ),
     ] {
-        value.into_iter().for_each(|value| page.gauge(name, help, value as f64));
+        if let Some(value) = value {
+            page.gauge(name, help, value as f64);
+        }
     }
 }
 

@@ -86,13 +86,15 @@ impl Endpoints {
                 endpoints.respond(request.method(), path).await
             }
         });
+
         let mut http = http1::Builder::new();
         http.keep_alive(false)
             .half_close(true)
             .title_case_headers(true)
             .max_buf_size(limits::MONITOR_REQUEST_BYTES_MAX);
         let mut connection = pin!(async move {
-            http.serve_connection(TokioIo::new(as_http_1_1(stream).await?), service).await.ok()
+            let stream = as_http_1_1(stream).await?;
+            http.serve_connection(TokioIo::new(stream), service).await.ok()
         });
         let admission = async {
             tokio::select! {
@@ -117,6 +119,7 @@ impl Endpoints {
                 .header(ALLOW, "GET, HEAD")
                 .body("method not allowed; use GET or HEAD\n".to_owned());
         }
+
         match path {
             METRICS_PATH => {
                 // The page has lines for every partition, so building it would stall a worker
