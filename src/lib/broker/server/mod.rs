@@ -26,7 +26,6 @@ use crate::broker::net::{http, internal};
 use crate::broker::runtime::supervisor::Supervisor;
 use crate::broker::runtime::tasks::Tasks;
 use crate::broker::runtime::waker::WorkerWaker;
-use crate::broker::telemetry::requests::RequestMetrics;
 use crate::log::LogError;
 use crate::os::Acceptor;
 
@@ -60,7 +59,11 @@ const STOP_GRACE: Duration = Duration::from_millis(300);
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let data = tempfile::tempdir()?;
-/// let config = ServerConfig { listen: "127.0.0.1:0".into(), data: data.path().into(), ..ServerConfig::default() };
+/// let config = ServerConfig {
+///     listen: "127.0.0.1:0".into(),
+///     data: data.path().into(),
+///     ..ServerConfig::default()
+/// };
 /// let server = Server::start(config).await?;
 ///
 /// // Any Kafka client can use this address as `bootstrap.servers`.
@@ -139,14 +142,12 @@ impl Server {
         let internal_address =
             reachable.internal.as_ref().map(|(host, port)| address_text(host, *port));
         let starting = Supervisor::default();
-        let Some(opening) = starting
-            .spawn_blocking("opening the data directory", move || {
-                wiring::open(config, internal_address)
-            })
-            .await
+        let open = move || wiring::open(config, internal_address);
+        let Some(opening) = starting.spawn_blocking("opening the data directory", open).await
         else {
             return Err(StartError::Failed(starting.failed().await));
         };
+
         let (node, parts) = opening?;
         let node = Arc::new(node);
         // The caller may have dropped the receiver.
@@ -166,6 +167,7 @@ impl Server {
         if let Some(listener) = http {
             server.spawn("the HTTP listener", http::serve(listener, node.clone()).boxed());
         }
+
         server.spawn("the controller", wiring::controller(&node).run(queue).boxed());
         server.spawn("unclean elections", node.elections().run().boxed());
         server.connect_peers(internal);
@@ -178,14 +180,21 @@ impl Server {
             Some(joined) = joining => joined?,
             reason = server.failed() => return Err(StartError::Failed(reason)),
         }
+
         server.spawn_drivers();
         server.spawn(
             "the client listener",
             accept(clients, node.clone(), server.connections.clone()).boxed(),
         );
-        node.meter.iter().for_each(RequestMetrics::set_joined);
+        if let Some(metrics) = &node.meter {
+            metrics.set_joined();
+        }
+
         let version = env!("CARGO_PKG_VERSION");
-        tracing::info!(target: "klog::broker", node = node.id().get(), address = %server.address(), %version, "node started");
+        tracing::info!(
+            target: "klog::broker", node = node.id().get(), address = %server.address(), %version,
+            "node started"
+        );
         Ok(server)
     }
 

@@ -32,8 +32,10 @@ impl Sockets {
         let mut clients =
             vec![binder.bind_client(&mut config.listen, &mut config.advertise).await?];
         for more in &mut config.more_listeners {
-            clients.push(binder.bind_client(&mut more.listen, &mut more.advertise).await?);
+            let bound = binder.bind_client(&mut more.listen, &mut more.advertise).await?;
+            clients.push(bound);
         }
+
         let internal = match &config.cluster {
             Some(cluster) => Some(binder.bind(&cluster.internal_listen).await?),
             None => None,
@@ -43,14 +45,17 @@ impl Sockets {
             None => None,
         };
         // The sockets on `[::1]` come last, so that a listener which names that address gets it.
-        Ok(Sockets {
-            clients: clients
-                .into_iter()
-                .map(|bound| binder.with_ipv6_loopback(bound))
-                .collect::<Result<_, _>>()?,
-            internal: internal.map(|bound| binder.with_ipv6_loopback(bound)).transpose()?,
-            http: http.map(|bound| binder.with_ipv6_loopback(bound)).transpose()?,
-        })
+        let mut sockets = Sockets { clients: Vec::new(), internal: None, http: None };
+        for bound in clients {
+            sockets.clients.push(binder.with_ipv6_loopback(bound)?);
+        }
+        if let Some(bound) = internal {
+            sockets.internal = Some(binder.with_ipv6_loopback(bound)?);
+        }
+        if let Some(bound) = http {
+            sockets.http = Some(binder.with_ipv6_loopback(bound)?);
+        }
+        Ok(sockets)
     }
 }
 
@@ -68,6 +73,7 @@ pub fn reachable(
             ..BrokerEndpoints::default()
         };
     };
+
     // For a listener on a wildcard address, the host under which the other voters know this node is
     // a reachable one.
     let named = cluster
@@ -75,11 +81,16 @@ pub fn reachable(
         .get(&config.node_id)
         .and_then(|own| host_and_port(own))
         .filter(|(host, _)| !is_wildcard(host));
-    let host_of = |address: SocketAddr| match (address.ip().is_unspecified(), &named) {
-        (false, _) => address.ip().to_canonical().to_string(),
-        (true, Some((host, _))) => host.clone(),
-        (true, None) if !internal.ip().is_unspecified() => internal.ip().to_canonical().to_string(),
-        (true, None) => host_name(),
+    let host_of = |address: SocketAddr| {
+        if !address.ip().is_unspecified() {
+            address.ip().to_canonical().to_string()
+        } else if let Some((host, _)) = &named {
+            host.clone()
+        } else if !internal.ip().is_unspecified() {
+            internal.ip().to_canonical().to_string()
+        } else {
+            host_name()
+        }
     };
     let endpoint = |(ListenerConfig { name, advertise, .. }, address): (_, &SocketAddr)| {
         (name, fixed(advertise).unwrap_or_else(|| (host_of(*address), address.port())))

@@ -43,19 +43,21 @@ pub fn open(
     BrokerConfig::check(&config.settings)?;
     // Earlier releases ignored this key, so a value that names another directory must not stop the
     // node.
-    if let Some(Err(error)) =
-        config.settings.get(cordon::KEY).map(|value| cordon::check(value, &config.data))
+    if let Some(value) = config.settings.get(cordon::KEY)
+        && let Err(error) = cordon::check(value, &config.data)
     {
-        tracing::warn!(target: "klog::broker", node = config.node_id.get(), "{error}; the broker is not cordoned");
+        tracing::warn!(
+            target: "klog::broker", node = config.node_id.get(),
+            "{error}; the broker is not cordoned"
+        );
         config.settings.remove(cordon::KEY);
     }
+
     let listeners = Listener::read_all(&config)?;
     let token_validators = token_validators(&config.settings, &listeners)?;
     // The first user can exist only if some listener authenticates clients.
-    let first_user = config
-        .first_user
-        .as_ref()
-        .filter(|_| listeners.iter().any(|listener| listener.authenticates_clients()));
+    let has_authentication = listeners.iter().any(|listener| listener.authenticates_clients());
+    let first_user = if has_authentication { config.first_user.as_ref() } else { None };
     let authorizer = authorizer_of(&config.settings, first_user.map(|user| user.name.as_str()))?;
     let dir = Arc::new(DataFolder::open(&config.data)?);
     discard_if_outdated(dir.path())
@@ -80,6 +82,7 @@ pub fn open(
     } else {
         SystemClock::default()
     };
+
     peers.deadlines = Deadlines::read(&config.settings, &settings);
     peers.security = PeerSecurity::load(&config, authorizer.as_ref(), partitions.shared_notices())
         .map_err(StartError::Tls)?;
@@ -102,6 +105,7 @@ pub fn open(
         flushes: flushes.clone(),
         tasks: tasks.clone(),
     };
+
     let groups = GroupCoordinators::default();
     let transactions = TxnCoordinators::default();
     let group_service = Arc::new(GroupService {
@@ -118,12 +122,14 @@ pub fn open(
         group_service: group_service.clone(),
         transactions: transactions.clone(),
     });
+
     let is_configured = config.settings.contains_key("queued.max.request.bytes");
     let request_bytes_max = settings.queued_request_bytes_max.unwrap_or(if is_configured {
         usize::MAX
     } else {
         crate::os::usable_memory() / 8
     });
+
     let node = Node {
         meter: config.http.is_some().then(RequestMetrics::new),
         config,
