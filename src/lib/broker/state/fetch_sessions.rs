@@ -235,17 +235,20 @@ impl FetchSessions {
                 expected: session.epoch,
             });
         }
+
         if session.positions.is_empty() {
             session.by_id = by_id;
         } else if session.by_id != by_id {
             return Err(SessionError::TopicForm { id });
         }
+
         let added = FetchSessions::wanted(request, by_id);
         let count_before = session.positions.len();
         let is_sound = has_valid_names(&added);
         for (topic, partition) in added {
             session.upsert(topic, partition);
         }
+
         for topic in std::mem::take(&mut request.forgotten_topics_data) {
             let name = if by_id {
                 TopicRef::Id(topic.topic_id)
@@ -256,10 +259,12 @@ impl FetchSessions {
                 session.forget(&name, partition);
             }
         }
+
         if session.positions.is_empty() {
             self.sessions.remove(&id);
             return Ok(FetchContext::whole(FetchKind::Sessionless, Vec::new()));
         }
+
         session.last_used = now;
         session.epoch = session.epoch.checked_add(1).unwrap_or(1);
         let context = session.begin_request(now, id, self.metadata_index);
@@ -347,7 +352,16 @@ impl FetchSessions {
             FetchKind::Full => self.start(now, by_replica, requested, responses),
             FetchKind::Incremental { id } => {
                 if let Some(session) = self.sessions.get_mut(&id) {
-                    responses.retain(|(topic, response)| session.record_response(topic, response));
+                    let mut sent_count = 0;
+                    for index in 0..responses.len() {
+                        let (topic, response) = &responses[index];
+                        let must_send = session.record_response(topic, response);
+                        if must_send {
+                            responses.swap(sent_count, index);
+                            sent_count += 1;
+                        }
+                    }
+                    responses.truncate(sent_count);
                 }
                 id
             }
@@ -364,10 +378,15 @@ impl FetchSessions {
         if (by_replica && requested.is_empty())
             || !has_valid_names(&requested)
             || requested.len() > FETCH_SESSION_PARTITIONS_MAX
-            || !self.free_slot(now, (by_replica, requested.len()))
         {
             return 0;
         }
+
+        let has_slot = self.free_slot(now, (by_replica, requested.len()));
+        if !has_slot {
+            return 0;
+        }
+
         let by_id = requested.iter().any(|(topic, _)| matches!(topic, TopicRef::Id(_)));
         let mut session = Session {
             epoch: INITIAL_EPOCH + 1,
@@ -387,6 +406,7 @@ impl FetchSessions {
         for (topic, response) in responses {
             session.record_response(topic, response);
         }
+
         let id = self.generate_id();
         self.sessions.insert(id, session);
         self.evict_excess(now);
@@ -407,7 +427,9 @@ impl FetchSessions {
         }
         let least = self.sessions.iter().min_by_key(|(_, session)| session.priority());
         let less = least.filter(|(_, session)| session.priority() < priority).map(|(id, _)| *id);
-        self.stale(now).or(less).is_some_and(|id| self.sessions.remove(&id).is_some())
+        let Some(id) = self.stale(now).or(less) else { return false };
+        self.sessions.remove(&id);
+        true
     }
 
     /// Evicts sessions while their total partition count exceeds the limit: stale ones first, then
@@ -484,8 +506,10 @@ impl Session {
     /// there.
     fn upsert(&mut self, topic: TopicRef, requested: RequestPartition) {
         let key = (topic, requested.partition);
-        let position =
-            self.positions.get(&key).copied().inspect(|position| _ = self.activate(*position));
+        let position = self.positions.get(&key).copied();
+        if let Some(position) = position {
+            self.activate(position);
+        }
         match position.and_then(|position| self.partitions.get_mut(&position)) {
             Some(partition) => partition.params = requested,
             None => {

@@ -63,12 +63,12 @@ impl Interceptor {
     pub fn load(&self) -> Vec<u64> {
         let Some(dir) = &self.dir else { return Vec::new() };
         let _loading = self.loading.locked();
-        let faults: Vec<_> = store::ids(dir)
-            .into_iter()
-            .flatten()
-            .filter_map(|id| StoredFault::read(dir, id).ok())
-            .map(Arc::new)
-            .collect();
+        let mut faults = Vec::new();
+        for id in store::ids(dir).into_iter().flatten() {
+            if let Ok(fault) = StoredFault::read(dir, id) {
+                faults.push(Arc::new(fault));
+            }
+        }
         let ids = faults.iter().map(|fault| fault.id).collect();
         self.change(|rules| rules.faults = faults);
         self.loaded.notify_waiters();

@@ -35,20 +35,22 @@ impl Listener {
     ///
     /// Only static configs apply, so that a dynamic change cannot lock all clients out.
     pub(crate) fn read_all(config: &ServerConfig) -> Result<Vec<Arc<Listener>>, StartError> {
-        let read = |ListenerConfig { name, advertise, .. }| {
+        let mut listeners = Vec::new();
+        for ListenerConfig { name, advertise, .. } in config.listeners() {
             let protocol = Protocol::of(&config.settings, &name)?;
             let settings = listener_settings(&config.settings, &name);
             let sasl = if protocol.has_sasl { sasl_mechanisms(&settings)? } else { Vec::new() };
-            let declared = declared_users(&settings, &name)?
-                .filter(|_| sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain)));
-            let tls = protocol
-                .has_tls
-                .then(|| Tls::read(settings))
-                .transpose()
-                .map_err(StartError::Tls)?;
-            Ok(Arc::new(Listener { name, advertise, sasl, declared, tls }))
-        };
-        config.listeners().into_iter().map(read).collect()
+            let declared = declared_users(&settings, &name)?;
+            let offers_plain = sasl.contains(&LoginMechanism::Password(SaslMechanism::Plain));
+            let declared = if offers_plain { declared } else { None };
+            let tls = if protocol.has_tls {
+                Some(Tls::read(settings).map_err(StartError::Tls)?)
+            } else {
+                None
+            };
+            listeners.push(Arc::new(Listener { name, advertise, sasl, declared, tls }));
+        }
+        Ok(listeners)
     }
 
     /// Returns whether a client can connect even if the cluster has no SCRAM users.

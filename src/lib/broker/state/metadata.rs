@@ -72,6 +72,7 @@ impl Metadata {
         if dir.path().join(KAFKAS_LOG).exists() {
             return Err(MetadataError::OfKafka { path: dir.path().to_owned() });
         }
+
         let meta = dir.read_meta()?;
         if let Some(meta) = &meta
             && meta.node != config.node_id
@@ -82,9 +83,11 @@ impl Metadata {
                 own: config.node_id,
             });
         }
+
         if dir.path().join(OLD_METADATA).exists() {
             return Err(MetadataError::TooOld { path: dir.path().to_owned() });
         }
+
         // Without metadata, all partitions would look deleted and be removed. A cluster member can
         // fetch the metadata from the other voters.
         let can_fetch_metadata = meta.is_some()
@@ -95,6 +98,7 @@ impl Metadata {
         if meta.is_none() && !dir.partitions()?.is_empty() {
             return Err(MetadataError::NoOwner { path: dir.path().to_owned() });
         }
+
         let fixed = fixed_settings(config);
         let settings =
             Arc::new(BrokerConfig::read(&layers(&ClusterImage::default(), config.node_id, &fixed)));
@@ -213,9 +217,12 @@ impl Metadata {
         request: impl Future<Output = T>,
     ) -> Option<T> {
         let mut snapshot = self.watch();
+        let is_fenced = |snapshot: &MetadataSnapshot| {
+            snapshot.image.broker(id).is_none_or(|broker| broker.fenced)
+        };
         tokio::select! {
             response = request => Some(response),
-            _ = snapshot.wait_for(|snapshot| snapshot.image.broker(id).is_none_or(|broker| broker.fenced)) => None,
+            _ = snapshot.wait_for(is_fenced) => None,
         }
     }
 
@@ -300,7 +307,9 @@ impl Metadata {
         if image.broker(self.node_id).map(|me| me.epoch)
             != before.broker(self.node_id).map(|me| me.epoch)
         {
-            fenced.values_mut().for_each(|fenced| fenced.has_stopped = true);
+            for broker in fenced.values_mut() {
+                broker.has_stopped = true;
+            }
         }
     }
 
@@ -349,6 +358,7 @@ fn fixed_settings(config: &ServerConfig) -> Settings {
             cluster.voters.iter().map(|(id, address)| format!("{id}@{address}")).collect();
         set("controller.quorum.voters", voters.join(","));
     }
+
     let advertised = listeners
         .iter()
         .filter_map(|listener| Some((&listener.name, listener.advertise.as_ref()?)));

@@ -84,6 +84,7 @@ impl TokenValidator {
                 .parse::<u64>()
                 .map_err(|_| format!("{key}: expected a non-negative number"))
         };
+
         let source = KeySource::new(&value(JWKS_URL), &value(JAAS))
             .map_err(|why| format!("{JWKS_URL}: {why}"))?;
         let now = Instant::now();
@@ -100,6 +101,7 @@ impl TokenValidator {
                 Duration::from_millis(number("sasl.oauthbearer.jwks.endpoint.refresh.ms")?)
             }
         };
+
         let expected = ExpectedClaims {
             issuer: Some(value("sasl.oauthbearer.expected.issuer"))
                 .filter(|issuer| !issuer.is_empty()),
@@ -109,6 +111,7 @@ impl TokenValidator {
             subject_claim: value("sasl.oauthbearer.sub.claim.name"),
             clock_skew: Duration::from_secs(number("sasl.oauthbearer.clock.skew.seconds")?),
         };
+
         let cache =
             watch::Sender::new(Cache { keys: Arc::default(), refresh_at: now, is_failing: false });
         let validator = TokenValidator {
@@ -169,8 +172,8 @@ impl TokenValidator {
 
     /// Keeps the previous keys if the load failed, and logs the first failure in a row.
     fn store(&self, loaded: Result<KeySet, LoadFailure>) {
-        if let Some(LoadFailure { reason, .. }) =
-            loaded.as_ref().err().filter(|_| !self.cache.borrow().is_failing)
+        if let Err(LoadFailure { reason, .. }) = &loaded
+            && !self.cache.borrow().is_failing
         {
             tracing::warn!(target: "klog::broker", "cannot load the JWKS, so only keys that were \
                  loaded earlier are accepted: {reason}");
@@ -251,13 +254,17 @@ impl KeySource {
         let (name, text) = match self {
             KeySource::File(path) => (path.display().to_string(), config::text::read(path)),
             KeySource::Url(url, http) => {
-                let text = http.send(&Method::GET, "", None).and_then(|response| {
-                    retry_after = response.retry_after;
-                    if !response.status.is_success() {
-                        return Err(io::Error::other(format!("HTTP {}", response.status)));
+                let text = match http.send(&Method::GET, "", None) {
+                    Ok(response) => {
+                        retry_after = response.retry_after;
+                        if response.status.is_success() {
+                            config::text::decode(&response.body)
+                        } else {
+                            Err(io::Error::other(format!("HTTP {}", response.status)))
+                        }
                     }
-                    config::text::decode(&response.body)
-                });
+                    Err(error) => Err(error),
+                };
                 (url.clone(), text)
             }
         };

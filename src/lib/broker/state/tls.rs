@@ -142,18 +142,20 @@ fn provider(settings: &Settings) -> io::Result<Arc<CryptoProvider>> {
         }
         None => allows("ssl.enabled.protocols", "TLSv1.2"),
     });
+
     if provider.cipher_suites.is_empty() {
         return Err(invalid_input(
             "must contain TLSv1.2 or TLSv1.3, no higher than ssl.protocol",
             "ssl.enabled.protocols",
         ));
     }
-    let mut available = Vec::new();
-    provider.cipher_suites.retain(|suite| {
-        let name = suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_");
-        available.push(name.clone());
-        allows("ssl.cipher.suites", &name)
-    });
+
+    let name_of = |suite: &tokio_rustls::rustls::SupportedCipherSuite| {
+        suite.suite().as_str().unwrap_or_default().replace("TLS13_", "TLS_")
+    };
+    let available: Vec<String> = provider.cipher_suites.iter().map(name_of).collect();
+    provider.cipher_suites.retain(|suite| allows("ssl.cipher.suites", &name_of(suite)));
+
     if provider.cipher_suites.is_empty() {
         return Err(invalid_input(
             format!("must contain one of {}", available.join(", ")),
@@ -173,11 +175,12 @@ fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
             return Err(invalid_input(format!("cannot be combined with {file}"), pem));
         }
     }
+
     let (store, trusted) = stores(settings);
-    store
-        .source
-        .as_ref()
-        .ok_or_else(|| invalid_input("this config is required", KEYSTORE_LOCATION))?;
+    if store.source.is_none() {
+        return Err(invalid_input("this config is required", KEYSTORE_LOCATION));
+    }
+
     let builder = ServerConfig::builder_with_provider(provider(settings)?)
         .with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| invalid_input(error, "TLS"))?;
@@ -185,12 +188,12 @@ fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
     let builder = match client_auth {
         "none" => builder.with_no_client_auth(),
         client_auth => {
-            trusted.source.as_ref().ok_or_else(|| {
-                invalid_input(
+            if trusted.source.is_none() {
+                return Err(invalid_input(
                     format!("set {TRUSTSTORE_LOCATION} to the CAs that sign client certificates"),
                     CLIENT_AUTH,
-                )
-            })?;
+                ));
+            }
             let trusted = trusted.read()?;
             let chains = WebPkiClientVerifier::builder_with_provider(
                 Arc::clone(&trusted.authorities),
@@ -208,9 +211,9 @@ fn server_config(settings: &Settings) -> io::Result<Arc<ServerConfig>> {
             }))
         }
     };
-    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(
-        store.read()?.expect("it has a source"),
-    )));
+
+    let own = store.read()?.expect("it has a source");
+    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
     if client_auth != "none" {
         // A resumed session presents no certificate, so an expired one would stay usable forever.
         config.session_storage = Arc::new(NoServerSessionStorage {});

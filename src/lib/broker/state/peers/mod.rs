@@ -232,7 +232,11 @@ impl Peers {
         self.known().remove(&id);
         self.clocks.set(id, None);
         self.links.locked().retain(|(peer, ..), _| *peer != id);
-        self.set_reach(|reach| reach.connected.remove(&id) | reach.dead.remove(&id));
+        self.set_reach(|reach| {
+            let was_connected = reach.connected.remove(&id);
+            let was_dead = reach.dead.remove(&id);
+            was_connected || was_dead
+        });
     }
 
     /// Returns the peers whose address is known.
@@ -347,30 +351,30 @@ impl Peers {
         let mut open = link.open.lock().await;
         if let Some(connection) = &*open
             && !connection.has_ended()
-            && !self.retire_if_blocked(key, connection)
         {
-            return Ok(connection.clone());
+            let is_retired = self.retire_if_blocked(key, connection);
+            if !is_retired {
+                return Ok(connection.clone());
+            }
         }
+
         // Requests that still wait on a retired connection keep it open.
         *open = None;
         // While the persistent connection is up, reuse its resolved address. DNS may be slow or
         // down.
         let is_connected = self.reach.borrow().connected.contains(&to);
-        let resolved_address =
-            self.known().get(&to).and_then(|known| known.resolved_address).filter(|_| is_connected);
+        let resolved_address = if is_connected {
+            self.known().get(&to).and_then(|known| known.resolved_address)
+        } else {
+            None
+        };
+
         let address = self.called_at(to).ok_or(PeerError::NoAddress(to))?;
         // A peer that the persistent connection reaches gets the same long timeout on all
         // connections, however high its latency.
-        let connection = Arc::new(
-            self.dial(
-                &address,
-                resolved_address,
-                to,
-                class,
-                if is_connected { PERSISTENT_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT },
-            )
-            .await?,
-        );
+        let timeout = if is_connected { PERSISTENT_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
+        let connection = self.dial(&address, resolved_address, to, class, timeout).await?;
+        let connection = Arc::new(connection);
         self.enforce_deadline(key, &connection);
         *open = Some(connection.clone());
         Ok(connection)
@@ -389,9 +393,8 @@ impl Peers {
         let mut gate = self.faults.gate(to);
         let dialing = async {
             gate.pass().await;
-            let stream =
-                connect_to(&resolved.map_or_else(|| address.to_owned(), |at| at.to_string()))
-                    .await?;
+            let target = resolved.map_or_else(|| address.to_owned(), |at| at.to_string());
+            let stream = connect_to(&target).await?;
             let resolved_address = stream.peer_addr().ok();
             let destination = security::Destination { id: to, address, class, gate };
             // Boxed because TLS state is large, and would be part of the future of every request.
@@ -402,16 +405,22 @@ impl Peers {
         let (mut connection, info, resolved_address) =
             tokio::time::timeout(timeout, dialing).await.map_err(|_| PeerError::TimedOut)??;
         connection.protocol_version = info.version;
+
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = info.incarnation;
             if class == PeerConnectionClass::Raft {
                 known.resolved_address = resolved_address;
             }
         }
+
         self.clocks.set(to, info.time);
-        self.set_reach(|reach| {
-            info.cluster != Uuid::ZERO && !std::mem::replace(&mut reach.is_founded, true)
-        });
+        if info.cluster != Uuid::ZERO {
+            self.set_reach(|reach| {
+                let is_new = !reach.is_founded;
+                reach.is_founded = true;
+                is_new
+            });
+        }
         Ok(connection)
     }
 
@@ -434,7 +443,7 @@ impl Peers {
             // pings to a distant peer would never get past it.
             let peers = Arc::clone(self);
             spawn_isolated("a connection attempt", async move {
-                drop(peers.connection((id, PeerConnectionClass::Ping, None)).await)
+                let _ = peers.connection((id, PeerConnectionClass::Ping, None)).await;
             });
         }
         matches!(result, Err(_) | Ok(Ok(_) | Err(PeerError::TimedOut)))
@@ -444,11 +453,12 @@ impl Peers {
     /// longer counts.
     pub(crate) async fn sample_clocks(&self) {
         for id in self.ids() {
-            match self.called_at(id).filter(|_| !self.is_dead(id)) {
-                Some(address) => drop(
-                    self.dial(&address, None, id, PeerConnectionClass::Ping, CONNECT_TIMEOUT).await,
-                ),
-                None => self.clocks.set(id, None),
+            match self.called_at(id) {
+                Some(address) if !self.is_dead(id) => {
+                    let class = PeerConnectionClass::Ping;
+                    let _ = self.dial(&address, None, id, class, CONNECT_TIMEOUT).await;
+                }
+                Some(_) | None => self.clocks.set(id, None),
             }
         }
     }
@@ -487,9 +497,7 @@ impl Peers {
         while let Some((address, _)) =
             self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called))
         {
-            let mut dialed = self
-                .dial(&address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT)
-                .await;
+            let mut dialed = self.dial_persistent(&address, to).await;
             if dialed.is_err()
                 && let Some((moved_to, moved)) = self.dial_caller(to, &address).await
             {
@@ -501,14 +509,18 @@ impl Peers {
                     known = self.dial_until_reachable(to) => dialed = known,
                 }
                 self.redirect(to, None);
-                self.set_reach(|reach| dialed.is_err() && reach.connected.remove(&to));
+                if dialed.is_err() {
+                    self.set_reach(|reach| reach.connected.remove(&to));
+                }
             }
+
             if let Some(known) = self.known().get_mut(&to) {
                 known.last_error = dialed.as_ref().err().map(PeerError::to_string);
                 if dialed.as_ref().is_err_and(PeerError::is_connection_refused) {
                     known.refused_at = Some(Instant::now());
                 }
             }
+
             match dialed {
                 Ok(connection) => {
                     let since = Instant::now();
@@ -526,11 +538,20 @@ impl Peers {
                 Err(PeerError::Refused(why)) => on_rejected(&address, why),
                 Err(_) => (),
             }
+
             tokio::select! {
                 () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(BACKOFF_MAX),
                 () = called.notified() => backoff = BACKOFF_MIN,
             }
         }
+    }
+
+    async fn dial_persistent(
+        &self,
+        address: &str,
+        to: BrokerId,
+    ) -> Result<PeerConnection, PeerError> {
+        self.dial(address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT).await
     }
 
     /// Connects to the address that a peer announced when it called this node, if that differs from
@@ -547,10 +568,7 @@ impl Peers {
             .iter()
             .rfind(|caller| caller.id == to && caller.address != failed_address)
             .cloned()?;
-        let connection = self
-            .dial(&caller.address, None, to, PeerConnectionClass::Raft, PERSISTENT_CONNECT_TIMEOUT)
-            .await
-            .ok()?;
+        let connection = self.dial_persistent(&caller.address, to).await.ok()?;
         Some((caller.address, connection))
     }
 
@@ -570,16 +588,8 @@ impl Peers {
     async fn dial_until_reachable(&self, to: BrokerId) -> Result<PeerConnection, PeerError> {
         loop {
             tokio::time::sleep(BACKOFF_MAX).await;
-            if let Ok(connection) = self
-                .dial(
-                    &self.address(to)?.0,
-                    None,
-                    to,
-                    PeerConnectionClass::Raft,
-                    PERSISTENT_CONNECT_TIMEOUT,
-                )
-                .await
-            {
+            let (address, _) = self.address(to)?;
+            if let Ok(connection) = self.dial_persistent(&address, to).await {
                 return Ok(connection);
             }
         }
@@ -591,7 +601,11 @@ impl Peers {
         let connection = Arc::new(connection);
         self.enforce_deadline(key, &connection);
         *self.link(to, PeerConnectionClass::Raft).open.lock().await = Some(connection.clone());
-        self.set_reach(|reach| reach.dead.remove(&to) | reach.connected.insert(to));
+        self.set_reach(|reach| {
+            let was_dead = reach.dead.remove(&to);
+            let is_new = reach.connected.insert(to);
+            was_dead || is_new
+        });
         self.ping_until_closed(key, &connection).await;
         self.set_reach(|reach| reach.connected.remove(&to));
     }

@@ -56,9 +56,13 @@ impl PeerSecurity {
         } else {
             TlsMode::Disabled
         };
-        let tls = (mode != TlsMode::Disabled)
-            .then(|| Tls::read(inter_broker_settings(&config.settings)))
-            .transpose()?;
+
+        let tls = if mode == TlsMode::Disabled {
+            None
+        } else {
+            Some(Tls::read(inter_broker_settings(&config.settings))?)
+        };
+
         if let Some(client) = tls.as_ref().map(Tls::client_config) {
             if client.any_name && client.trusted.source.is_none() {
                 return Err(invalid_input(
@@ -69,12 +73,14 @@ impl PeerSecurity {
             }
             client.check_files()?;
         }
-        if let Some(key) = config
-            .key_requesting_inter_broker_tls()
-            .filter(|_| config.cluster.is_some() && mode != TlsMode::Require)
+
+        if config.cluster.is_some()
+            && mode != TlsMode::Require
+            && let Some(key) = config.key_requesting_inter_broker_tls()
         {
             notices.log_once(&Notice::PeerTlsOptional { key });
         }
+
         Ok(PeerSecurity {
             mode,
             tls,
@@ -92,7 +98,7 @@ impl PeerSecurity {
         config: &HandshakeConfig,
     ) -> Result<(PeerConnection, PeerInfo), PeerError> {
         let Destination { id, address, class, gate } = to;
-        let tls = self.tls.as_ref().filter(|_| self.mode >= TlsMode::Connect);
+        let tls = if self.mode >= TlsMode::Connect { self.tls.as_ref() } else { None };
         let handshake = async {
             let Some(tls) = tls else {
                 let info = peer::initiate(&mut stream, id, class, config).await?;
@@ -109,7 +115,11 @@ impl PeerSecurity {
                 let peer = id.get();
                 let protocol_version = info.version;
                 let tls = tls.is_some();
-                tracing::info!(target: "klog::broker", node = config.me.map(BrokerId::get), peer, protocol_version, tls, "connected to node");
+                let node = config.me.map(BrokerId::get);
+                tracing::info!(
+                    target: "klog::broker", node, peer, protocol_version, tls,
+                    "connected to node"
+                );
                 if let Some(theirs) =
                     info.authorizer.clone().filter(|theirs| *theirs != self.authorizer)
                 {
@@ -156,20 +166,25 @@ impl PeerSecurity {
             on_other_cluster: Some(&on_other_cluster),
             ..AcceptOptions::default()
         };
+
         // A plaintext handshake starts with a zero byte, the top of its length.
         let mut first = [0];
         stream.peek(&mut first).await?;
-        if let Some(tls) = self.tls.as_ref().filter(|_| first == [HANDSHAKE_RECORD]) {
+        if first == [HANDSHAKE_RECORD]
+            && let Some(tls) = &self.tls
+        {
             let mut stream = TlsAcceptor::from(tls.config(&self.notices)).accept(stream).await?;
             let admitted = peer::accept(&mut stream, me, config, options).await?;
             return Ok((admitted, Some(stream.into_inner().1)));
         }
+
         options.nodes_need_tls = self.mode == TlsMode::Require;
         // The launcher of local clusters has the secret but no certificates, and its traffic stays
         // on this machine.
         options.operators_need_tls =
             options.nodes_need_tls && !stream.peer_addr()?.ip().to_canonical().is_loopback();
-        Ok((peer::accept(stream, me, config, options).await?, None))
+        let admitted = peer::accept(stream, me, config, options).await?;
+        Ok((admitted, None))
     }
 }
 
