@@ -44,7 +44,10 @@ pub enum StartError {
     #[error("cannot use the data directory: {0}")]
     Quorum(#[from] RaftError),
     /// The files of the metadata log are damaged or inconsistent with each other.
-    #[error("cannot use the data directory: in {}, {error}: {}", folder.display(), if *has_others { LEARN_METADATA } else { RESTORE_METADATA })]
+    #[error(
+        "cannot use the data directory: in {}, {error}: {}",
+        folder.display(), if *has_others { LEARN_METADATA } else { RESTORE_METADATA }
+    )]
     DamagedQuorum {
         /// The quorum directory.
         folder: PathBuf,
@@ -137,7 +140,10 @@ pub enum MetadataError {
         own: BrokerId,
     },
     /// The directory belongs to another cluster.
-    #[error("{} belongs to cluster {found}, not to cluster {own}: use another directory (--data)", path.display())]
+    #[error(
+        "{} belongs to cluster {found}, not to cluster {own}: use another directory (--data)",
+        path.display()
+    )]
     OtherCluster {
         /// The directory.
         path: PathBuf,

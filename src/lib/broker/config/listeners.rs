@@ -150,6 +150,7 @@ impl ServerConfig {
             declared_users(&settings, &name)?;
             all.push((name, protocol));
         }
+
         let mut inter_broker = Vec::new();
         if self.cluster.is_some() && TlsMode::of(&self.settings) != TlsMode::Disabled {
             let names: Vec<_> = inter_broker_listeners(&self.settings).map(str::to_owned).collect();
@@ -164,11 +165,15 @@ impl ServerConfig {
                 names.into_iter().map(|name| (name, Protocol { has_tls: true, has_sasl: false })),
             );
         }
-        let mut for_clients = self.settings.iter().filter(|(key, value)| {
-            inter_broker.is_empty()
-                || check_applies(&self.settings, &inter_broker, key, value).is_err()
-        });
-        for_clients.try_for_each(|(key, value)| check_applies(&self.settings, &all, key, value))
+
+        for (key, value) in &self.settings {
+            let applies_between_nodes = !inter_broker.is_empty()
+                && check_applies(&self.settings, &inter_broker, key, value).is_ok();
+            if !applies_between_nodes {
+                check_applies(&self.settings, &all, key, value)?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -192,6 +197,7 @@ fn check_applies(
         let names: Vec<String> = all.iter().map(|(name, _)| name.to_ascii_lowercase()).collect();
         return Err(ListenerError::NoSuch { key: key.to_owned(), names: names.join(", ") });
     }
+
     let is_sasl_config = plain == MECHANISMS
         || plain.ends_with(JAAS)
         || plain.ends_with("sasl.oauthbearer.jwks.endpoint.url");
@@ -258,14 +264,11 @@ pub fn protocol_of<'a>(settings: &'a Settings, name: &'a str) -> &'a str {
 /// the protocol map has another protocol for `PLAINTEXT`, the listener keeps that name, as in
 /// Kafka.
 fn default_name(settings: &Settings) -> &'static str {
-    match protocol_of(settings, DEFAULT_NAME).eq_ignore_ascii_case(DEFAULT_NAME) {
-        true => Protocol {
-            has_tls: has_keystore(settings),
-            has_sasl: set(settings, MECHANISMS).is_some(),
-        }
-        .name(),
-        false => DEFAULT_NAME,
+    if !protocol_of(settings, DEFAULT_NAME).eq_ignore_ascii_case(DEFAULT_NAME) {
+        return DEFAULT_NAME;
     }
+    let has_sasl = set(settings, MECHANISMS).is_some();
+    Protocol { has_tls: has_keystore(settings), has_sasl }.name()
 }
 
 /// A listener's security protocol.

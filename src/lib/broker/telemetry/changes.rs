@@ -35,12 +35,15 @@ impl MetadataChanges {
                 }
             }};
         }
+
         match record {
             Record::Broker(new)
                 if image.broker(new.id).is_none_or(|old| old.fenced) != new.fenced =>
             {
                 let message = if new.fenced { "broker is offline" } else { "broker is online" };
-                tracing::info!(target: METADATA_LOG, node, broker = new.id.get(), epoch = new.epoch.get(), "{message}");
+                let broker = new.id.get();
+                let epoch = new.epoch.get();
+                tracing::info!(target: METADATA_LOG, node, broker, epoch, "{message}");
             }
             Record::Topic { name, .. } => change!(topic = %name, "topic created"),
             Record::RemoveTopic { id } => {
@@ -62,9 +65,15 @@ impl MetadataChanges {
                 if old.leader != new.leader {
                     let previous = old.leader.map_or(-1, BrokerId::get);
                     let epoch = new.leader_epoch.get();
-                    change!(%topic, partition, leader, previous, epoch, isr = %list(&new.isr), "partition leader changed");
+                    change!(
+                        %topic, partition, leader, previous, epoch, isr = %list(&new.isr),
+                        "partition leader changed"
+                    );
                 } else if old.isr != new.isr {
-                    change!(%topic, partition, leader, isr = %list(&new.isr), previous_isr = %list(&old.isr), "ISR changed");
+                    change!(
+                        %topic, partition, leader, isr = %list(&new.isr),
+                        previous_isr = %list(&old.isr), "ISR changed"
+                    );
                 }
             }
             _ => (),
@@ -74,7 +83,10 @@ impl MetadataChanges {
     /// Logs how many changes were left out at info level.
     pub fn finish(self) {
         if let count @ 1.. = self.count.saturating_sub(INFO_CHANGES_MAX) {
-            tracing::info!(target: METADATA_LOG, node = self.node.get(), count, "more topic and partition changes; see the debug level");
+            tracing::info!(
+                target: METADATA_LOG, node = self.node.get(), count,
+                "more topic and partition changes; see the debug level"
+            );
         }
     }
 }
@@ -92,12 +104,18 @@ pub fn log_rebalances(node: BrokerId, records: &[group::Record]) {
                 let group = format!("{id:.255}");
                 let generation = state.generation.get();
                 let members = state.members.len();
-                tracing::info!(target: GROUP_LOG, node, group, protocol = "classic", generation, members, "group rebalanced");
+                tracing::info!(
+                    target: GROUP_LOG, node, group, protocol = "classic", generation, members,
+                    "group rebalanced"
+                );
             }
             group::Record::Targets(id, Some(assignment)) => {
                 let group = format!("{id:.255}");
                 let epoch = assignment.epoch.get();
-                tracing::info!(target: GROUP_LOG, node, group, protocol = "consumer", epoch, "group rebalanced");
+                tracing::info!(
+                    target: GROUP_LOG, node, group, protocol = "consumer", epoch,
+                    "group rebalanced"
+                );
             }
             _ => (),
         }

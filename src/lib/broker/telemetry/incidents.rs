@@ -31,15 +31,26 @@ pub(crate) enum Incident {
     NoController,
     #[error("this node replaced node {before} as the controller in term {term}")]
     ControllerFailover { before: BrokerId, term: u64 },
-    #[error("fenced broker {id}: {}", if *is_dead { "process exited" } else { "no heartbeat for broker.session.timeout.ms" })]
+    #[error(
+        "fenced broker {id}: {}",
+        if *is_dead { "process exited" } else { "no heartbeat for broker.session.timeout.ms" }
+    )]
     Fenced { id: BrokerId, is_dead: bool },
-    #[error("removed broker {id} from the ISR of {first}{}: it lagged for \
-         replica.lag.time.max.ms, is damaged or lost its connection to the leader", and_others(*others_count))]
+    #[error(
+        "removed broker {id} from the ISR of {first}{}: it lagged for replica.lag.time.max.ms, is \
+         damaged or lost its connection to the leader",
+        and_others(*others_count)
+    )]
     ReplicaLagging { id: BrokerId, first: TopicPartition, others_count: usize },
-    #[error("unclean leader election for {first}{}: committed records may be lost", and_others(*others_count))]
+    #[error(
+        "unclean leader election for {first}{}: committed records may be lost",
+        and_others(*others_count)
+    )]
     UncleanElection { first: TopicPartition, others_count: usize },
-    #[error("no leader for {first}{}: {} run 'klog cluster elect --unclean', which can lose records", and_others(*others_count),
-        no_leader_reason(awaited))]
+    #[error(
+        "no leader for {first}{}: {} run 'klog cluster elect --unclean', which can lose records",
+        and_others(*others_count), no_leader_reason(awaited)
+    )]
     NoLeader { first: TopicPartition, others_count: usize, awaited: Vec<BrokerId> },
     #[error("{tp}: kept a copy of the records from offset {from}, which the leader lacks, in {}: \
          remove it if you do not need it",
@@ -49,7 +60,10 @@ pub(crate) enum Incident {
         "{tp}: cannot keep a copy of the records from offset {from}, which the leader lacks: {why}"
     )]
     TruncatedRecordsNotKept { tp: TopicPartition, from: Offset, why: String },
-    #[error("{tp}: truncated the log to offset {} (was {}) to match the leader", cut.start, cut.end)]
+    #[error(
+        "{tp}: truncated the log to offset {} (was {}) to match the leader",
+        cut.start, cut.end
+    )]
     Truncated { tp: TopicPartition, cut: Range<Offset> },
     #[error("{tp}: truncated the log to offset {} (was {}) to match the leader; offsets below \
          {committed} were committed", cut.start, cut.end)]
@@ -77,7 +91,10 @@ pub(crate) enum Incident {
     )]
     LateRequest { peer: BrokerId, api: &'static str },
     /// Omits the user name, because it may be a password that was typed into the wrong field.
-    #[error("authentication from {} failed: wrong user name or password", host.trim_start_matches('/'))]
+    #[error(
+        "authentication from {} failed: wrong user name or password",
+        host.trim_start_matches('/')
+    )]
     WrongPassword { host: Arc<str> },
     #[error("authentication from {} failed: {why}", host.trim_start_matches('/'))]
     AuthenticationFailed { host: Arc<str>, why: String },
@@ -181,6 +198,7 @@ pub(crate) fn find_in_records(
             _ => (),
         }
     }
+
     // Registering again also fences a broker. That is routine, for example after a restart of the
     // whole cluster.
     fenced.retain(|id| {
@@ -188,15 +206,15 @@ pub(crate) fn find_in_records(
     });
     let mut incidents =
         Vec::from_iter(fenced.into_iter().map(|id| Incident::Fenced { id, is_dead: is_dead(id) }));
-    incidents.extend(
-        unclean
-            .pop_first()
-            .map(|first| Incident::UncleanElection { first, others_count: unclean.len() }),
-    );
-    let lags = |(id, mut all): (_, BTreeSet<_>)| {
-        Some(Incident::ReplicaLagging { id, first: all.pop_first()?, others_count: all.len() })
-    };
-    incidents.extend(lagging.into_iter().filter_map(lags));
+    if let Some(first) = unclean.pop_first() {
+        incidents.push(Incident::UncleanElection { first, others_count: unclean.len() });
+    }
+
+    for (id, mut partitions) in lagging {
+        if let Some(first) = partitions.pop_first() {
+            incidents.push(Incident::ReplicaLagging { id, first, others_count: partitions.len() });
+        }
+    }
     incidents
 }
 

@@ -40,10 +40,16 @@ pub(crate) enum Notice {
          deleted by 'klog topic trim' may reappear", folder.display()
     )]
     InvalidLogStart { folder: PathBuf, noted: Offset, start: Offset },
-    #[error("{} is not a partition of this node and is not served: remove it if you do not need it", folder.display())]
+    #[error(
+        "{} is not a partition of this node and is not served: remove it if you do not need it",
+        folder.display()
+    )]
     StrayDirectory { folder: PathBuf },
-    #[error("{tp} is replicated from scratch, because compaction has removed tombstones or \
-         markers that this replica never fetched; its old files stay in {} until it is in sync", copy.display())]
+    #[error(
+        "{tp} is replicated from scratch, because compaction has removed tombstones or markers \
+         that this replica never fetched; its old files stay in {} until it is in sync",
+        copy.display()
+    )]
     StaleReplica { tp: TopicPartition, copy: PathBuf },
     #[error(
         "this node's clock is {} s {} the other nodes' clocks: the node uses their time until its \
@@ -81,7 +87,10 @@ pub(crate) enum Notice {
     MetadataStalled,
     #[error("this node is applying metadata again")]
     MetadataResumed,
-    #[error("handshake with node {id} at {address} failed: {why}{}", if *why == HandshakeError::Cluster { TWO_CLUSTERS } else { "" })]
+    #[error(
+        "handshake with node {id} at {address} failed: {why}{}",
+        if *why == HandshakeError::Cluster { TWO_CLUSTERS } else { "" }
+    )]
     HandshakeRejected { id: BrokerId, address: String, why: HandshakeError },
     #[error(
         "cannot establish TLS with node {id} at {address}: {why}; check inter.broker.tls.mode and \
@@ -119,7 +128,10 @@ pub(crate) enum Notice {
     Damaged(DamageReport),
     #[error("repaired {}", file.display())]
     Repaired { file: PathBuf },
-    #[error("{} was damaged; its contents were recovered from the partition's other files", file.display())]
+    #[error(
+        "{} was damaged; its contents were recovered from the partition's other files",
+        file.display()
+    )]
     Restored { file: PathBuf },
     #[error("cannot repair {} yet: {why}; retrying", folder.display())]
     RepairDelayed { folder: PathBuf, why: String },
@@ -344,7 +356,8 @@ impl Notices {
 
     /// Logs a notice unless one with the same key was logged before.
     pub(crate) fn log_once_per(&self, key: String, notice: &Notice) {
-        if self.state.locked().known.insert(key) {
+        let is_new = self.state.locked().known.insert(key);
+        if is_new {
             self.emit(notice.kind(), &notice.to_string());
             self.enqueue(notice.to_string(), usize::MAX);
         }
@@ -377,13 +390,17 @@ impl Notices {
         Denial { principal, operation, kind, name }: Denial<'_>,
     ) {
         let mut state = self.state.locked();
-        state
-            .denials
-            .take_if(|(since, _)| now.saturating_duration_since(*since) >= DENIALS_TOLD_PERIOD);
+        if let Some((since, _)) = &state.denials
+            && now.saturating_duration_since(*since) >= DENIALS_TOLD_PERIOD
+        {
+            state.denials = None;
+        }
+
         let (_, logged) = state.denials.get_or_insert_with(|| (now, BTreeSet::new()));
         if logged.len() >= DENIALS_TOLD_MAX {
             return;
         }
+
         let user = principal.user;
         let host = principal.host;
         let operation = operation.name();
@@ -395,6 +412,7 @@ impl Notices {
             1 => "; suppressing denials for this user for up to a minute",
             _ => "",
         };
+
         let message = visible(&format!(
             "denied: user '{user:.255}' from {host} lacks `{operation}` on {kind} '{name:.255}'"
         ));
