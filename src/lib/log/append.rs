@@ -115,17 +115,21 @@ impl Log {
         if !self.has_buffered() {
             return Ok(());
         }
+
         let AppendBuffer { mut batches, .. } = std::mem::take(&mut self.buffer);
         let parts: Vec<&[u8]> = batches
             .iter()
             .flat_map(|batch| [&batch.stamp[..], after_stamp(&batch.header, &batch.bytes)])
             .collect();
-        if let Err(error) =
-            self.open_appender().and_then(|appender| appender.append_reserved(&parts))
-        {
+        let written = match self.open_appender() {
+            Ok(appender) => appender.append_reserved(&parts),
+            Err(error) => Err(error),
+        };
+        if let Err(error) = written {
             self.set_poisoned(&error);
             return Err(error);
         }
+
         let dir = Arc::clone(&self.dir);
         let interval = self.config.topic.index_interval_bytes;
         for batch in batches.drain(..) {
@@ -148,16 +152,15 @@ impl Log {
         let marker = marker_of(&batch.header, &batch.bytes);
         let origin =
             if batch.header.base_sequence < 0 { Origin::Coordinator } else { Origin::Client };
-        if self
-            .producers
-            .ended_with_sequence(&batch.header)
-            .is_some_and(|at| self.may_be_aborted(&batch.header, at))
+        if let Some(at) = self.producers.ended_with_sequence(&batch.header)
+            && self.may_be_aborted(&batch.header, at)
         {
             return Err(AppendError::SequenceAborted {
                 producer_id: batch.header.producer_id,
                 sequence: batch.header.base_sequence,
             });
         }
+
         let verdict =
             match self.producers.check(&batch.header, marker, origin, self.txn_evidence(batch)) {
                 Err(AppendError::OutOfOrderSequence { .. })
@@ -185,6 +188,7 @@ impl Log {
             }
             Verdict::Append => (),
         }
+
         let first = self.end;
         let header =
             BatchHeader { base_offset: first.get(), leader_epoch: epoch.get(), ..batch.header };
@@ -267,6 +271,7 @@ impl Log {
             if first < 0 || last < first || skips_ahead || header.leader_epoch > leader.get() {
                 return Err(AppendError::NotNext { first, end: self.end });
             }
+
             let marker = marker_of(header, batch.bytes());
             if first < self.end.get() {
                 self.append_straddling_start(header, batch.bytes(), marker, now)?;
@@ -290,9 +295,11 @@ impl Log {
         let first = header.base_offset;
         let start = self.start;
         let is_first = self.start == self.end && header.last_offset() >= self.end.get();
-        let Some(base) = Offset::new(first).filter(|_| is_first) else {
-            return Err(AppendError::NotNext { first, end: self.end });
-        };
+        let not_next = || AppendError::NotNext { first, end: self.end };
+        if !is_first {
+            return Err(not_next());
+        }
+        let base = Offset::new(first).ok_or_else(not_next)?;
         self.reset_to(base, now).map_err(io::Error::other)?;
         self.append(header, bytes, marker, now)?;
         self.start = start;
@@ -319,6 +326,7 @@ impl Log {
         if self.is_poisoned() {
             return Err(AppendError::Poisoned);
         }
+
         let last = last_of(header);
         // Everything else that can fail happens before the batch is written.
         if self.should_roll(header, last, now) {
@@ -329,6 +337,7 @@ impl Log {
             self.integrity.dense_from = None;
         }
         let epochs = self.checkpoint_new_epoch(header)?;
+
         let appender = if Appender::allocates_for(header.total_len()) {
             self.appender_with_space(now)?
         } else {
@@ -362,6 +371,7 @@ impl Log {
         {
             return self.append(&header, bytes, marker, now);
         }
+
         let ahead = self.buffer.bytes_len + bytes_len;
         self.appender_with_space(now)?.reserve(ahead)?;
         let epochs = self.checkpoint_new_epoch(&header)?;
@@ -391,6 +401,7 @@ impl Log {
             self.integrity.epochs_from = self.end;
             self.integrity.is_manifest_stale = true;
         }
+
         self.has_new_appends = true;
         self.bytes_since_snapshot += header.total_len() as u64;
         self.verifications.settle(header);
@@ -401,7 +412,8 @@ impl Log {
 
     /// Requests a scrub of the active segment if the appender has found its file truncated.
     pub(super) fn suspect_if_truncated(&mut self) {
-        if self.appender.as_mut().is_some_and(Appender::take_truncated) {
+        let Some(appender) = &mut self.appender else { return };
+        if appender.take_truncated() {
             self.active().health.suspect();
         }
     }
@@ -515,25 +527,31 @@ impl Log {
             // If this fails, the repair drops the tail.
             let _ = appender.cut_tail();
         }
+
         // If the marker file cannot be created, the next roll tries again.
         let base = self.active().base;
-        self.gapless_from = self.gapless_from.or_else(|| {
-            std::fs::File::create(FileKind::Gapless.path(&dir, base)).ok().map(|_| base)
-        });
+        if self.gapless_from.is_none() {
+            let created = std::fs::File::create(FileKind::Gapless.path(&dir, base));
+            if created.is_ok() {
+                self.gapless_from = Some(base);
+            }
+        }
+
         let next = Segment::empty(self.end, now);
         // Rename the spare last. It is not empty, so if the roll then failed, recovery would take
         // it for a real segment.
-        let is_spare = self.spare_is_ready()
-            && self.close_active(&dir).and_then(|()| self.use_spare()).is_ok();
+        let mut is_spare = false;
+        if self.spare_is_ready() {
+            is_spare = self.roll_to_spare(&dir).is_ok();
+        }
         // Otherwise create the new file first, so that the old segment stays active if the disk is
         // full.
-        if !is_spare
-            && let Err(error) = next.file(&dir).map(drop).and_then(|()| self.close_active(&dir))
-        {
+        if !is_spare && let Err(error) = self.roll_to_new_file(&next, &dir) {
             // Later appends go to the old segment and would overlap this file's base offset.
             let _ = std::fs::remove_file(FileKind::Log.path(&dir, next.base));
             return Err(error);
         }
+
         self.appender = None;
         self.segments.push(next);
         self.integrity.is_manifest_stale = true;
@@ -548,6 +566,16 @@ impl Log {
             let _ = self.open_appender();
         }
         Ok(())
+    }
+
+    fn roll_to_spare(&mut self, dir: &Path) -> io::Result<()> {
+        self.close_active(dir)?;
+        self.use_spare()
+    }
+
+    fn roll_to_new_file(&mut self, next: &Segment, dir: &Path) -> io::Result<()> {
+        next.file(dir)?;
+        self.close_active(dir)
     }
 
     /// Deletes superseded producer snapshots. A snapshot at a segment's base offset stays until

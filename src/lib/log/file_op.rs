@@ -16,6 +16,14 @@ pub(super) enum FileOp {
 }
 
 impl FileOp {
+    /// Applies the steps in order, and stops at the first failure.
+    pub(super) fn apply_all(steps: Vec<FileOp>) -> Result<(), LogError> {
+        for step in steps {
+            step.apply()?;
+        }
+        Ok(())
+    }
+
     pub(super) fn apply(self) -> Result<(), LogError> {
         match self {
             FileOp::Rename { from, to } => std::fs::rename(&from, to).map_err(io_at(from)),

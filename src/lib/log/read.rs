@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::integrity::check::Flaw;
-use super::integrity::health::VERIFIED_BYTES_MAX;
+use super::integrity::health::{Damage, VERIFIED_BYTES_MAX};
 use super::segment::{BatchEntry, BatchLocation, FileKind, Segment};
 use super::{AbortedTxn, Log, ReadError};
 use crate::os::{FileSlice, LONG_READ_BYTES_MIN, Uncached};
@@ -115,11 +115,11 @@ impl Log {
     /// Finds the batches within `bounds`. Fails with [`ReadError::OutOfRange`] if `from` is outside
     /// the log.
     pub fn read_within(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
-        self.read_verified(bounds).inspect_err(|error| {
-            if let ReadError::Io(error) = error {
-                self.segments[self.segment_of(bounds.from)].health.suspect_after(error);
-            }
-        })
+        let read = self.read_verified(bounds);
+        if let Err(ReadError::Io(error)) = &read {
+            self.segments[self.segment_of(bounds.from)].health.suspect_after(error);
+        }
+        read
     }
 
     fn read_verified(&self, bounds: ReadBounds) -> Result<Batches, ReadError> {
@@ -136,6 +136,7 @@ impl Log {
         if bytes_max == 0 && !first_batch_always {
             return none(true);
         }
+
         let Some((mut i, mut first)) = self.first_batch(from..upper, source)? else {
             // A damaged header can hide the batch.
             let i = self.segment_of(from);
@@ -147,6 +148,7 @@ impl Log {
             }
             return none(false);
         };
+
         let mut until = upper;
         if bounds.is_for_consumer && (self.config.topic.compact || from < self.cleaned_to) {
             (i, first) = self.skip_empty((i, first), upper, source)?;
@@ -154,6 +156,7 @@ impl Log {
             until =
                 self.epochs.start_from(first.last.next()).map_or(upper, |start| start.min(upper));
         }
+
         let segment = &self.segments[i];
         let segment_end = self.segments.get(i + 1).map_or(self.end, |next| next.base);
         let limit = if segment.health.is_unverified() {
@@ -162,16 +165,7 @@ impl Log {
             bytes_max
         } as u64;
         let (to, is_limited) = if let Some(damage) = &segment.health.damage {
-            let run_end = damage.run_at(first.base).map_or(first.end, |run| run.bytes.end);
-            let headers = segment
-                .headers(first.end, &self.dir)?
-                .read_from(source)
-                .up_to(run_end)
-                .map_while(|entry| entry.ok()?.location());
-            let last = headers
-                .take_while(|found| found.last < until && found.end - first.position <= limit)
-                .last()
-                .unwrap_or(first);
+            let last = self.last_in_run(segment, damage, first, limit, until, source)?;
             (last.end, last.last.next() < upper)
         } else if segment_end <= until && segment.bytes_len - first.position <= limit {
             (segment.bytes_len, false)
@@ -181,6 +175,7 @@ impl Log {
         if to - first.position > bytes_max as u64 && !first_batch_always {
             return none(true);
         }
+
         self.verify_read(bounds.from, i, first.position..to, source)?;
         let slice_of = if bounds.is_for_consumer { Segment::slice } else { Segment::lease };
         let slice = Some(slice_of(segment, first.position, to, &self.dir)?);
@@ -224,20 +219,43 @@ impl Log {
             .skip(first)
             .take_while(|(_, segment)| segment.base < upper && segment.health.damage.is_none())
         {
-            for entry in
-                segment.headers(std::mem::take(&mut position), &self.dir)?.read_from(source)
-            {
+            let headers = segment.headers(position, &self.dir)?.read_from(source);
+            position = 0;
+            for entry in headers {
                 let Some(found) = entry?.location().filter(|found| found.last < upper) else {
                     return Ok(batch);
                 };
                 batch = (i, found);
-                left = left - 1;
+                left -= 1;
                 if !found.is_empty() || left == 0 {
                     return Ok(batch);
                 }
             }
         }
         Ok(batch)
+    }
+
+    /// Returns the last batch of a damaged segment that is in the same run as `first`, below
+    /// `until` and within `limit` bytes. That is `first` if no later one is.
+    fn last_in_run(
+        &self,
+        segment: &Segment,
+        damage: &Damage,
+        first: BatchLocation,
+        limit: u64,
+        until: Offset,
+        source: ReadFrom,
+    ) -> Result<BatchLocation, ReadError> {
+        let run_end = damage.run_at(first.base).map_or(first.end, |run| run.bytes.end);
+        let mut last = first;
+        for entry in segment.headers(first.end, &self.dir)?.read_from(source).up_to(run_end) {
+            let Some(found) = entry.ok().and_then(|entry| entry.location()) else { break };
+            if found.last >= until || found.end - first.position > limit {
+                break;
+            }
+            last = found;
+        }
+        Ok(last)
     }
 
     /// Returns the end position of the last batch that is below `upper` and within `bytes_max`, and
@@ -264,6 +282,7 @@ impl Log {
         {
             return Ok((begin, true));
         }
+
         let mut to = first.end.max(begin);
         let mut is_limited = false;
         for entry in segment.headers(begin, &self.dir)?.read_from(source).expecting_size_of(first) {
@@ -304,6 +323,7 @@ impl Log {
             {
                 continue;
             }
+
             let from = segment
                 .position_before_time(at, &self.dir, source)?
                 .max(segment.position_before(self.start, &self.dir)?);
@@ -333,13 +353,12 @@ impl Log {
     ) -> Result<Option<TimedOffset>, ReadError> {
         let mut candidates = Vec::new();
         for segment in &self.segments[self.segment_of(self.start)..] {
-            candidates.extend(
-                segment
-                    .max_timestamp(&self.dir)?
-                    .map(|max_timestamp| (max_timestamp.timestamp, segment)),
-            );
+            if let Some(max_timestamp) = segment.max_timestamp(&self.dir)? {
+                candidates.push((max_timestamp.timestamp, segment));
+            }
         }
         candidates.sort_by_key(|(timestamp, _)| Reverse(*timestamp));
+
         let rank = |found: &TimedOffset| (found.timestamp, Reverse(found.offset));
         let mut best = None;
         for (timestamp, segment) in candidates {
@@ -352,9 +371,10 @@ impl Log {
             let mut found = self.first_with_timestamp(segment, timestamp, source)?;
             if found.is_none() {
                 // The indexed record is below the log start offset or was removed by compaction.
-                found = self
-                    .max_remaining_timestamp(segment, source)?
-                    .map_or(Ok(None), |left| self.first_with_timestamp(segment, left, source))?;
+                let remaining = self.max_remaining_timestamp(segment, source)?;
+                if let Some(timestamp) = remaining {
+                    found = self.first_with_timestamp(segment, timestamp, source)?;
+                }
             }
             best = best.into_iter().chain(found).max_by_key(rank);
         }
@@ -368,10 +388,8 @@ impl Log {
         source: ReadFrom,
     ) -> Result<Option<i64>, ReadError> {
         let mut largest = None;
-        for entry in segment
-            .headers(segment.position_before(self.start, &self.dir)?, &self.dir)?
-            .read_from(source)
-        {
+        let from = segment.position_before(self.start, &self.dir)?;
+        for entry in segment.headers(from, &self.dir)?.read_from(source) {
             let entry = entry?;
             if entry.header.records_count == 0 {
                 continue;
@@ -396,13 +414,8 @@ impl Log {
         timestamp: i64,
         source: ReadFrom,
     ) -> Result<Option<TimedOffset>, ReadError> {
-        for entry in segment
-            .headers(
-                segment.position_before_time(WallMs(timestamp), &self.dir, source)?,
-                &self.dir,
-            )?
-            .read_from(source)
-        {
+        let from = segment.position_before_time(WallMs(timestamp), &self.dir, source)?;
+        for entry in segment.headers(from, &self.dir)?.read_from(source) {
             let entry = entry?;
             if entry.header.max_timestamp >= timestamp
                 && entry.header.last_offset() >= self.start.get()
@@ -435,9 +448,13 @@ impl Log {
         let has_first = header.base_offset >= self.start.get()
             && header.last_offset_delta < header.records_count;
         if header.attributes.timestamp_type() == TimestampType::LogAppendTime && has_first {
-            return Ok(timed(header.base_offset, header.max_timestamp)
-                .filter(|_| wanted(header.max_timestamp)));
+            let Some(first) = timed(header.base_offset, header.max_timestamp) else {
+                return Ok(None);
+            };
+            let is_wanted = wanted(header.max_timestamp);
+            return Ok(is_wanted.then_some(first));
         }
+
         let slice = segment.lease(entry.position, entry.end(), &self.dir)?;
         let bytes = match source {
             ReadFrom::Memory => {
@@ -445,11 +462,13 @@ impl Log {
             }
             ReadFrom::Disk => slice.to_vec()?,
         };
-        let batch = BatchView::first(&bytes)
-            .and_then(|batch| batch.check_crc().map(|()| batch))
-            .inspect_err(|_| segment.health.suspect());
+        let batch = BatchView::first(&bytes).and_then(|batch| batch.check_crc().map(|()| batch));
+        if batch.is_err() {
+            segment.health.suspect();
+        }
         let decompressed =
             batch.and_then(|batch| batch.unpack(UNCOMPRESSED_BYTES_MAX)).map_err(damaged)?;
+
         for record in decompressed.records() {
             let record = record.map_err(damaged)?;
             let offset = decompressed.offset_of(&record);
@@ -507,6 +526,7 @@ impl Log {
             {
                 return Err(damaged());
             }
+
             let entries =
                 segment.aborted.entries(|| FileKind::TxnIndex.path(&self.dir, segment.base))?;
             let ended_before =

@@ -36,16 +36,17 @@ impl Log {
             // The read fails if damage hides the batch.
             return self.read_within(bounds).map(|_| None);
         };
-        let last = match until <= first.last.next() {
-            true => Some(first),
-            false => self
-                .first_batch(until + RecordCount::new(-1)..upper, source)?
-                .map(|(_, last)| last)
-                .filter(|last| last.base < until),
+
+        let last = if until <= first.last.next() {
+            Some(first)
+        } else {
+            let found = self.first_batch(until + RecordCount::new(-1)..upper, source)?;
+            found.map(|(_, last)| last).filter(|last| last.base < until)
         };
         let upper = last.map_or(until, |last| last.last.next());
         let batches = self.read_within(ReadBounds { upper, ..bounds })?;
         let Some(slice) = batches.slice else { return Ok(None) };
+
         let start = batches.from.max(first.base);
         let aborted =
             if is_read_committed { self.aborted_in(&slice, start, upper)? } else { Vec::new() };

@@ -152,7 +152,10 @@ impl InvalidBatch {
     /// Whether validation ran out of memory before it reached the size limit. The batch may be
     /// valid, so the producer should retry.
     pub(crate) fn is_out_of_memory(&self) -> bool {
-        matches!(self, InvalidBatch::Malformed(RecordError::TooLarge { bytes_max }) if *bytes_max < limits::FRAME_BYTES_MAX)
+        let InvalidBatch::Malformed(RecordError::TooLarge { bytes_max }) = self else {
+            return false;
+        };
+        *bytes_max < limits::FRAME_BYTES_MAX
     }
 }
 
@@ -193,6 +196,7 @@ pub fn validate_within(
     check_size(batch.bytes().len(), rules)?;
     batch.check_crc().map_err(InvalidBatch::Corrupt)?;
     check_header(&header)?;
+
     let source = source_codec(&header, rules)?;
     let decompressed = match source {
         Compression::None => batch.unpack(limits::FRAME_BYTES_MAX),
@@ -233,6 +237,7 @@ pub fn validate_within(
             proof: TxnProof::OpenHere,
         }));
     }
+
     let mut bytes = match rebuilt {
         Some(bytes) => bytes,
         None => {
@@ -406,6 +411,7 @@ fn check_records(
             bad_times.push(index);
         }
     }
+
     if !null_keys.is_empty() {
         return Err(InvalidBatch::NullKeys { indexes: null_keys });
     }

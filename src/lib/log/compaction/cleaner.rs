@@ -118,10 +118,14 @@ fn for_each_hashed(
             is_tombstone: record.value.is_none(),
         });
         if group.len() == GROUP_RECORDS {
-            group.drain(..).for_each(&mut each);
+            for hashed in group.drain(..) {
+                each(hashed);
+            }
         }
     }
-    group.into_iter().for_each(each);
+    for hashed in group {
+        each(hashed);
+    }
     Ok(())
 }
 
@@ -271,6 +275,7 @@ impl<'a> Cleaner<'a> {
         if self.rules.aborted.contains_marker(&header) {
             self.orphaned_markers.insert(header.base_offset);
         }
+
         match self.horizon(&header) {
             Horizon::Passed if !self.must_keep(&header) => (),
             // Kafka keeps only the header here, which breaks aiokafka and kafka-python. The control
@@ -295,6 +300,7 @@ impl<'a> Cleaner<'a> {
             self.keep_empty_if_needed(&header, out);
             return Ok(());
         }
+
         let decompressed = batch.unpack(usize::MAX)?;
         let horizon = self.horizon(&header);
         let mut keep_flags = Vec::new();
@@ -307,6 +313,7 @@ impl<'a> Cleaner<'a> {
             kept += i32::from(is_kept);
             tombstones |= is_kept & record.is_tombstone;
         })?;
+
         let new_horizon = match horizon {
             Horizon::New(horizon) if tombstones => Some(horizon),
             Horizon::New(_) | Horizon::Ahead | Horizon::Passed => None,
@@ -317,11 +324,8 @@ impl<'a> Cleaner<'a> {
             out.extend_from_slice(batch.bytes());
         } else {
             // Keep an existing horizon only while the batch has tombstones.
-            let old = header
-                .attributes
-                .has_delete_horizon()
-                .then_some(header.base_timestamp)
-                .filter(|_| tombstones);
+            let keeps_horizon = tombstones && header.attributes.has_delete_horizon();
+            let old = keeps_horizon.then_some(header.base_timestamp);
             out.extend(rebuild(&decompressed, header.attributes, new_horizon.or(old), keep_flags)?);
         }
         Ok(())
@@ -400,6 +404,7 @@ fn rebuild(
     if let Some(horizon) = horizon {
         builder.set_delete_horizon(horizon);
     }
+
     let mut headers: Vec<Header<'_>> = Vec::new();
     for (record, keep_flags) in decompressed.records().zip(keep_flags) {
         let record = record?;
@@ -413,6 +418,7 @@ fn rebuild(
             builder.append_at(record.offset_delta, timestamp, record.key, record.value, &headers);
         added.map_err(|_| RecordError::TooLarge { bytes_max: i32::MAX as usize })?;
     }
+
     let mut batch = builder.finish_like(header);
     if attributes.timestamp_type() == TimestampType::LogAppendTime {
         set_max_timestamp(&mut batch, header.max_timestamp);

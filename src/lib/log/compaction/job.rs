@@ -143,7 +143,8 @@ impl CompactJob {
     ) -> Result<(), LogError> {
         let work = self.dir.join(COMPACTING);
         let done = self.run_in(&work, swap);
-        done.and(remove_tree(&work).map_err(io_at(work)))
+        let removed = remove_tree(&work).map_err(io_at(work));
+        done.and(removed)
     }
 
     fn run_in(
@@ -154,24 +155,22 @@ impl CompactJob {
         // Sync the removal offset and the `.gapless` marker before creating gaps. Recovery would
         // otherwise take them for a power loss.
         sync_file(&self.dir.join(COMPACTION)).map_err(io_at(&*self.dir))?;
-        let (keys, end) = sync_folder(&self.dir)
-            .and_then(|()| self.build_key_map())
-            .map_err(io_at(&*self.dir))?;
+        sync_folder(&self.dir).map_err(io_at(&*self.dir))?;
+
+        let (keys, end) = self.build_key_map().map_err(io_at(&*self.dir))?;
         self.end = end;
         let mut cleaner = Cleaner::new(&keys, std::mem::take(&mut self.rules));
         cleaner.removal_limit = self.removal_limit;
         self.sources.retain(|source| source.base < end);
         let mut sources = std::mem::take(&mut self.sources).into_iter().peekable();
+
         // Invalid data is blamed on the log's directory, and other errors on the work directory.
         let failed = |error: io::Error| {
             io_at(if error.kind() == io::ErrorKind::InvalidData { &*self.dir } else { work })(error)
         };
         while let Some(first) = sources.next() {
-            let Some(file) =
-                open_source(&self.dir, &first, &mut self.missed).map_err(io_at(&*self.dir))?
-            else {
-                continue;
-            };
+            let opened = open_source(&self.dir, &first, &mut self.missed);
+            let Some(file) = opened.map_err(io_at(&*self.dir))? else { continue };
             let mut output = self
                 .write_next_segment((first, file), &mut sources, &mut cleaner, work)
                 .map_err(failed)?;
@@ -179,7 +178,8 @@ impl CompactJob {
                 break;
             }
             // Make the swap durable before dropping `output` frees the old files.
-            sync_folder(&self.dir).and_then(|()| remove_tree(work)).map_err(io_at(&*self.dir))?;
+            sync_folder(&self.dir).map_err(io_at(&*self.dir))?;
+            remove_tree(work).map_err(io_at(&*self.dir))?;
         }
         Ok(())
     }
@@ -195,10 +195,11 @@ impl CompactJob {
             let Some(file) = open_source(&self.dir, source, &mut self.missed)? else { continue };
             for_each_batch(source, &file, |batch| {
                 let is_dirty = batch.header().last_offset() >= self.clean_to.get();
-                if is_dirty
-                    && full_at.is_none()
-                    && !keys.add(batch, &self.rules.aborted).map_err(io::Error::other)?
-                {
+                if !is_dirty || full_at.is_some() {
+                    return Ok(());
+                }
+                let has_room = keys.add(batch, &self.rules.aborted).map_err(io::Error::other)?;
+                if !has_room {
                     full_at = Offset::new(batch.header().base_offset);
                 }
                 Ok(())
@@ -222,6 +223,7 @@ impl CompactJob {
         remove_tree(work)?;
         // Not `create_dir_all`, which would recreate the partition directory of a deleted topic.
         std::fs::create_dir(work)?;
+
         let mut segment = Segment::empty(first.0.base, first.0.created_at);
         let mut is_changed = false;
         let mut out = Vec::new();
@@ -237,33 +239,36 @@ impl CompactJob {
                     out.extend_from_slice(batch.bytes());
                 }
                 is_changed |= out.get(before..) != Some(batch.bytes());
-                if out.len() < WRITE_BUFFER_BYTES {
-                    Ok(())
-                } else {
-                    self.write_batches(&mut segment, &mut out, work)
+                if out.len() >= WRITE_BUFFER_BYTES {
+                    self.write_batches(&mut segment, &mut out, work)?;
                 }
+                Ok(())
             })?;
             self.write_batches(&mut segment, &mut out, work)?;
             taken.push(source);
             files.push(file);
+
             let fits = |next: &&SourceSegment| {
                 let offsets_fit = (next.end - segment.base).get() <= i64::from(i32::MAX);
                 let bytes_fit =
                     segment.bytes_len + next.bytes_len <= self.config.topic.segment_bytes.into();
                 offsets_fit && bytes_fit && may_open_another(files.len())
             };
+            let Some(following) = sources.peek().filter(fits) else { break };
+            let path = FileKind::Log.path(&self.dir, following.base);
             // A source that cannot be opened is retried as the first source of the next output
             // segment.
-            let file = sources.peek().filter(fits).and_then(|next| {
-                LogFile::open_existing(&FileKind::Log.path(&self.dir, next.base)).ok()
-            });
-            next = file.and_then(|file| Some((sources.next()?, file)));
+            let Ok(file) = LogFile::open_existing(&path) else { break };
+            next = sources.next().map(|source| (source, file));
         }
-        self.copy_aborted(&mut segment, &taken, &cleaner.take_bare_markers(), work);
+
+        let bare_markers = cleaner.take_bare_markers();
+        self.copy_aborted(&mut segment, &taken, &bare_markers, work);
         is_changed |= taken.len() > 1
             || taken.iter().any(|source| source.aborted_count != segment.aborted.count());
         let segments =
             if is_changed { vec![self.finish_segment(segment, &taken, work)?] } else { Vec::new() };
+
         let clean_to = sources.peek().is_none().then_some(self.end);
         Ok(Compacted {
             segments,
@@ -366,6 +371,7 @@ impl Compacted {
             remove(FileKind::TimeIndex, base),
             rename(FileKind::Log),
         ];
+
         let mut steps = Vec::from(first);
         for source in self.sources.iter().skip(1) {
             steps.extend(
@@ -418,6 +424,7 @@ fn for_each_batch(
         let damaged = |error| ReadError::Damaged { segment: source.base, position, source: error };
         let batch =
             batch.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, damaged(error)))?;
+
         // The CRC does not cover the base offset, which decides which record of a key is the
         // latest.
         let first = batch.header().base_offset;
@@ -434,6 +441,7 @@ fn for_each_batch(
         digest = digest.wrapping_add(digest_of(batch.header()));
         position += batch.bytes().len() as u64;
     }
+
     if source.digest.is_some_and(|known| known != digest)
         || (source.reaches_end && end < source.end.get())
     {
@@ -482,7 +490,9 @@ impl Log {
             }
             // A marker that was deleted externally is not recreated.
             Some(_) | None => {
-                return FileOp::Remove(path(from)).apply().map(|()| self.gapless_from = None);
+                FileOp::Remove(path(from)).apply()?;
+                self.gapless_from = None;
+                return Ok(());
             }
         }
         self.gapless_from = to;
@@ -566,6 +576,7 @@ impl Log {
         if !topic.compact || self.is_poisoned() || self.needs_repair() {
             return Ok(None);
         }
+
         let clean_to = if self.cleaned_to < self.start { self.start } else { self.cleaned_to };
         let first = self.segment_of(self.start);
         let failed = |source| LogError::Io { path: self.dir.to_path_buf(), source };
@@ -574,9 +585,8 @@ impl Log {
         let mut dirty = 0u64;
         let mut is_overdue = false;
         for (segment, next) in self.segments.iter().zip(self.segments.iter().skip(1)).skip(first) {
-            let age = now
-                .0
-                .saturating_sub(segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?);
+            let newest = segment.newest_time(self.file_lag_ms, &self.dir).map_err(failed)?;
+            let age = now.0.saturating_sub(newest);
             // A producer's clock may be ahead of the broker's.
             let is_young = age.max(0) < topic.min_compaction_lag_ms;
             if next.base > cleanable_end || (next.base > clean_to && is_young) {
@@ -584,66 +594,47 @@ impl Log {
             }
             if next.base > clean_to {
                 dirty += segment.bytes_len;
-                if let Some(lag_max) = topic.max_compaction_lag_ms.filter(|_| !is_overdue) {
+                if !is_overdue && let Some(lag_max) = topic.max_compaction_lag_ms {
                     let oldest = segment.oldest_time(&self.dir).map_err(failed)?;
-                    is_overdue = now.0.saturating_sub(
-                        segment.held_since.map_or(oldest, |since| since.0.min(oldest)),
-                    ) > lag_max;
+                    let since = segment.held_since.map_or(oldest, |since| since.0.min(oldest));
+                    is_overdue = now.0.saturating_sub(since) > lag_max;
                 }
             }
             end = next.base;
-            let base = segment.base;
-            let bytes_len = segment.bytes_len;
-            let aborted_count = segment.aborted.count();
-            let created_at = segment.created_at;
-            let reaches_end = self.integrity.dense_from.is_some_and(|from| base >= from);
             sources.push(SourceSegment {
-                base,
+                base: segment.base,
                 end,
-                bytes_len,
-                aborted_count,
+                bytes_len: segment.bytes_len,
+                aborted_count: segment.aborted.count(),
                 digest: segment.health.digest,
-                reaches_end,
-                created_at,
+                reaches_end: self.integrity.dense_from.is_some_and(|from| segment.base >= from),
+                created_at: segment.created_at,
             });
         }
+
         let all: u64 = sources.iter().map(|source| source.bytes_len).sum();
         let is_due = dirty_ratio
             .is_none_or(|ratio| dirty > 0 && (dirty as f64 > ratio * (all as f64) || is_overdue));
         if sources.is_empty() || !is_due {
             return Ok(None);
         }
+
         // The whole first segment is compacted, including records below the log start offset.
         let aborted = self
             .aborted(sources.first().map_or(self.start, |source| source.base), end)
             .map_err(|error| failed(io::Error::other(error)))?;
-        let last_of = |producer: &Producer| match producer.batches.back() {
-            Some(batch) => LastOfProducer::Records { last: batch.last.get() },
-            None => LastOfProducer::Marker { epoch: producer.epoch },
-        };
-        let last_of_producers = self
-            .producers
-            .entries
-            .iter()
-            .map(|(id, producer)| (*id, last_of(producer)))
-            .collect_map();
-        let rules = CleanRules {
-            now,
-            delete_retention_ms: topic.delete_retention_ms,
-            keeps_ends: false,
-            aborted: AbortedRanges::new(&aborted),
-            last_of_producers,
-            last: end.get().checked_sub(1),
-        };
+        let rules = self.clean_rules(now, &aborted, end);
+
         self.write_removal_bounds()?;
         // A transaction that is open in one of these snapshots may lose its marker. Recovery from
         // that snapshot would leave it open forever.
-        sources.iter().try_for_each(|source| {
-            FileOp::Remove(FileKind::Snapshot.path(&self.dir, source.base)).apply()
-        })?;
+        for source in &sources {
+            FileOp::Remove(FileKind::Snapshot.path(&self.dir, source.base)).apply()?;
+        }
         if self.gapless_from.is_some_and(|from| from < end) {
             self.move_gapless_marker(Some(end))?;
         }
+
         Ok(Some(CompactJob {
             dir: Arc::clone(&self.dir),
             sources,
@@ -657,6 +648,25 @@ impl Log {
             keys_max: usize::MAX,
             missed: None,
         }))
+    }
+
+    /// Returns the rules for a compaction up to `end`.
+    fn clean_rules(&self, now: WallMs, aborted: &[AbortedTxn], end: Offset) -> CleanRules {
+        let last_of = |producer: &Producer| match producer.batches.back() {
+            Some(batch) => LastOfProducer::Records { last: batch.last.get() },
+            None => LastOfProducer::Marker { epoch: producer.epoch },
+        };
+        let producers = self.producers.entries.iter();
+        CleanRules {
+            now,
+            delete_retention_ms: self.config.topic.delete_retention_ms,
+            keeps_ends: false,
+            aborted: AbortedRanges::new(aborted),
+            last_of_producers: producers
+                .map(|(id, producer)| (*id, last_of(producer)))
+                .collect_map(),
+            last: end.get().checked_sub(1),
+        }
     }
 
     /// Swaps a compacted segment in. Returns `false`, which stops the job, if retention, truncation
@@ -697,6 +707,7 @@ impl Log {
                 io::ErrorKind::NotFound.into(),
             ));
         }
+
         self.swap(output)?;
         self.removal.blocked_to = self.removal.blocked_to.max(output.blocked_to);
         if let Some(to) = output.clean_to {
@@ -708,13 +719,16 @@ impl Log {
 
     /// Removes the segments that a swap replaces from the manifest.
     pub(in crate::log) fn prepare_swap(&mut self, output: &Compacted) -> Result<(), LogError> {
-        let Some(last) = output.sources.last().filter(|_| !output.segments.is_empty()) else {
+        if output.segments.is_empty() {
             return Ok(());
-        };
+        }
+        let Some(last) = output.sources.last() else { return Ok(()) };
         self.integrity.dense_from = self.integrity.dense_from.map(|from| from.max(last.end));
         self.integrity.swaps_count += 1;
         self.withdraw(|manifest| {
-            output.sources.iter().for_each(|source| _ = manifest.segments.remove(&source.base))
+            for source in &output.sources {
+                manifest.segments.remove(&source.base);
+            }
         })
     }
 
@@ -725,8 +739,17 @@ impl Log {
         self.prepare_swap(output)?;
         let Some(mut new) = output.segments.pop() else { return Ok(()) };
         let at = self.segment_of(new.base);
+
         let mut taken = 0;
-        let done = steps.into_iter().try_for_each(|step| step.apply().map(|()| taken += 1));
+        let mut done = Ok(());
+        for step in steps {
+            done = step.apply();
+            if done.is_err() {
+                break;
+            }
+            taken += 1;
+        }
+
         // Without aborted transactions, the first step changes nothing.
         let has_aborted = new.aborted.count() > 0
             || output.sources.first().is_some_and(|old| old.aborted_count > 0);
@@ -739,7 +762,7 @@ impl Log {
         }
         if taken >= STEPS_UNTIL_LOG {
             output.segments = self.segments.splice(at..at + output.sources.len(), [new]).collect();
-        } else if let Some(old) = self.segments.get_mut(at).filter(|_| is_changed) {
+        } else if is_changed && let Some(old) = self.segments.get_mut(at) {
             old.discard_indexes();
             old.aborted = new.aborted;
         }

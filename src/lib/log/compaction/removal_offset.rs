@@ -122,9 +122,8 @@ impl Log {
         let copy = self.dir.join(STALE_COPY);
         if !copy.exists() {
             let work = copy.with_extension("tmp");
-            link_files(&self.dir, &work)
-                .and_then(|()| std::fs::rename(&work, &copy))
-                .map_err(io_at(work))?;
+            link_files(&self.dir, &work).map_err(io_at(&work))?;
+            std::fs::rename(&work, &copy).map_err(io_at(work))?;
         }
         self.removal.has_stale_copy = true;
         Ok(copy)
@@ -150,11 +149,11 @@ fn link_files(dir: &Path, to: &Path) -> io::Result<()> {
         let entry = entry?;
         let name = entry.file_name();
         let from = entry.path();
-        if from.is_file()
-            && name != MANIFEST
-            && name != SPARE
-            && std::fs::hard_link(&from, to.join(&name)).is_err()
-        {
+        if !from.is_file() || name == MANIFEST || name == SPARE {
+            continue;
+        }
+        let linked = std::fs::hard_link(&from, to.join(&name));
+        if linked.is_err() {
             std::fs::copy(&from, to.join(&name))?;
         }
     }

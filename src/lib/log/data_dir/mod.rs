@@ -22,9 +22,7 @@ use crate::os::{
     sync_all, sync_folder, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
-use crate::types::{
-    BrokerId, CollectMap as _, Offset, OrderBy as _, TopicId, TopicPartition, Uuid,
-};
+use crate::types::{BrokerId, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
 
 /// One offset per partition, as stored in a checkpoint file.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -110,21 +108,25 @@ fn boot_fingerprint(path: &Path) -> Result<[String; 2], FolderError> {
             .unwrap_or_default();
         format!(" {} {}", file.ino(), created_at.as_nanos())
     };
+
     let boot = boot_id().map_err(io_at(Path::new(crate::os::sys::BOOT_ID_SOURCE)))?;
     let dir = fs::metadata(path).map_err(io_at(path))?;
     let lock = fs::metadata(path.join(LOCK)).map(|lock| which(&lock)).unwrap_or_default();
+
     // A partition directory may be a symlink to another disk.
-    let links = fs::read_dir(path)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_symlink()));
-    let devices: BTreeSet<u64> = links
-        .filter_map(|link| Some(identity_of(&link.path()).ok()?.0))
-        .chain([dir.dev()])
-        .collect();
-    let mounts = devices.into_iter().map(|device| format!(" {}", mount_id(device).unwrap_or(0)));
-    Ok([boot + &which(&dir), [lock].into_iter().chain(mounts).collect()])
+    let mut devices = BTreeSet::from([dir.dev()]);
+    for entry in fs::read_dir(path).into_iter().flatten().flatten() {
+        let is_symlink = entry.file_type().is_ok_and(|kind| kind.is_symlink());
+        if is_symlink && let Ok((device, _)) = identity_of(&entry.path()) {
+            devices.insert(device);
+        }
+    }
+    let mut mounts = lock;
+    for device in devices {
+        let mount = mount_id(device).unwrap_or(0);
+        mounts += &format!(" {mount}");
+    }
+    Ok([boot + &which(&dir), mounts])
 }
 
 /// How the last run on the data directory ended.
@@ -135,10 +137,12 @@ pub(in crate::log) fn last_shutdown(path: &Path) -> Shutdown {
     };
     let same_boot =
         || fs::read_to_string(path.join(BOOT)).is_ok_and(|stored| is_current(stored.trim()));
-    match path.join(CLEAN).exists() {
-        true => Shutdown::Clean,
-        false if same_boot() => Shutdown::ProcessDied,
-        false => Shutdown::PowerLost,
+    if path.join(CLEAN).exists() {
+        Shutdown::Clean
+    } else if same_boot() {
+        Shutdown::ProcessDied
+    } else {
+        Shutdown::PowerLost
     }
 }
 
@@ -217,12 +221,12 @@ impl DataFolder {
     /// Fails if the path no longer leads to this directory because it was moved, deleted or
     /// unmounted. The next start would not find data written after that.
     pub fn check_in_place(&self) -> Result<(), FolderError> {
-        match identity_of(&self.path).map_err(io_at(&self.path))? == self.identity {
-            true => Ok(()),
-            false => Err(io_at(&self.path)(io::Error::other(
-                "the directory was replaced after the broker started",
-            ))),
+        let identity = identity_of(&self.path).map_err(io_at(&self.path))?;
+        if identity != self.identity {
+            let error = io::Error::other("the directory was replaced after the broker started");
+            return Err(io_at(&self.path)(error));
         }
+        Ok(())
     }
 
     /// Returns whether `path` is a data directory, that is, whether it has a `meta.properties`.
@@ -233,7 +237,11 @@ impl DataFolder {
     /// Returns whether another process has locked the directory. Creates no files.
     pub fn is_in_use(path: &Path) -> bool {
         let lock = path.join(LOCK);
-        lock.exists() && matches!(LockFile::take(&lock), Ok(None))
+        if !lock.exists() {
+            return false;
+        }
+        let taken = LockFile::take(&lock);
+        matches!(taken, Ok(None))
     }
 
     /// Returns whether the files of a directory have everything that its broker wrote, which is not
@@ -246,7 +254,8 @@ impl DataFolder {
     /// crash. Renaming it does not undo this.
     pub(crate) fn trust_copy(path: &Path) -> io::Result<()> {
         fs::write(path.join(LOCK), "")?;
-        fs::write(path.join(BOOT), boot_fingerprint(path).map_err(io::Error::other)?.concat())
+        let boot = boot_fingerprint(path).map_err(io::Error::other)?.concat();
+        fs::write(path.join(BOOT), boot)
     }
 
     /// Returns the directory's path.
@@ -307,7 +316,10 @@ impl DataFolder {
         for entry in fs::read_dir(&self.path).map_err(io_at(&self.path))? {
             let entry = entry.map_err(io_at(&self.path))?;
             let dir = entry.path();
-            let Some(tp) = partition_of(&dir).filter(|_| dir.is_dir()) else { continue };
+            let Some(tp) = partition_of(&dir) else { continue };
+            if !dir.is_dir() {
+                continue;
+            }
             let topic_id = self.topic_id(&tp)?;
             if topic_id.is_some() || holds_segment(&dir) {
                 found.push(FoundPartition { topic_id, tp, folder: dir });
@@ -353,9 +365,8 @@ impl DataFolder {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             // Sync the removal. If the marker reappeared after a power loss, recovery would trust
             // logs that were never closed.
-            gone => {
-                gone.and_then(|()| sync_folder(&self.path)).map_err(io_at(&self.path.join(CLEAN)))
-            }
+            Ok(()) => sync_folder(&self.path).map_err(io_at(&self.path.join(CLEAN))),
+            Err(error) => Err(io_at(&self.path.join(CLEAN))(error)),
         }
     }
 
@@ -377,18 +388,23 @@ impl DataFolder {
     /// the log end offsets. A failure calls [`DataFolder::distrust`].
     pub fn sync(&self) -> Result<(), FolderError> {
         // A partition directory may be a symlink to another disk, or a mount point.
-        let inner = fs::read_dir(&self.path)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|entry| entry.path())
-            .filter(|path| partition_of(path).is_some());
-        let mut devices: BTreeMap<u64, PathBuf> =
-            inner.filter_map(|path| Some((identity_of(&path).ok()?.0, path))).collect_map();
+        let mut devices = BTreeMap::new();
+        for entry in fs::read_dir(&self.path).into_iter().flatten().flatten() {
+            let path = entry.path();
+            if partition_of(&path).is_some()
+                && let Ok((device, _)) = identity_of(&path)
+            {
+                devices.insert(device, path);
+            }
+        }
         devices.insert(self.identity.0, self.path.clone());
-        devices.values().try_for_each(|path| {
-            sync_all(path).inspect_err(|_| self.distrust()).map_err(io_at(path))
-        })
+        for path in devices.values() {
+            if let Err(error) = sync_all(path) {
+                self.distrust();
+                return Err(io_at(path)(error));
+            }
+        }
+        Ok(())
     }
 
     /// Syncs all logs and writes the clean shutdown marker. Call it last, after all logs are
@@ -412,12 +428,11 @@ impl DataFolder {
             return Ok(());
         }
         let mut has_removed = false;
-        for path in self
-            .partitions()?
-            .into_iter()
-            .map(|found| found.folder.join(MANIFEST))
-            .filter(|path| path.exists())
-        {
+        for found in self.partitions()? {
+            let path = found.folder.join(MANIFEST);
+            if !path.exists() {
+                continue;
+            }
             fs::remove_file(&path).map_err(io_at(&path))?;
             has_removed = true;
         }
@@ -474,6 +489,7 @@ pub(in crate::log) fn read_meta(data: &Path) -> Result<Option<FolderMeta>, Folde
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(io_at(&path)(error)),
     };
+
     let value = |key: &str| {
         text.lines()
             .find_map(|line| line.split_once('=').filter(|(name, _)| name.trim() == key))

@@ -34,14 +34,18 @@ pub(crate) fn audit_data_folder(data: &Path) -> Vec<FolderError> {
         Checkpoint::Cleaned,
     ];
     // A ZooKeeper-mode broker writes `broker.id`, and its directory can be inspected all the same.
-    let meta = read_meta(data).err().filter(|error| {
+    let meta_error = read_meta(data).err().filter(|error| {
         matches!(error, FolderError::Io { .. }) || data.join(crate::types::files::QUORUM).exists()
     });
-    checkpoints
-        .into_iter()
-        .filter_map(|which| checkpoint::read(data, which).err())
-        .chain(meta)
-        .collect()
+
+    let mut errors = Vec::new();
+    for which in checkpoints {
+        if let Err(error) = checkpoint::read(data, which) {
+            errors.push(error);
+        }
+    }
+    errors.extend(meta_error);
+    errors
 }
 
 /// Returns the damage that a broker would find in the partition directory `dir` of the data
@@ -54,17 +58,19 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
     let invalid =
         |file: PathBuf, cause: &str| DamageReport { file, cause: cause.to_owned(), offsets: None };
     let list = |kind| files_of(kind, dir).map_err(io::Error::other);
+
     let stored = StoredManifest::read(dir).map_err(named(MANIFEST.into()))?;
-    let mut found = Vec::from_iter(
-        matches!(stored, StoredManifest::Corrupt)
-            .then(|| invalid(dir.join(MANIFEST), "checksum mismatch")),
-    );
+    let mut found = Vec::new();
+    if matches!(stored, StoredManifest::Corrupt) {
+        found.push(invalid(dir.join(MANIFEST), "checksum mismatch"));
+    }
     for at in list(FileKind::Snapshot)? {
         let path = FileKind::Snapshot.path(dir, at);
         if read_snapshot(dir, at).map_err(named(path.clone()))?.is_none() && path.exists() {
             found.push(invalid(path, "checksum mismatch"));
         }
     }
+
     let manifest = stored.valid();
     let mut epochs = read_epochs(dir).map_err(io::Error::other)?.unwrap_or_default();
     let mut bases = BTreeSet::from_iter(list(FileKind::Log)?);
@@ -76,11 +82,16 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
                 || manifest.is_some_and(|it| it.segments.contains_key(base))
         };
         let bases: Vec<Offset> = bases.iter().copied().filter(exists).collect();
-        let scrub = |(i, base): (usize, &Offset)| {
-            audit_segment(dir, *base, bases.get(i + 1).copied(), manifest, gapless_from).transpose()
-        };
-        bases.iter().enumerate().filter_map(scrub).collect()
+        let mut reports = Vec::new();
+        for (i, base) in bases.iter().enumerate() {
+            let next = bases.get(i + 1).copied();
+            if let Some(report) = audit_segment(dir, *base, next, manifest, gapless_from)? {
+                reports.push(report);
+            }
+        }
+        Ok(reports)
     };
+
     if let Some(mut known) = manifest.clone() {
         for epochs in [&mut epochs, &mut known.epochs] {
             epochs.truncate(known.end);
@@ -97,26 +108,23 @@ pub(crate) fn audit(data: &Path, dir: &Path) -> io::Result<Vec<DamageReport>> {
     if found.is_empty() && scrub_all(manifest.as_ref())?.is_empty() {
         return Ok(found);
     }
+
     // Only now is the state of the data directory read, which would be slow for each of thousands
     // of partitions.
     let shutdown = last_shutdown(data);
     if shutdown == Shutdown::PowerLost {
         found.clear();
     }
-    let checkpointed = |which| {
-        partition_of(dir)
-            .and_then(|tp| checkpoint::read(data, which).ok()?.remove(&tp))
-            .unwrap_or_default()
-    };
-    let manifest = manifest.filter(|_| !checkpoint::lack_checksums(data));
-    let manifest = manifest.map(|it| {
-        it.binding_after(
-            shutdown,
-            checkpointed(Checkpoint::RecoveryPoint),
-            checkpointed(Checkpoint::LogStart),
-        )
-    });
-    found.extend(scrub_all(manifest.as_ref())?);
+    let mut binding = None;
+    if let Some(manifest) = manifest
+        && !checkpoint::lack_checksums(data)
+    {
+        let recovery_point = checkpointed(data, dir, Checkpoint::RecoveryPoint);
+        let log_start = checkpointed(data, dir, Checkpoint::LogStart);
+        binding = Some(manifest.binding_after(shutdown, recovery_point, log_start));
+    }
+    let damage = scrub_all(binding.as_ref())?;
+    found.extend(damage);
     Ok(found)
 }
 
@@ -137,7 +145,8 @@ fn audit_segment(
     let is_closed = entry.is_some_and(|entry| entry.state != SegmentState::Active)
         || next.is_some_and(|next| len_of(next) > 0);
     let end = next.or(exact.map(|entry| entry.end)).or(Offset::new(i64::MAX)).unwrap_or(base);
-    let known = manifest.filter(|_| exact.is_some());
+
+    let known = if exact.is_some() { manifest } else { None };
     let batches = BatchChecker {
         offsets: base..end,
         dense_from: known.and_then(|manifest| manifest.dense_from),
@@ -145,6 +154,7 @@ fn audit_segment(
         epochs: known.map(|manifest| manifest.epochs.clone()).unwrap_or_default(),
         epochs_from: known.map_or(end, |manifest| manifest.epochs_from.max(manifest.start)),
     };
+
     // Recovery rebuilds missing indexes, and finishes an interrupted compaction.
     let has_indexes =
         [FileKind::Index, FileKind::TimeIndex].iter().all(|kind| kind.path(dir, base).exists())
@@ -160,6 +170,7 @@ fn audit_segment(
         max_timestamp: None,
         is_closed,
     };
+
     let (bytes_len, digest) =
         exact.map_or((file_len, None), |entry| (entry.bytes_len, entry.digest));
     let mut job = ScrubJob::new(
@@ -214,7 +225,13 @@ pub(crate) fn has_recorded_damage(dir: &Path) -> bool {
 
 /// The checkpointed start offset of the log in `dir`.
 pub(crate) fn recorded_start(dir: &Path) -> Offset {
-    partition_of(dir)
-        .and_then(|tp| checkpoint::read(dir.parent()?, Checkpoint::LogStart).ok()?.remove(&tp))
-        .unwrap_or_default()
+    let Some(data) = dir.parent() else { return Offset::default() };
+    checkpointed(data, dir, Checkpoint::LogStart)
+}
+
+/// Reads the entry of the log in `dir` from a checkpoint. Returns 0 if there is no valid one.
+fn checkpointed(data: &Path, dir: &Path, which: Checkpoint) -> Offset {
+    let Some(tp) = partition_of(dir) else { return Offset::default() };
+    let offsets = checkpoint::read(data, which).unwrap_or_default();
+    offsets.get(&tp).copied().unwrap_or_default()
 }

@@ -103,9 +103,10 @@ pub(crate) struct DamageReport {
 impl std::fmt::Display for DamageReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}", self.cause)?;
-        self.offsets.iter().try_for_each(|lost| {
-            write!(f, "; offsets {} to {} are affected", lost.start, lost.end.get() - 1)
-        })
+        if let Some(lost) = &self.offsets {
+            write!(f, "; offsets {} to {} are affected", lost.start, lost.end.get() - 1)?;
+        }
+        Ok(())
     }
 }
 
@@ -257,9 +258,9 @@ impl Log {
     /// Requests a scrub of the segments that hold these offsets.
     pub(crate) fn suspect(&self, offsets: Range<Offset>) {
         let segments = self.segments.iter().skip(self.segment_of(offsets.start));
-        segments
-            .take_while(|segment| segment.base < offsets.end)
-            .for_each(|segment| segment.health.suspect());
+        for segment in segments.take_while(|segment| segment.base < offsets.end) {
+            segment.health.suspect();
+        }
     }
 
     /// Turns an error about damage into one that clients retry, for as long as a repair may
@@ -298,9 +299,10 @@ impl Log {
     /// Fails if the producer state is partial and the transaction spans damaged offsets. A commit
     /// marker there would mean that the entry covers committed records.
     pub(in crate::log) fn check_abort(&self, txn: &AbortedTxn) -> Result<(), ReadError> {
-        for (i, segment) in
-            self.segments.iter().enumerate().take_while(|_| self.integrity.has_partial_producers)
-        {
+        if !self.integrity.has_partial_producers {
+            return Ok(());
+        }
+        for (i, segment) in self.segments.iter().enumerate() {
             let is_spanned =
                 |hole: &Range<Offset>| txn.first < hole.end.get() && txn.last >= hole.end.get();
             if let Some(damage) = &segment.health.damage
@@ -358,12 +360,12 @@ impl Log {
             Some(run) => (run.bytes.start, to.min(run.bytes.end)),
             None => (segment.position_before(from, &self.dir)?, to),
         };
-        let (first, mut position, mut end) = match health
-            .verified
-            .get()
-            .filter(|(first, last, _)| (*first..=*last).contains(&begin))
-        {
-            _ if begin >= health.unverified_end.get() => return Ok(()),
+        if begin >= health.unverified_end.get() {
+            return Ok(());
+        }
+        let verified =
+            health.verified.get().filter(|(first, last, _)| (*first..=*last).contains(&begin));
+        let (first, mut position, mut end) = match verified {
             _ if run.is_some() => (begin, begin, None),
             Some((_, last, _)) if to <= last => return Ok(()),
             Some((first, last, end)) => (first, last, Some(end)),
@@ -374,10 +376,12 @@ impl Log {
                 (begin, earlier, (earlier == 0).then_some(segment.base))
             }
         };
+
         let slice = segment.lease(position.min(to), to, &self.dir)?;
         if source == ReadFrom::Memory && !slice.is_in_memory() {
             return Err(ReadError::OnDisk(Uncached::Slice(slice)));
         }
+
         let failed = |flaw: Flaw| {
             health.suspect();
             segment.read_error(&flaw)
@@ -386,8 +390,13 @@ impl Log {
         let mut reader = BatchReader::new(&slice.file, to);
         let mut follows_gap = false;
         while position < to {
-            let batch =
-                reader.batch_at(position).inspect_err(|error| health.suspect_after(error))?;
+            let batch = match reader.batch_at(position) {
+                Ok(batch) => batch,
+                Err(error) => {
+                    health.suspect_after(&error);
+                    return Err(error.into());
+                }
+            };
             let batch = batch.map_err(|source| failed(Flaw::Batch { position, source }))?;
             let offsets = checker.check(&batch, position, end).map_err(failed)?;
             // The records of a batch with a wrong epoch are still worth serving if the segment
@@ -405,7 +414,11 @@ impl Log {
             end = Some(offsets.end);
             position += batch.bytes().len() as u64;
         }
-        let Some(end) = end.filter(|_| run.is_none()) else { return Ok(()) };
+
+        if run.is_some() {
+            return Ok(());
+        }
+        let Some(end) = end else { return Ok(()) };
         if to == segment.bytes_len && checker.ends_early(end) {
             return Err(failed(Flaw::EndsEarly));
         }

@@ -117,12 +117,13 @@ impl Manifest {
         let ["offsets", start, end, dense_from, epochs_from] = lines.next()?[..] else {
             return None;
         };
+
         let mut epochs = Epochs::default();
         let mut segments = BTreeMap::new();
         for line in lines {
             match line[..] {
                 ["epoch", epoch, start] => {
-                    _ = epochs.assign(LeaderEpoch::new(epoch.parse().ok()?)?, offset(start)?)
+                    epochs.assign(LeaderEpoch::new(epoch.parse().ok()?)?, offset(start)?);
                 }
                 [
                     "segment",
@@ -156,6 +157,7 @@ impl Manifest {
                 _ => return None,
             }
         }
+
         Some(Manifest {
             partition: partition.to_owned(),
             topic_id: TopicId::parse(topic_id)?,
@@ -181,23 +183,13 @@ impl Manifest {
         for (epoch, start) in self.epochs.iter() {
             let _ = writeln!(text, "epoch {epoch} {start}");
         }
-        for (
-            base,
-            SegmentEntry {
-                end,
-                bytes_len,
-                state,
-                digest,
-                aborted_count,
-                aborted_checksum,
-                max_timestamp,
-            },
-        ) in &self.segments
-        {
-            let state = state.name();
-            let digest = or_dash(*digest);
-            let timestamp = or_dash(max_timestamp.map(|it| it.timestamp));
-            let at = or_dash(max_timestamp.map(|it| it.offset));
+
+        for (base, entry) in &self.segments {
+            let SegmentEntry { end, bytes_len, aborted_count, aborted_checksum, .. } = entry;
+            let state = entry.state.name();
+            let digest = or_dash(entry.digest);
+            let timestamp = or_dash(entry.max_timestamp.map(|it| it.timestamp));
+            let at = or_dash(entry.max_timestamp.map(|it| it.offset));
             let _ = writeln!(
                 text,
                 "segment {base} {end} {bytes_len} {state} {digest} {aborted_count} \
@@ -244,7 +236,8 @@ impl Manifest {
             entry.end = to;
             entry.digest = None;
         }
-        (self.start, self.end) = (self.start.min(to), self.end.min(to));
+        self.start = self.start.min(to);
+        self.end = self.end.min(to);
         self.epochs.truncate(to);
     }
 
@@ -257,6 +250,7 @@ impl Manifest {
         if stored == text.as_bytes() || (is_absent && self.end == Offset::ZERO) {
             return Ok(());
         }
+
         match write_file(path, text.as_bytes()) {
             Err(error)
                 if is_disk_full(&error) && text.len() <= stored.len().next_multiple_of(512) =>
@@ -333,8 +327,8 @@ impl Log {
         // memory.
         if !self.is_poisoned() && self.truncation == TruncationState::Idle {
             self.integrity.dense_from.get_or_insert(self.end);
-            self.integrity.is_manifest_stale =
-                self.manifest().write(&self.dir.join(MANIFEST)).is_err();
+            let written = self.manifest().write(&self.dir.join(MANIFEST));
+            self.integrity.is_manifest_stale = written.is_err();
         }
     }
 

@@ -119,20 +119,23 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         let mut out = BufWriter::new(File::create(path)?);
         let needs_peers = job.is_whole_log || !self.holes(old).is_empty();
         let intact = Run { offsets: old.offsets.clone(), bytes: 0..old.bytes_len };
+
         let mut next = self.wanted(old).start;
         let mut offsets_count = 0;
         while next < old.offsets.end {
             let own = old.damage.as_ref().map_or(Some(&intact), |damage| damage.run_at(next));
             let supply = if needs_peers { self.fetch(old, next)? } else { None };
             if let Some(supply) = supply
-                .filter(|supply| supply.offsets.start <= next || job.is_whole_log || own.is_none())
+                && (supply.offsets.start <= next || job.is_whole_log || own.is_none())
             {
                 // A peer's gap must not skip batches that are valid here.
                 let skipped = self
                     .holes(old)
                     .into_iter()
                     .find(|hole| hole.contains(&next) && hole.end < supply.offsets.start);
-                if let Some(hole) = skipped.filter(|_| !job.is_whole_log) {
+                if !job.is_whole_log
+                    && let Some(hole) = skipped
+                {
                     next = hole.end;
                     continue;
                 }
@@ -141,6 +144,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
                 next = supply.offsets.end;
                 continue;
             }
+
             let run = own.ok_or(RepairError::NoCopy(next))?;
             if !run.bytes.is_empty() {
                 let file = LogFile::open_to_read(&FileKind::Log.path(&job.dir, old.offsets.start))?;
@@ -156,13 +160,14 @@ impl<'a, 'b> Refetcher<'a, 'b> {
                         .corrected_epoch(header)
                         .unwrap_or(header.leader_epoch)
                         .to_be_bytes();
-                    [&bytes[..PREFIX_LEN], &epoch, &bytes[MAGIC_AT..]]
-                        .iter()
-                        .try_for_each(|part| out.write_all(part))
+                    out.write_all(&bytes[..PREFIX_LEN])?;
+                    out.write_all(&epoch)?;
+                    out.write_all(&bytes[MAGIC_AT..])
                 })?;
             }
             next = run.offsets.end;
         }
+
         out.flush()?;
         Ok(Refetched { has_gaps: offsets_count < (old.offsets.end - old.offsets.start).get() })
     }
@@ -170,11 +175,13 @@ impl<'a, 'b> Refetcher<'a, 'b> {
     /// Asks the peers for the batches of `old` from `from` on. Without compaction, a gap there is
     /// accepted only if every peer has responded and none has the offset.
     fn fetch(&mut self, old: &OldSegment, from: Offset) -> io::Result<Option<Supply>> {
-        let first = self.current.filter(|i| self.peers[*i].is_in_sync).unwrap_or(0);
+        let current_in_sync = self.current.filter(|i| self.peers[*i].is_in_sync);
+        let first = current_in_sync.unwrap_or(0);
         let count = self.peers.len();
-        let mut after_gap = Vec::new();
         let mut order: Vec<usize> = (0..count).map(|i| (first + i) % count).collect();
         order.order_by_key(|i| !self.peers[*i].is_in_sync);
+
+        let mut after_gap = Vec::new();
         for i in order {
             if self.job.is_whole_log
                 && !self.peers[i].is_in_sync
@@ -182,33 +189,38 @@ impl<'a, 'b> Refetcher<'a, 'b> {
             {
                 break;
             }
+
             let peer = &mut self.peers[i];
-            let (bytes, is_verified) =
-                match if peer.is_unavailable { PeerRead::Unavailable } else { (peer.read)(from) } {
-                    PeerRead::Verified(bytes) => (bytes, true),
-                    PeerRead::Unverified(bytes) if !self.job.is_whole_log => (bytes, false),
-                    read @ (PeerRead::Unverified(_) | PeerRead::Unavailable) => {
-                        self.has_outdated_peer |= matches!(read, PeerRead::Unverified(_));
-                        peer.is_unavailable = true;
-                        if self.job.is_whole_log && self.current == Some(i) {
-                            return Err(io::Error::other(
-                                "the replica that supplied the records stopped responding",
-                            ));
-                        }
-                        continue;
+            let read = if peer.is_unavailable { PeerRead::Unavailable } else { (peer.read)(from) };
+            let (bytes, is_verified) = match read {
+                PeerRead::Verified(bytes) => (bytes, true),
+                PeerRead::Unverified(bytes) if !self.job.is_whole_log => (bytes, false),
+                read @ (PeerRead::Unverified(_) | PeerRead::Unavailable) => {
+                    self.has_outdated_peer |= matches!(read, PeerRead::Unverified(_));
+                    peer.is_unavailable = true;
+                    if self.job.is_whole_log && self.current == Some(i) {
+                        return Err(io::Error::other(
+                            "the replica that supplied the records stopped responding",
+                        ));
                     }
-                };
+                    continue;
+                }
+            };
+
             let Some(supply) = self.accept(old, from, &bytes) else { continue };
             if supply.offsets.start <= from || self.job.is_whole_log {
                 self.current = Some(i);
                 return Ok(Some(supply));
             }
-            after_gap.extend(is_verified.then_some(supply));
+            if is_verified {
+                after_gap.push(supply);
+            }
         }
-        Ok(after_gap
-            .into_iter()
-            .min_by_key(|supply| supply.offsets.start)
-            .filter(|_| !self.peers.iter().any(RepairSource::is_unavailable)))
+
+        if self.peers.iter().any(RepairSource::is_unavailable) {
+            return Ok(None);
+        }
+        Ok(after_gap.into_iter().min_by_key(|supply| supply.offsets.start))
     }
 
     /// The leading batches of a response that belong into the replacement of `old`.
@@ -217,14 +229,17 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         let end = old.offsets.end;
         // The log start offset may lie inside a batch.
         let lowest = if from == log.offsets.start { old.offsets.start } else { from };
-        let (mut taken, mut bytes_len): (Option<Range<Offset>>, usize) = (None, 0);
+
+        let mut taken: Option<Range<Offset>> = None;
+        let mut bytes_len = 0;
         for batch in split_batches(bytes).map_while(Result::ok) {
-            let Some(offsets) = offsets_of(batch.header()).filter(|_| batch.check_crc().is_ok())
-            else {
+            let Some(offsets) = offsets_of(batch.header()) else { break };
+            if batch.check_crc().is_err() {
                 break;
-            };
-            let epoch =
-                log.epochs.at(offsets.start.max(from)).filter(|_| offsets.start < log.offsets.end);
+            }
+
+            let is_in_log = offsets.start < log.offsets.end;
+            let epoch = if is_in_log { log.epochs.at(offsets.start.max(from)) } else { None };
             let follows = match &taken {
                 Some(taken) => {
                     offsets.start == taken.end
@@ -235,6 +250,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
             if !follows || epoch.is_some_and(|epoch| epoch.get() != batch.header().leader_epoch) {
                 break;
             }
+
             if offsets.end > end {
                 taken = taken.or((offsets.start >= end).then_some(end..end));
                 break;

@@ -107,7 +107,10 @@ impl RepairJob {
         let targets = &self.segments[self.first..];
         let work = self.dir.join(REPAIRING);
         let mut refetcher = Refetcher::new(self, peers);
-        targets.iter().try_for_each(|old| refetcher.probe(old))?;
+        for old in targets {
+            refetcher.probe(old)?;
+        }
+
         remove_tree(&work)?;
         // An attempt that cannot succeed would fill the disk for the other partitions.
         let needed: u64 = targets
@@ -115,12 +118,12 @@ impl RepairJob {
             .filter(|old| self.is_whole_log || old.has_bad_records)
             .map(|old| old.bytes_len)
             .sum();
-        if disk_space(&self.dir)
-            .is_ok_and(|space| space.bytes_total > 0 && space.bytes_usable < needed)
-        {
+        let space = disk_space(&self.dir);
+        if space.is_ok_and(|space| space.bytes_total > 0 && space.bytes_usable < needed) {
             return Err(io::Error::from(io::ErrorKind::StorageFull).into());
         }
         std::fs::create_dir(&work)?;
+
         let mut output = Replacements {
             dir: Arc::clone(&self.dir),
             segments: Vec::new(),
@@ -129,53 +132,74 @@ impl RepairJob {
         };
         let mut producers = Producers::default();
         for old in targets {
-            let base = old.offsets.start;
-            let has_records = self.is_whole_log || old.has_bad_records;
-            let path = FileKind::Log.path(if has_records { &work } else { &self.dir }, base);
-            if has_records && (refetcher.write(old, &path)?.has_gaps || self.is_whole_log) {
-                output.gaps_end = Some(old.offsets.end);
-            }
-            let listed = self.intact_txn_index(old)?;
-            if listed.is_none() && !self.is_whole_log {
-                producers =
-                    self.producers_at(base, output.gaps_end.is_none() && !self.is_compacted)?;
-            }
-            let mut segment = Segment::empty(base, old.created_at);
-            let mut aborted = Vec::new();
-            self.for_batches(&path, old, |batch| {
-                let header = batch.header();
-                segment.record_append(header, &work, self.index_interval_bytes);
-                aborted.extend(match &listed {
-                    Some(listed) => listed
-                        .binary_search_by_key(&header.base_offset, |txn| txn.last)
-                        .ok()
-                        .map(|at| listed[at]),
-                    None => producers.apply(header, marker_of(header, batch.bytes())),
-                });
-            })?;
-            if !has_records && segment.bytes_len != old.bytes_len {
-                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-            }
-            producers.settle(old.offsets.end);
-            segment.add_aborted(aborted, &work)?;
-            segment.seal(&work)?;
-            sync_segment(&work, base)?;
-            segment.release_resources();
-            // A hard link keeps the swap from freeing a large file under the lock.
-            let _ = std::fs::hard_link(
-                FileKind::Log.path(&self.dir, base),
-                work.join(format!("{base}.old")),
-            );
-            output.segments.push(Replacement {
-                segment,
-                has_records,
-                damaged_file: old.damage.as_ref().map(|damage| damage.flaw.file()),
-            });
+            self.build_replacement(old, &work, &mut refetcher, &mut producers, &mut output)?;
         }
+
         sync_folder(&work)?;
         // Damaged segments are swapped last, so that an interrupted swap is repeated as a whole.
         output.segments.order_by_key(|new| new.damaged_file == Some(FileKind::Log));
         Ok(output)
+    }
+
+    /// Writes and syncs the replacement of `old` in `work`, and adds it to `output`. `producers`
+    /// carries the producer state from one segment to the next.
+    fn build_replacement(
+        &self,
+        old: &OldSegment,
+        work: &Path,
+        refetcher: &mut Refetcher<'_, '_>,
+        producers: &mut Producers,
+        output: &mut Replacements,
+    ) -> Result<(), RepairError> {
+        let base = old.offsets.start;
+        let has_records = self.is_whole_log || old.has_bad_records;
+        let path = FileKind::Log.path(if has_records { work } else { &self.dir }, base);
+        if has_records {
+            let refetched = refetcher.write(old, &path)?;
+            if refetched.has_gaps || self.is_whole_log {
+                output.gaps_end = Some(old.offsets.end);
+            }
+        }
+
+        let listed = self.intact_txn_index(old)?;
+        if listed.is_none() && !self.is_whole_log {
+            *producers =
+                self.producers_at(base, output.gaps_end.is_none() && !self.is_compacted)?;
+        }
+        let mut segment = Segment::empty(base, old.created_at);
+        let mut aborted = Vec::new();
+        self.for_batches(&path, old, |batch| {
+            let header = batch.header();
+            segment.record_append(header, work, self.index_interval_bytes);
+            let ended = match &listed {
+                Some(listed) => listed
+                    .binary_search_by_key(&header.base_offset, |txn| txn.last)
+                    .ok()
+                    .map(|at| listed[at]),
+                None => producers.apply(header, marker_of(header, batch.bytes())),
+            };
+            aborted.extend(ended);
+        })?;
+        if !has_records && segment.bytes_len != old.bytes_len {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+
+        producers.settle(old.offsets.end);
+        segment.add_aborted(aborted, work)?;
+        segment.seal(work)?;
+        sync_segment(work, base)?;
+        segment.release_resources();
+        // A hard link keeps the swap from freeing a large file under the lock.
+        let _ = std::fs::hard_link(
+            FileKind::Log.path(&self.dir, base),
+            work.join(format!("{base}.old")),
+        );
+        output.segments.push(Replacement {
+            segment,
+            has_records,
+            damaged_file: old.damage.as_ref().map(|damage| damage.flaw.file()),
+        });
+        Ok(())
     }
 
     /// The segment's transaction index, if it is intact and still applies.
@@ -207,7 +231,7 @@ impl RepairJob {
             }
             let path = FileKind::Log.path(&self.dir, old.offsets.start);
             self.for_batches(&path, old, |batch| {
-                _ = producers.apply(batch.header(), marker_of(batch.header(), batch.bytes()))
+                producers.apply(batch.header(), marker_of(batch.header(), batch.bytes()));
             })?;
             producers.settle(old.offsets.end);
         }
@@ -271,10 +295,16 @@ impl Replacements {
             };
             let remove = |kind: FileKind| FileOp::Remove(kind.path(&self.dir, segment.base));
             // The marker of a transaction that is open in the snapshot may lie in a gap now.
-            steps.extend(self.gaps_end.map(|_| remove(FileKind::Snapshot)));
+            if self.gaps_end.is_some() {
+                steps.push(remove(FileKind::Snapshot));
+            }
             steps.extend([FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex].map(remove));
-            steps.extend(has_records.then(|| rename(FileKind::Log)));
-            steps.extend((segment.aborted.count() > 0).then(|| rename(FileKind::TxnIndex)));
+            if *has_records {
+                steps.push(rename(FileKind::Log));
+            }
+            if segment.aborted.count() > 0 {
+                steps.push(rename(FileKind::TxnIndex));
+            }
             steps.extend([FileKind::Index, FileKind::TimeIndex].map(rename));
         }
         steps
@@ -284,7 +314,10 @@ impl Replacements {
 impl Drop for Replacements {
     fn drop(&mut self) {
         // The next repair or recovery removes any leftovers.
-        let _ = sync_folder(&self.dir).and_then(|()| remove_tree(&self.dir.join(REPAIRING)));
+        if sync_folder(&self.dir).is_ok() {
+            let _ = remove_tree(&self.dir.join(REPAIRING));
+        }
+
         let mut kept: Vec<PathBuf> = std::fs::read_dir(self.dir.join(QUARANTINE))
             .into_iter()
             .flatten()
@@ -292,7 +325,9 @@ impl Drop for Replacements {
             .map(|it| it.path())
             .collect();
         kept.sort();
-        kept.iter().rev().skip(QUARANTINED_MAX).for_each(|path| _ = std::fs::remove_file(path));
+        for path in kept.iter().rev().skip(QUARANTINED_MAX) {
+            let _ = std::fs::remove_file(path);
+        }
     }
 }
 
@@ -326,6 +361,7 @@ impl Log {
         else {
             return Ok(None);
         };
+
         let is_compacted = self.is_compacted();
         let is_whole_log = is_compacted
             && self.segments[i].health.has_bad_records()
@@ -336,6 +372,7 @@ impl Log {
         if self.active().health.damage.is_some() || (is_whole_log && has_gaps_in_active) {
             self.roll(now).map_err(io_at(&*self.dir))?;
         }
+
         if is_whole_log && self.config.topic.compact {
             // The peer's removal offset may be ahead of this log's, but not of what this replica
             // has reported as compacted.
@@ -348,6 +385,7 @@ impl Log {
             let _ = self.sync_removal_bounds();
             self.cleaned_to = self.start;
         }
+
         let old = |(i, segment): (usize, &Segment)| OldSegment {
             offsets: segment.base..self.segment_end(i),
             bytes_len: segment.bytes_len,
@@ -384,9 +422,10 @@ impl Log {
         {
             return Ok(false);
         }
+
         self.prepare_repair_swap(output, now)?;
         self.truncations_count += 1;
-        let swapped = output.steps().into_iter().try_for_each(FileOp::apply);
+        let swapped = FileOp::apply_all(output.steps());
         for new in &mut output.segments {
             let i = self.segment_of(new.segment.base);
             match swapped {
@@ -396,9 +435,14 @@ impl Log {
                 Err(_) => self.segments[i].mark_damaged(Flaw::Contents),
             }
         }
+
         swapped?;
-        if self.integrity.has_partial_producers && self.repair_stage().is_none() {
-            self.rebuild_producers(now).inspect_err(|error| self.set_poisoned(error))?;
+        if self.integrity.has_partial_producers
+            && self.repair_stage().is_none()
+            && let Err(error) = self.rebuild_producers(now)
+        {
+            self.set_poisoned(&error);
+            return Err(error);
         }
         self.save_manifest();
         Ok(true)
@@ -417,20 +461,25 @@ impl Log {
                 self.move_gapless_marker(Some(end))?;
             }
         }
+
         let intact = output
             .segments
             .iter()
             .filter(|new| new.has_records && new.damaged_file != Some(FileKind::Log));
         self.withdraw(|manifest| {
-            intact.for_each(|new| _ = manifest.segments.remove(&new.segment.base))
+            for new in intact {
+                manifest.segments.remove(&new.segment.base);
+            }
         })?;
+
         for (kind, base) in
             output.segments.iter().filter_map(|new| Some((new.damaged_file?, new.segment.base)))
         {
             // A good copy is on the disk, so the repair continues if the damaged file cannot be
             // kept.
-            let _ = quarantine_path(&self.dir, kind, base, now)
-                .and_then(|to| std::fs::hard_link(kind.path(&self.dir, base), to));
+            if let Ok(to) = quarantine_path(&self.dir, kind, base, now) {
+                let _ = std::fs::hard_link(kind.path(&self.dir, base), to);
+            }
         }
         Ok(())
     }

@@ -98,6 +98,7 @@ impl ScrubJob {
             self.has_bad_snapshot =
                 snapshot::is_corrupt(&FileKind::Snapshot.path(&self.dir, self.base()));
         }
+
         // Opened by name, because the log's own descriptor still reads a file that was deleted or
         // replaced.
         let file = match LogFile::open_to_read(&FileKind::Log.path(&self.dir, self.base())) {
@@ -114,6 +115,7 @@ impl ScrubJob {
         if found < expected || (found > expected && self.expected.is_closed) {
             self.flaw.get_or_insert(Flaw::Length { found, expected });
         }
+
         let from = self.position;
         let end = found.min(expected);
         let was_cold = file.is_uncached_at(limit.min(end).saturating_sub(1));
@@ -138,13 +140,15 @@ impl ScrubJob {
     }
 
     fn step_batch(&mut self, reader: &mut BatchReader<'_>) -> io::Result<Result<(), Flaw>> {
-        let (position, (end, valid_to)) = (self.position, self.valid_end());
+        let position = self.position;
+        let (end, valid_to) = self.valid_end();
         let batch = match reader.batch_at(position) {
             Ok(Ok(batch)) => batch,
             Ok(Err(source)) => return Ok(Err(Flaw::Batch { position, source })),
             Err(error) if is_disk_failure(&error) => return Ok(Err(Flaw::Unreadable { position })),
             Err(error) => return Err(error),
         };
+
         let is_adjacent = valid_to == position;
         let offsets =
             match self.expected.batches.check(&batch, position, is_adjacent.then_some(end)) {
@@ -157,14 +161,21 @@ impl ScrubJob {
         if self.expected.batches.corrected_epoch(batch.header()).is_some() {
             self.flaw.get_or_insert(Flaw::Epoch { position });
         }
-        self.indexes.iter_mut().for_each(|indexes| indexes.observe(&batch, position));
+
+        if let Some(indexes) = &mut self.indexes {
+            indexes.observe(&batch, position);
+        }
         self.digest = self.digest.wrapping_add(digest_of(batch.header()));
         self.gap = (offsets.start > end).then_some((position, end));
         self.position += batch.bytes().len() as u64;
+
         let continues = is_adjacent && (offsets.start == end || self.expected.is_compacted);
         match self.runs.last_mut().filter(|run| continues && position - run.bytes.start < RUN_BYTES)
         {
-            Some(run) => (run.offsets.end, run.bytes.end) = (offsets.end, self.position),
+            Some(run) => {
+                run.offsets.end = offsets.end;
+                run.bytes.end = self.position;
+            }
             None => self.runs.push(Run {
                 offsets: if continues { end..offsets.end } else { offsets },
                 bytes: position..self.position,
@@ -177,27 +188,37 @@ impl ScrubJob {
     /// next header could find a batch that is only the value of a record.
     fn step_over(&mut self, flaw: Flaw, file: &LogFile) {
         // If two batches overlap, the first may be the wrong one if a gap precedes it.
-        if let (Flaw::Offset { .. }, Some((position, end))) = (&flaw, self.gap.take())
-            && let Some(run) = self.runs.pop().filter(|run| run.bytes.start < position)
+        let gap = self.gap.take();
+        if matches!(flaw, Flaw::Offset { .. })
+            && let Some((position, end)) = gap
         {
-            self.runs
-                .push(Run { offsets: run.offsets.start..end, bytes: run.bytes.start..position });
+            let last = self.runs.pop();
+            if let Some(run) = last
+                && run.bytes.start < position
+            {
+                self.runs.push(Run {
+                    offsets: run.offsets.start..end,
+                    bytes: run.bytes.start..position,
+                });
+            }
         }
         self.flaw.get_or_insert(flaw);
         let indexed =
             self.indexes.as_ref().and_then(|indexes| indexes.position_after(self.position));
-        self.position = indexed
-            .into_iter()
-            .chain(stated_end(file, self.position))
-            .fold(self.expected.bytes_len, u64::min);
+        let stated = stated_end(file, self.position);
+        self.position = indexed.into_iter().chain(stated).fold(self.expected.bytes_len, u64::min);
     }
 
     /// Concludes a finished scrub. With `needs_indexes`, even an intact segment is reported as
     /// lacking its indexes.
     pub(in crate::log) fn verdict(&mut self, needs_indexes: bool) -> io::Result<Option<Damage>> {
         assert!(self.is_done());
-        self.failure.take().map_or(Ok(()), Err)?;
-        let ((end, valid_to), offsets) = (self.valid_end(), self.expected.batches.offsets.clone());
+        if let Some(error) = self.failure.take() {
+            return Err(error);
+        }
+
+        let (end, valid_to) = self.valid_end();
+        let offsets = self.expected.batches.offsets.clone();
         let ends_early = self.expected.batches.ends_early(end);
         let differs = self.expected.digest.is_some_and(|digest| digest != self.digest);
         let of_records = self
@@ -213,13 +234,18 @@ impl ScrubJob {
             .and_then(IndexChecker::verdict)
             .or(needs_indexes.then_some(FileKind::Index));
         let Some(flaw) = of_records.or(of_index.map(Flaw::Index)) else { return Ok(None) };
+
         let mut damage = Damage { flaw, runs: std::mem::take(&mut self.runs) };
         if is_complete {
             close_gaps(&mut damage.runs, offsets);
             return Ok(Some(damage));
         }
-        if self.expected.is_compacted && valid_to == self.expected.bytes_len && !ends_early {
-            damage.runs.last_mut().into_iter().for_each(|last| last.offsets.end = offsets.end);
+        if self.expected.is_compacted
+            && valid_to == self.expected.bytes_len
+            && !ends_early
+            && let Some(last) = damage.runs.last_mut()
+        {
+            last.offsets.end = offsets.end;
         }
         if differs && damage.holes(offsets).is_empty() {
             // Some batch is not the one that was stored, and nothing shows which.
@@ -288,14 +314,12 @@ impl Log {
                 .map(|max_timestamp| max_timestamp.timestamp),
             is_closed,
         };
-        let bytes_len = segment.bytes_len;
-        let digest = segment.health.digest;
         let expected = ExpectedSegment {
             batches: self.checker(i),
-            bytes_len,
+            bytes_len: segment.bytes_len,
             is_closed,
             is_compacted: self.is_compacted(),
-            digest,
+            digest: segment.health.digest,
             indexes,
         };
         ScrubJob {
@@ -319,17 +343,23 @@ impl Log {
         {
             return Ok(());
         }
+
         let snapshot = FileKind::Snapshot.path(&dir, segment.base);
-        if job.has_bad_snapshot && std::fs::remove_file(&snapshot).is_ok() {
-            self.snapshot_at.take_if(|at| *at == segment.base);
-            self.integrity.restored.push(snapshot);
+        if job.has_bad_snapshot {
+            let removed = std::fs::remove_file(&snapshot);
+            if removed.is_ok() {
+                self.snapshot_at.take_if(|at| *at == segment.base);
+                self.integrity.restored.push(snapshot);
+            }
         }
+
         let has_grown = segment.bytes_len != job.expected.bytes_len;
         let had_bad_records = segment.health.has_bad_records();
         let verdict = job
             .verdict(segment.health.damage.is_some())
             .map_err(io_at(FileKind::Log.path(&dir, segment.base)))?;
-        let Some(damage) = verdict.filter(|_| segment.base < self.end) else {
+        let damage = if segment.base < self.end { verdict } else { None };
+        let Some(damage) = damage else {
             // Saving also restores a manifest that was damaged while the log was open.
             self.integrity.is_manifest_stale |=
                 segment.health.digest.is_none() || i + 2 >= self.segments.len();
@@ -337,6 +367,7 @@ impl Log {
             *health = Health::verified(if has_grown { health.digest } else { Some(job.digest) });
             return Ok(());
         };
+
         // The next scrub finds the batches after the damage through the index.
         let is_partial = has_grown || (is_active && segment.health.damage.is_none());
         let _ = segment.write_indexes(&dir, false);
@@ -348,6 +379,7 @@ impl Log {
         if segment.health.has_bad_records() && !had_bad_records {
             self.integrity.stage = RepairStage::Fetching;
         }
+
         let rolled = if is_active { self.roll(now) } else { Ok(()) };
         self.save_manifest();
         rolled.map_err(io_at(&*dir))

@@ -61,6 +61,7 @@ impl IndexChecker {
             times.truncate(times_count);
             aborted.truncate(expected.aborted.map_or(usize::MAX, |(count, _)| count));
         }
+
         Ok(IndexChecker {
             base: base.get(),
             expected,
@@ -114,6 +115,7 @@ impl IndexChecker {
             self.has_bad_times |= entry.timestamp != self.max_timestamp;
             self.times_seen += 1;
         }
+
         let producer = header.producer_id;
         let offset = header.base_offset;
         let Some(marker) = marker_of(header, batch.bytes()) else {
@@ -125,6 +127,7 @@ impl IndexChecker {
             }
             return;
         };
+
         let records = self.open.remove(&producer);
         let previous = self.markers.insert(producer, offset);
         let is_abort = marker.control == ControlType::Abort;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::log::segment::{FileKind, may_open_another};
 use crate::log::{Log, LogError};
-use crate::os::{Appender, LogFile, is_out_of_files, sync_folder, write_back_gently};
+use crate::os::{LogFile, is_out_of_files, sync_folder, write_back_gently};
 use crate::types::files::{LEADER_EPOCHS, PARTITION_METADATA};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
@@ -96,14 +96,22 @@ impl FlushJob {
             }
             log.sync()?;
         }
-        self.other_files.iter().try_for_each(|path| sync_file(path))?;
-        self.dirs.iter().try_for_each(|path| sync_folder(path))
+        for path in &self.other_files {
+            sync_file(path)?;
+        }
+        for dir in &self.dirs {
+            sync_folder(dir)?;
+        }
+        Ok(())
     }
 }
 
 /// Syncs all files of the segment at `base`.
 pub(in crate::log) fn sync_segment(dir: &Path, base: Offset) -> io::Result<()> {
-    FileKind::OF_SEGMENT.iter().try_for_each(|kind| sync_file(&kind.path(dir, base)))
+    for kind in FileKind::OF_SEGMENT {
+        sync_file(&kind.path(dir, base))?;
+    }
+    Ok(())
 }
 
 /// Syncs a file if it exists. An empty index has no file, and retention may have deleted the
@@ -143,7 +151,10 @@ impl Log {
     /// As in Kafka, the active segment is left out, because appending to a file blocks while the
     /// file is synced.
     pub fn closed_flush_job(&self) -> Result<Option<FlushJob>, LogError> {
-        self.has_closed_unsynced().then(|| self.flush_job_for(FlushScope::Closed)).transpose()
+        if !self.has_closed_unsynced() {
+            return Ok(None);
+        }
+        self.flush_job_for(FlushScope::Closed).map(Some)
     }
 
     fn flush_job_for(&self, scope: FlushScope) -> Result<FlushJob, LogError> {
@@ -151,14 +162,10 @@ impl Log {
         let count = self.segments.len() - usize::from(scope == FlushScope::Closed);
         let mut logs = Vec::new();
         let mut taken = 0;
-        for (_, segment) in self
-            .segments
-            .iter()
-            .take(count)
-            .skip(first)
-            .enumerate()
-            .take_while(|(i, _)| may_open_another(*i))
-        {
+        for segment in self.segments.iter().take(count).skip(first) {
+            if !may_open_another(taken) {
+                break;
+            }
             taken += 1;
             let file = match segment.file(&self.dir) {
                 Err(error)
@@ -173,6 +180,7 @@ impl Log {
             };
             logs.push((segment.base, Arc::clone(file)));
         }
+
         let (upto, scope) = self
             .segments
             .get(first + taken)
@@ -187,6 +195,7 @@ impl Log {
             upto,
             flush_state,
         };
+
         // Skip unchanged files, because even their sync waits for the disk.
         if self.synced_state != Some(flush_state) {
             let indexes = |base| {
@@ -277,19 +286,26 @@ impl Log {
         let failed = |source| LogError::Io { path: dir.to_path_buf(), source };
         self.write_buffered().map_err(failed)?;
         // If this fails, the spare is removed after the next start.
-        let _ = self.discard_spare().map(std::fs::remove_file);
-        let is_written =
-            self.appender.as_mut().map(Appender::cut_tail).transpose().map_err(failed)?.is_some();
+        if let Some(spare) = self.discard_spare() {
+            let _ = std::fs::remove_file(spare);
+        }
+
+        let is_written = self.appender.is_some();
+        if let Some(appender) = &mut self.appender {
+            appender.cut_tail().map_err(failed)?;
+        }
         if self.active().health.damage.is_none() {
             self.active_mut().index_max_timestamp(&dir).map_err(failed)?;
             self.active_mut().write_indexes(&dir, is_written).map_err(failed)?;
         }
+
         if self.is_clock_trusted {
             self.producers.expire(now, self.config.producer_expiry_ms);
         }
         if self.first_base() < self.end {
             self.take_snapshot().map_err(failed)?;
         }
+
         // After a clean shutdown the manifest is taken for the log's true end, so an outdated one
         // must not stay.
         self.withdraw(|_| ())

@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use crate::log::error::io_at;
 use crate::log::integrity::check::Flaw;
-use crate::log::segment::Segment;
 use crate::log::{Log, LogError, Removal, RepairStage};
-use crate::os::{Appender, DESCRIPTORS, WriteBack};
+use crate::os::{DESCRIPTORS, WriteBack};
 use crate::types::{LeaderEpoch, Offset, WallMs};
 
 /// After this many appended bytes, housekeeping takes a producer snapshot to shorten the replay
@@ -49,20 +48,29 @@ impl Log {
         if self.appender.as_ref().is_some_and(|appender| appender.file().is_deleted()) {
             self.active_mut().mark_damaged(Flaw::Missing);
             self.integrity.stage = RepairStage::Fetching;
-            if self.active_base() == self.end || self.roll(now).is_err() {
+            let has_rolled =
+                if self.active_base() == self.end { false } else { self.roll(now).is_ok() };
+            if !has_rolled {
                 self.set_poisoned(&"its last segment was deleted");
             }
         }
-        self.appender.iter_mut().for_each(Appender::check_length);
+        if let Some(appender) = &mut self.appender {
+            appender.check_length();
+        }
         self.suspect_if_truncated();
+
         self.producers.settle(high_watermark);
         self.expire_producers(now);
         self.verifications.expire(now, self.config.producer_expiry_ms);
+
         // Do not add writeback while closed segments are waiting to be flushed.
         let is_behind = self.has_closed_unsynced();
-        let write_back =
-            self.appender.as_mut().filter(|_| !is_behind).and_then(Appender::write_back);
+        let write_back = match &mut self.appender {
+            Some(appender) if !is_behind => appender.write_back(),
+            Some(_) | None => None,
+        };
         let keeps_spare = self.spare_is_needed(now);
+
         // These fail mostly on a full disk and are retried next time. Retention must still run,
         // because it frees space.
         let _ = self.roll_for_compaction(now);
@@ -71,6 +79,7 @@ impl Log {
         if self.integrity.is_manifest_stale {
             self.save_manifest();
         }
+
         let mut removal = removal?;
         if !keeps_spare && let Some(spare) = self.discard_spare() {
             removal.get_or_insert_default().paths.push(spare);
@@ -124,7 +133,8 @@ impl Log {
         if self.active().bytes_len == 0 || self.is_poisoned() {
             return Ok(());
         }
-        let age_ms = now.0.saturating_sub(self.active_mut().held_since.get_or_insert(now).0);
+        let held_since = *self.active_mut().held_since.get_or_insert(now);
+        let age_ms = now.0.saturating_sub(held_since.0);
         let topic = &self.config.topic;
         if topic.compact && topic.max_compaction_lag_ms.is_some_and(|limit| age_ms > limit) {
             self.roll(now)
@@ -141,10 +151,12 @@ impl Log {
         }
         // A log that is never idle would otherwise keep a descriptor for each segment. A read
         // reopens the file.
-        self.segments
-            .iter_mut()
-            .take_while(|segment| segment.base < self.sealed_end)
-            .for_each(Segment::release_resources);
+        for segment in &mut self.segments {
+            if segment.base >= self.sealed_end {
+                break;
+            }
+            segment.release_resources();
+        }
         if self.bytes_since_snapshot < SNAPSHOT_BYTES { Ok(()) } else { self.checkpoint() }
     }
 
@@ -172,16 +184,21 @@ impl Log {
         // An access at the log end has opened only the active segment, so skip the possibly many
         // others.
         let first = if from < self.active_base() { 0 } else { self.segments.len() - 1 };
-        self.segments.iter_mut().skip(first).for_each(Segment::close_file);
+        for segment in self.segments.iter_mut().skip(first) {
+            segment.close_file();
+        }
     }
 
     fn release_resources(&mut self) -> io::Result<()> {
-        if let Some(mut appender) = self.appender.take()
-            && !appender.shorten_tail()?
-        {
-            self.appender = Some(appender);
+        if let Some(mut appender) = self.appender.take() {
+            let is_done = appender.shorten_tail()?;
+            if !is_done {
+                self.appender = Some(appender);
+            }
         }
-        self.segments.iter_mut().for_each(Segment::release_resources);
+        for segment in &mut self.segments {
+            segment.release_resources();
+        }
         Ok(())
     }
 }

@@ -29,13 +29,15 @@ impl Log {
         let remaining_ms = |since: WallMs, ms: i64| {
             ms.saturating_sub(now.0.saturating_sub(since.0)).max(0).unsigned_abs()
         };
-        let flush_ms = topic.flush_ms.filter(|_| self.recovery_point < self.end);
         let flush = if self.flush_due(now) {
             Some(0)
+        } else if self.recovery_point < self.end {
+            topic.flush_ms.map(|ms| remaining_ms(self.last_flush, ms))
         } else {
-            flush_ms.map(|ms| remaining_ms(self.last_flush, ms))
+            None
         };
-        let lag_ms = topic.max_compaction_lag_ms.filter(|_| topic.compact && active.bytes_len > 0);
+        let may_roll = topic.compact && active.bytes_len > 0;
+        let lag_ms = if may_roll { topic.max_compaction_lag_ms } else { None };
         let roll = lag_ms.map(|ms| active.held_since.map_or(0, |since| remaining_ms(since, ms)));
         let expiry = (!self.producers.entries.is_empty())
             .then(|| self.config.producer_expiry_ms.unsigned_abs() / EXPIRY_CHECKS_MIN);

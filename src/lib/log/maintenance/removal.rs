@@ -91,9 +91,9 @@ pub(super) fn unique_sibling(dir: &Path, suffix: &str) -> io::Result<PathBuf> {
 /// first, because its absence makes recovery scan the segment and rebuild the transaction index.
 pub(in crate::log) fn remove_segment(dir: &Path, base: Offset) -> Result<(), LogError> {
     for kind in [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Log] {
-        rename_deleted(kind.path(dir, base))?
-            .map_or(Ok(()), std::fs::remove_file)
-            .map_err(io_at(dir))?;
+        if let Some(renamed) = rename_deleted(kind.path(dir, base))? {
+            std::fs::remove_file(renamed).map_err(io_at(dir))?;
+        }
     }
     Ok(())
 }

@@ -36,11 +36,11 @@ impl Log {
             if end > high_watermark || (next.is_none() && segment.bytes_len == 0) {
                 break;
             }
-            let is_expired = match topic.retention_ms.filter(|_| delete && self.is_clock_trusted) {
-                Some(ms) => segment
+            let is_expired = match topic.retention_ms {
+                Some(ms) if delete && self.is_clock_trusted => segment
                     .is_older_than(now.0.saturating_sub(ms), self.file_lag_ms, &dir)
                     .map_err(io_at(&*dir))?,
-                None => false,
+                Some(_) | None => false,
             };
             let is_over_size = delete
                 && topic
@@ -57,6 +57,7 @@ impl Log {
         if removed_count == 0 {
             return Ok(None);
         }
+
         if removed_count == self.segments.len()
             && let Err(source) = self.roll(now)
         {
@@ -67,6 +68,7 @@ impl Log {
                 return Err(io_at(&*dir)(source));
             }
         }
+
         let removal = self.remove_segments(removed_count)?;
         if self.integrity.has_partial_producers
             && !self.needs_repair()
@@ -95,6 +97,7 @@ impl Log {
     fn remove_segments(&mut self, count: usize) -> Result<Removal, LogError> {
         let kept_from = self.segment_end(count - 1);
         self.withdraw(|manifest| manifest.segments.retain(|base, _| *base >= kept_from))?;
+
         let mut paths = Vec::new();
         let mut removed_count = 0;
         for segment in self.segments.iter().take(count) {
@@ -107,10 +110,13 @@ impl Log {
             // Recovery deletes any of these that are left behind.
             let others =
                 [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex, FileKind::Snapshot];
-            paths.extend(others.into_iter().filter_map(|kind| {
-                rename_deleted(kind.path(&self.dir, segment.base)).ok().flatten()
-            }));
+            for kind in others {
+                if let Ok(Some(renamed)) = rename_deleted(kind.path(&self.dir, segment.base)) {
+                    paths.push(renamed);
+                }
+            }
         }
+
         self.segments.drain(..removed_count);
         let start = self.first_base();
         self.start = self.start.max(start);

@@ -44,6 +44,7 @@ impl Log {
                 format!("{bytes_len} bytes are more than half of the free space"),
             ));
         }
+
         let copy = unique_sibling(&self.dir, "stray")?;
         let fill = || {
             fs::create_dir(&copy)?;
@@ -55,11 +56,16 @@ impl Log {
             for segment in later.iter().filter(|segment| segment.bytes_len > 0) {
                 let source = FileKind::Log.path(&self.dir, segment.base);
                 let target = FileKind::Log.path(&copy, segment.base);
-                fs::hard_link(&source, &target)
-                    .or_else(|_| copy_range(&source, 0..segment.bytes_len, &target))?;
+                let linked = fs::hard_link(&source, &target);
+                if linked.is_err() {
+                    copy_range(&source, 0..segment.bytes_len, &target)?;
+                }
             }
             sync_folder(&copy)?;
-            copy.parent().map_or(Ok(()), sync_folder)
+            match copy.parent() {
+                Some(parent) => sync_folder(parent),
+                None => Ok(()),
+            }
         };
         if let Err(error) = fill() {
             // The disk may be full, and the first error is the one to report.

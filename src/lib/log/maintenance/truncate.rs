@@ -39,6 +39,7 @@ impl Log {
         if to < self.start || to < self.first_base() {
             return self.reset_to(to, now);
         }
+
         let dir = Arc::clone(&self.dir);
         let failed = |source| LogError::Io { path: dir.to_path_buf(), source };
         let checkpointed = self.recovery_point.max(self.start);
@@ -50,22 +51,26 @@ impl Log {
         })?;
         self.truncations_count += 1;
         self.truncation = TruncationState::Started;
+
         if let Some(mut appender) = self.appender.take() {
             appender.cut_tail().map_err(failed)?;
         }
-        let kept_to = self
-            .remove_from(self.segment_of(to) + 1)
-            .and_then(|()| self.truncate_active(to, now).map_err(failed));
+        let kept_to = match self.remove_from(self.segment_of(to) + 1) {
+            Ok(()) => self.truncate_active(to, now).map_err(failed),
+            Err(error) => Err(error),
+        };
         // Do this even after a failure. A follower that reports an epoch without records would be
         // instructed to truncate to its log end forever.
         self.epochs.truncate(self.end);
         let kept_to = kept_to?;
+
         if self.gapless_from.is_some_and(|from| from > self.end) {
             self.move_gapless_marker(Some(self.end))?;
         }
         self.write_epochs()?;
         self.rebuild_producers(now)?;
         self.truncation = TruncationState::Idle;
+
         // Close the segment, so that the truncated page is never written again. A socket keeps the
         // pages that `sendfile` gave it, even after this process exits. A new append would put the
         // next leader's epoch, which the CRC does not cover, in front of the truncated batch. A
@@ -73,10 +78,11 @@ impl Log {
         //
         // The exception is a truncation into a compaction gap, which only an unclean election
         // causes. Recovery would take a segment that ends there for the result of a power loss.
-        if kept_to == Some(self.end) {
-            self.roll(now)
-                .map_err(failed)
-                .inspect_err(|_| self.truncation = TruncationState::Started)?;
+        if kept_to == Some(self.end)
+            && let Err(source) = self.roll(now)
+        {
+            self.truncation = TruncationState::Started;
+            return Err(failed(source));
         }
         self.release_files_if_scarce(self.end);
         Ok(self.end < checkpointed)
@@ -158,7 +164,8 @@ impl Log {
             remove_segment(&dir, base).map_err(io::Error::other)?;
             *self.active_mut() = Segment::empty(base, now);
             self.lower_end_to(to);
-            return self.active().file(&dir).map(|_| None);
+            self.active().file(&dir)?;
+            return Ok(None);
         }
         self.lower_end_to(to);
         self.active_mut().health.digest = None;
@@ -179,7 +186,11 @@ impl Log {
         self.truncations_count += 1;
         self.truncation = TruncationState::Started;
         let dir = Arc::clone(&self.dir);
-        self.remove_from(0).inspect_err(|_| _ = self.epochs.truncate(self.end))?;
+        if let Err(error) = self.remove_from(0) {
+            self.epochs.truncate(self.end);
+            return Err(error);
+        }
+
         self.epochs = Epochs::default();
         self.segments.push(Segment::empty(to, now));
         self.start = to;
@@ -190,6 +201,7 @@ impl Log {
         self.integrity.dense_from = Some(to);
         self.integrity.epochs_from = to;
         self.integrity.has_partial_producers = false;
+
         if to > Offset::ZERO {
             // Only the name of this empty file tells recovery where the log starts.
             self.active().file(&dir).map_err(io_at(&*dir))?;
@@ -208,8 +220,10 @@ impl Log {
         while let Some(base) =
             self.segments.get(keep..).and_then(<[Segment]>::last).map(|last| last.base)
         {
-            remove_segment(&self.dir, base)
-                .inspect_err(|_| self.truncation = TruncationState::SegmentPartlyDeleted)?;
+            if let Err(error) = remove_segment(&self.dir, base) {
+                self.truncation = TruncationState::SegmentPartlyDeleted;
+                return Err(error);
+            }
             self.segments.pop();
             self.lower_end_to(base);
         }

@@ -117,7 +117,13 @@ impl LimitEvent {
         };
         let Usage { entries, entries_max } = Usage::current();
         let advice = "reuse producers, lower producer.id.expiration.ms or add memory";
-        tracing::warn!(target: "klog::broker", %event, entries, entries_max, "too many idempotent producers: {effect}; {advice}");
+        tracing::warn!(
+            target: "klog::broker",
+            %event,
+            entries,
+            entries_max,
+            "too many idempotent producers: {effect}; {advice}"
+        );
     }
 }
 

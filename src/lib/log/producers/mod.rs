@@ -254,12 +254,14 @@ impl Producers {
                     .or_insert_with(|| Producer::new(batch.producer_epoch))
             }
         };
+
         if batch.producer_epoch > producer.epoch {
             producer.epoch = batch.producer_epoch;
             producer.batches.clear();
         }
         producer.last_timestamp = batch.max_timestamp;
         producer.idle_since = None;
+
         let Some(marker) = marker else {
             if !batch.attributes.is_control() {
                 producer.push(batch, last);
@@ -270,6 +272,7 @@ impl Producers {
             }
             return None;
         };
+
         producer.coordinator_epoch = marker.coordinator_epoch;
         let txn_first = producer.txn_first.take()?;
         self.ongoing.remove(&txn_first);
@@ -321,6 +324,7 @@ impl Producers {
         let expiry_ms = Usage::current().expiry_ms(configured_ms);
         let count_before = self.entries.len();
         self.entries.retain(|_, producer| {
+            // One pass starts the idle time and expires, because the scan blocks appends.
             let since = *producer.idle_since.get_or_insert(now);
             producer.txn_first.is_some() || now.0.saturating_sub(since.0) < expiry_ms
         });
@@ -445,24 +449,26 @@ impl Producer {
             TxnEvidence::OpenOrVerified(verified) => verified,
             TxnEvidence::Trusted | TxnEvidence::RaisedEpoch => None,
         };
+
         if origin == Origin::Client {
             let overtakes = verified.is_some_and(|verified| {
                 verified.lowest_sequence.is_before(Sequence::wrapped(batch.base_sequence))
                     || (verified.begins_at_zero && producer.is_none() && batch.base_sequence != 0)
             });
-            match producer {
-                _ if overtakes => {
-                    return Err(AppendError::OutOfOrderSequence {
-                        producer_id,
-                        sequence: batch.base_sequence,
-                        last_sequence: -1,
-                    });
-                }
-                Some(producer) => producer.check_sequence(batch)?,
-                // The producer's earlier records may all be deleted, so any sequence is accepted.
-                None => (),
+            if overtakes {
+                return Err(AppendError::OutOfOrderSequence {
+                    producer_id,
+                    sequence: batch.base_sequence,
+                    last_sequence: -1,
+                });
+            }
+            // An unknown producer's earlier records may all be deleted, so any sequence is
+            // accepted.
+            if let Some(producer) = producer {
+                producer.check_sequence(batch)?;
             }
         }
+
         if producer.is_some_and(|producer| producer.txn_first.is_some())
             && !batch.attributes.is_transactional()
         {

@@ -38,6 +38,7 @@ impl Log {
             let Replayed { mut aborted, bytes_len, is_partial } = self.replay_valid(i, from)?;
             self.bytes_since_snapshot += bytes_len;
             self.integrity.has_partial_producers |= is_partial;
+
             let is_closed = i + 1 < self.segments.len();
             let segment = &mut self.segments[i];
             let path = FileKind::TxnIndex.path(&self.dir, segment.base);
@@ -51,6 +52,7 @@ impl Log {
             } else {
                 segment.forget_aborted(from, &self.dir)?;
             }
+
             // A closed segment may already count as synced, and recovery does not look for lost
             // entries before the next snapshot.
             let must_sync = is_closed && !aborted.is_empty();
@@ -68,10 +70,10 @@ impl Log {
     fn forget_aborted(&mut self, from: Offset) -> io::Result<()> {
         let dir = Arc::clone(&self.dir);
         let first = self.segment_of(from);
-        self.segments
-            .iter_mut()
-            .skip(first)
-            .try_for_each(|segment| segment.forget_aborted(from, &dir))
+        for segment in self.segments.iter_mut().skip(first) {
+            segment.forget_aborted(from, &dir)?;
+        }
+        Ok(())
     }
 
     /// Replays the `i`th segment. If that meets damage, a scrub finds the batches that can be
@@ -82,6 +84,7 @@ impl Log {
         if !replayed.is_partial {
             return Ok(replayed);
         }
+
         self.producers = before;
         let _ = self.segments[i].write_indexes(&self.dir, false);
         let mut job = self.scrub_job_at(i);
@@ -89,6 +92,7 @@ impl Log {
         let damage = job.verdict(true)?.expect("indexes were asked for");
         let segment = &mut self.segments[i];
         segment.mark_damaged(damage.flaw);
+
         let mut replayed = Replayed::default();
         for run in damage.runs.into_iter().filter(|run| run.offsets.end > from) {
             replay_bytes(
@@ -115,8 +119,11 @@ pub(in crate::log) fn replay_segment(
         Replayed { is_partial: segment.health.has_bad_records(), ..Replayed::default() };
     if !replayed.is_partial {
         let bytes = segment.position_before(from, dir)?..segment.bytes_len;
-        replay_bytes(&FileKind::Log.path(dir, segment.base), bytes, from, producers, &mut replayed)
-            .inspect_err(|error| segment.health.suspect_after(error))?;
+        let path = FileKind::Log.path(dir, segment.base);
+        if let Err(error) = replay_bytes(&path, bytes, from, producers, &mut replayed) {
+            segment.health.suspect_after(&error);
+            return Err(error);
+        }
     }
     Ok(replayed)
 }
@@ -144,9 +151,11 @@ fn replay_bytes(
         {
             break;
         }
-        (position, last) = (position + header.total_len() as u64, header.last_offset());
+        position += header.total_len() as u64;
+        last = header.last_offset();
         if last >= from.get() && header.producer_id >= 0 {
-            replayed.aborted.extend(producers.apply(header, marker_of(header, batch.bytes())));
+            let aborted = producers.apply(header, marker_of(header, batch.bytes()));
+            replayed.aborted.extend(aborted);
         }
     }
     replayed.bytes_len += position - bytes.start;

@@ -92,6 +92,7 @@ pub(in crate::log) fn from_bytes(bytes: &[u8]) -> Option<Producers> {
     if !rest.is_empty() {
         return None;
     }
+
     let mut producers = Producers::default();
     for entry in entries {
         let long = |at: usize| {
@@ -109,6 +110,7 @@ pub(in crate::log) fn from_bytes(bytes: &[u8]) -> Option<Producers> {
                 timestamp,
             })
         });
+
         let id = long(0)?;
         let mut batches =
             producers.entries.get(&id).map(|before| before.batches.clone()).unwrap_or_default();

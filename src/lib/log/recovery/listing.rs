@@ -1,5 +1,6 @@
 //! Lists the files of a partition directory, and deletes those that an earlier run left unfinished.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Bound;
@@ -94,28 +95,29 @@ pub(super) fn prepare_listing(
         });
     }
     std::fs::create_dir_all(dir).map_err(io_at(dir))?;
-    [COMPACTING, REPAIRING]
-        .iter()
-        .try_for_each(|work| remove_tree(&dir.join(work)))
-        .map_err(io_at(dir))?;
+    for work in [COMPACTING, REPAIRING] {
+        remove_tree(&dir.join(work)).map_err(io_at(dir))?;
+    }
+
     let mut listing = read_listing(dir)?;
-    listing
-        .leftovers
-        .drain(..)
-        .try_for_each(|path| std::fs::remove_file(&path).map_err(io_at(path)))?;
+    for path in listing.leftovers.drain(..) {
+        std::fs::remove_file(&path).map_err(io_at(path))?;
+    }
     if let Some(manifest) = manifest {
         // A missing segment keeps its place and its transaction index.
         let last = listing.segments.keys().next_back().copied();
         for base in
             manifest.segments.keys().filter(|base| manifest.fixes_end(**base, last, shutdown))
         {
-            listing
-                .segments
-                .entry(*base)
-                .or_insert_with(|| listing.logless.remove(base).unwrap_or_default());
+            if let Entry::Vacant(missing) = listing.segments.entry(*base) {
+                let lens = listing.logless.remove(base).unwrap_or_default();
+                missing.insert(lens);
+            }
         }
     }
-    listing.logless.keys().try_for_each(|base| remove_segment(dir, *base))?;
+    for base in listing.logless.keys() {
+        remove_segment(dir, *base)?;
+    }
     Ok(listing)
 }
 
@@ -132,6 +134,7 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
         if name.split_once('.').is_some_and(|(_, suffix)| suffix == SWAP_ENDING) {
             return Err(LogError::Malformed { path: entry.path(), what: SWAP_LEFT });
         }
+
         let of_segment = files::of_segment(name);
         let replaced =
             [".deleted", ".tmp", ".cleaned"].iter().find_map(|odd| name.strip_suffix(odd));
@@ -142,6 +145,7 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
             listing.leftovers.push(entry.path());
             continue;
         }
+
         let Some((base, suffix)) = of_segment else { continue };
         // `fs::metadata` follows symlinks, unlike `DirEntry::metadata`.
         let len = || {
@@ -149,20 +153,29 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
                 .map(|metadata| metadata.len())
                 .map_err(io_at(entry.path()))
         };
-        let mut lens = |set: fn(&mut FileLens, u64)| {
-            len().map(|len| set(listing.segments.entry(base).or_default(), len))
-        };
+        let segments = &mut listing.segments;
         match suffix {
-            "log" => lens(|lens, len| lens.log = len)?,
-            "index" => lens(|lens, len| (lens.index, lens.has_index) = (len, true))?,
-            "timeindex" => lens(|lens, len| (lens.timeindex, lens.has_timeindex) = (len, true))?,
-            "txnindex" => lens(|lens, len| lens.txnindex = len)?,
+            "log" => segments.entry(base).or_default().log = len()?,
+            "index" => {
+                let lens = segments.entry(base).or_default();
+                lens.index = len()?;
+                lens.has_index = true;
+            }
+            "timeindex" => {
+                let lens = segments.entry(base).or_default();
+                lens.timeindex = len()?;
+                lens.has_timeindex = true;
+            }
+            "txnindex" => segments.entry(base).or_default().txnindex = len()?,
             "snapshot" => listing.snapshots.push(base),
             "gapless" => listing.gapless_from = listing.gapless_from.max(Some(base)),
-            "reindexing" => drop(listing.reindexing.insert(base)),
+            "reindexing" => {
+                listing.reindexing.insert(base);
+            }
             _ => (),
         }
     }
+
     listing.logless = listing
         .segments
         .extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists())
@@ -175,12 +188,11 @@ pub(in crate::log) fn files_of(kind: FileKind, dir: &Path) -> Result<Vec<Offset>
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(io_at(dir))? {
         let name = entry.map_err(io_at(dir))?.file_name();
-        found.extend(
-            name.to_str()
-                .and_then(files::of_segment)
-                .filter(|(_, suffix)| *suffix == kind.suffix())
-                .map(|(base, _)| base),
-        );
+        if let Some((base, suffix)) = name.to_str().and_then(files::of_segment)
+            && suffix == kind.suffix()
+        {
+            found.push(base);
+        }
     }
     Ok(found)
 }
@@ -197,18 +209,27 @@ pub fn gaps_end(dir: &Path, base: Offset) -> Option<Offset> {
 /// Durably removes the `.gapless` marker, which promises that the log has no gaps. With it,
 /// recovery after a power loss would truncate the log at a gap.
 pub fn allow_gaps(dir: &Path) -> Result<(), LogError> {
-    files_of(FileKind::Gapless, dir)?
-        .into_iter()
-        .try_for_each(|from| FileOp::Remove(FileKind::Gapless.path(dir, from)).apply())?;
+    for from in files_of(FileKind::Gapless, dir)? {
+        FileOp::Remove(FileKind::Gapless.path(dir, from)).apply()?;
+    }
     sync_folder(dir).map_err(io_at(dir))
 }
 
 /// Returns whether a closed segment has both indexes. Timestamp lookups skip a segment with an
 /// empty time index, so that is valid only if its records have no timestamps.
 fn has_indexes(dir: &Path, base: Offset, lens: &FileLens) -> bool {
-    let first = || first_header(&LogFile::open(&FileKind::Log.path(dir, base)).ok()?).ok()?;
-    let is_timed = || lens.timeindex > 0 || first().is_some_and(|first| first.max_timestamp < 0);
-    lens.log == 0 || (lens.has_index && lens.has_timeindex && is_timed())
+    if lens.log == 0 {
+        return true;
+    }
+    if !lens.has_index || !lens.has_timeindex {
+        return false;
+    }
+    if lens.timeindex > 0 {
+        return true;
+    }
+    let Ok(file) = LogFile::open(&FileKind::Log.path(dir, base)) else { return false };
+    let first = first_header(&file);
+    matches!(first, Ok(Some(first)) if first.max_timestamp < 0)
 }
 
 /// Reads a segment's first batch header, if it is valid.

@@ -118,8 +118,12 @@ impl Log {
         let is_complete = params.shutdown != Shutdown::PowerLost;
         let had_manifest = !matches!(stored, StoredManifest::Absent);
         let is_corrupt = matches!(stored, StoredManifest::Corrupt);
-        let restored = Vec::from_iter((is_corrupt && is_complete).then(|| dir.join(MANIFEST)));
+        let mut restored = Vec::new();
+        if is_corrupt && is_complete {
+            restored = vec![dir.join(MANIFEST)];
+        }
         let manifest = stored.valid().filter(|manifest| manifest.topic_id == topic_id);
+
         // A checkpointed start beyond the committed offset is wrong, and is corrected below.
         let deleted_to = Some(params.log_start)
             .filter(|start| params.committed.is_none_or(|committed| *start <= committed));
@@ -136,6 +140,7 @@ impl Log {
                 .map_or(params.log_start, |manifest| manifest.start.max(params.log_start)),
             ..params
         };
+
         let listing = prepare_listing(&dir, manifest, params.shutdown)?;
         if listing
             .segments
@@ -145,9 +150,11 @@ impl Log {
         {
             return Err(LogError::Malformed {
                 path: dir,
-                what: "a segment's base offset or the checkpointed log start offset is out of range",
+                what: "a segment's base offset or the checkpointed log start offset is out of \
+                       range",
             });
         }
+
         write_partition_metadata(&dir, topic_id)?;
         let epochs = read_epochs(&dir)?;
         let mut removal = if listing.has_compaction_file {
@@ -160,6 +167,7 @@ impl Log {
             // The checkpoint of the cleaner may be older than this file name.
             removal.assume_compacted_to(listing.gapless_from.unwrap_or_default());
         }
+
         let mut segments: Vec<Segment> =
             listing.segments.iter().map(|(base, lens)| Segment::new(*base, *lens, now)).collect();
         if segments.is_empty() {
@@ -167,6 +175,7 @@ impl Log {
         }
         // Most logs have one segment, and spare capacity would be a third of their memory.
         segments.shrink_to_fit();
+
         let mut log = Log {
             dir: dir.into(),
             tp,
@@ -204,44 +213,65 @@ impl Log {
                 ..Integrity::default()
             },
         };
-        log.reconcile_lengths(manifest, params.shutdown).map_err(io_at(&*log.dir))?;
-        log.recover_segments(params, &listing, manifest, now)?;
-        manifest.into_iter().for_each(|manifest| log.reconcile_entries(manifest, now));
-        log.integrity.dense_from =
-            Some(log.integrity.dense_from.map_or(log.end, |from| from.min(log.end)));
-        log.start = params.log_start.max(log.first_base());
-        if log.end < log.start && params.committed.is_some_and(|committed| committed <= log.end) {
-            log.start = log.first_base();
-        } else if log.end < log.start {
-            log.reset_to(params.log_start, now)?;
-            return Ok(log);
+        log.recover(params, listing, manifest, epochs, had_manifest, now)?;
+        Ok(log)
+    }
+
+    /// Recovers the segments, offsets, epochs and producer state of a log that was just listed.
+    /// `had_manifest` is also true if the manifest was not usable.
+    fn recover(
+        &mut self,
+        params: RecoveryParams,
+        listing: Listing,
+        manifest: Option<&Manifest>,
+        epochs: Option<Epochs>,
+        had_manifest: bool,
+        now: WallMs,
+    ) -> Result<(), LogError> {
+        self.reconcile_lengths(manifest, params.shutdown).map_err(io_at(&*self.dir))?;
+        self.recover_segments(params, &listing, manifest, now)?;
+        if let Some(manifest) = manifest {
+            self.reconcile_entries(manifest, now);
         }
-        log.recovery_point = params.recovery_point.min(log.end);
-        log.sealed_end = log
+
+        self.integrity.dense_from =
+            Some(self.integrity.dense_from.map_or(self.end, |from| from.min(self.end)));
+        self.start = params.log_start.max(self.first_base());
+        if self.end < self.start && params.committed.is_some_and(|committed| committed <= self.end)
+        {
+            self.start = self.first_base();
+        } else if self.end < self.start {
+            self.reset_to(params.log_start, now)?;
+            return Ok(());
+        }
+        self.recovery_point = params.recovery_point.min(self.end);
+        self.sealed_end = self
             .segments
-            .get(log.segment_of(log.recovery_point))
+            .get(self.segment_of(self.recovery_point))
             .map_or(Offset::ZERO, |segment| segment.base);
-        if params.shutdown == Shutdown::Clean && !log.has_closed_unsynced() {
+        if params.shutdown == Shutdown::Clean && !self.has_closed_unsynced() {
             // A clean shutdown has also synced the active segment.
-            log.recovery_point = log.end;
+            self.recovery_point = self.end;
         }
-        log.recover_epoch_cache(epochs, manifest, params.shutdown)?;
-        log.recover_producers(listing.snapshots, now)?;
-        if log.snapshot_at.unwrap_or(log.first_base()) < log.active_base()
-            && !log.producers.entries.is_empty()
+
+        self.recover_epoch_cache(epochs, manifest, params.shutdown)?;
+        self.recover_producers(listing.snapshots, now)?;
+        if self.snapshot_at.unwrap_or(self.first_base()) < self.active_base()
+            && !self.producers.entries.is_empty()
         {
             // A roll was interrupted before its snapshot, so deleting the previous segment would
             // lose the producer state. On a full disk, the next roll writes one.
-            let _ = log.take_snapshot();
+            let _ = self.take_snapshot();
         }
+
         if had_manifest {
             // Rewrite the manifest, so that the next recovery does not trust the entries that were
             // ignored after a power loss.
-            log.withdraw(|_| ())?;
+            self.withdraw(|_| ())?;
         }
-        log.integrity.is_manifest_stale = !had_manifest && log.end > Offset::ZERO;
-        log.release_files_if_scarce(Offset::ZERO);
-        Ok(log)
+        self.integrity.is_manifest_stale = !had_manifest && self.end > Offset::ZERO;
+        self.release_files_if_scarce(Offset::ZERO);
+        Ok(())
     }
 
     /// Completes the epoch cache, and rewrites its checkpoint if that differs.
@@ -257,14 +287,14 @@ impl Log {
             self.rebuild_epochs();
         }
         if let Some(manifest) = manifest {
-            self.reconcile_epochs(
-                manifest,
-                checkpointed.as_ref().filter(|_| shutdown != Shutdown::PowerLost),
-            );
+            let trusted =
+                if shutdown == Shutdown::PowerLost { None } else { checkpointed.as_ref() };
+            self.reconcile_epochs(manifest, trusted);
         }
         self.integrity.epochs_from = manifest.map_or(end, |manifest| manifest.epochs_from.min(end));
         self.epochs.advance(start);
         self.epochs.truncate(end);
+
         let mut checkpointed = checkpointed.unwrap_or_default();
         checkpointed.advance(start);
         if self.epochs == checkpointed {
@@ -310,14 +340,14 @@ impl Log {
         let mut unlisted = None;
         let mut reindexing = listing.reindexing.clone();
         while let Some(base) = self.segments.get(i).map(|segment| segment.base) {
-            if let Some(entry) = manifest
-                .and_then(|manifest| manifest.segments.get(&base))
-                .filter(|_| self.segments[i].health.damage.is_some())
+            if let Some(entry) = manifest.and_then(|manifest| manifest.segments.get(&base))
+                && self.segments[i].health.damage.is_some()
             {
                 self.end = entry.end;
-                i = i + 1;
+                i += 1;
                 continue;
             }
+
             let file_len = self.segments[i].bytes_len;
             let last = i + 1 == self.segments.len();
             let next = self.segments.get(i + 1).map(|next| next.base);
@@ -325,22 +355,9 @@ impl Log {
             if !indexed || last && self.lacks_offset_index(base, listing) {
                 self.mark_reindexing(base, &mut reindexing);
             }
-            // An empty next segment may be left from a failed roll, after which appends continued
-            // in this one.
-            let before_empty =
-                next.and_then(|next| listing.segments.get(&next)).is_some_and(|lens| lens.log == 0);
+
             let synced = next.is_some_and(|next| next <= params.recovery_point);
-            let from = match params.shutdown {
-                _ if !indexed => Some(ScanFrom::Start),
-                Shutdown::Clean => last.then_some(ScanFrom::LastEntry),
-                // Include the second-to-last segment: the process may have died between creating
-                // the next file and closing this one.
-                Shutdown::ProcessDied => {
-                    (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry)
-                }
-                Shutdown::PowerLost => (!synced).then_some(ScanFrom::Start),
-            };
-            let from = from.or(before_empty.then_some(ScanFrom::LastEntry));
+            let from = self.scan_start(i, indexed, synced, params.shutdown, listing);
             if params.shutdown == Shutdown::PowerLost && !synced {
                 // The power loss may have undone a truncation while later epochs reached the
                 // checkpoint. The leader could not detect that.
@@ -350,17 +367,21 @@ impl Log {
                 let gaps_end = listing.gaps_end(&self.dir, base);
                 let ScanResult { torn_at, has_unlisted_abort } =
                     self.scan_segment(i, from, gaps_end).map_err(io_at(&*self.dir))?;
-                if let Some(manifest) = manifest
-                    && self
+                if let Some(manifest) = manifest {
+                    let is_damaged = self
                         .reconcile_scan(i, file_len, manifest, params.shutdown)
-                        .map_err(io_at(&*self.dir))?
-                {
-                    i += 1;
-                    continue;
+                        .map_err(io_at(&*self.dir))?;
+                    if is_damaged {
+                        i += 1;
+                        continue;
+                    }
                 }
-                torn_at.map_or(Ok(()), |position| self.reject_old_format(i, position))?;
-                if let Some(position) = torn_at.filter(|_| self.end < params.irreplaceable_to) {
-                    self.reject_damage(i, position, listing)?;
+
+                if let Some(position) = torn_at {
+                    self.reject_old_format(i, position)?;
+                    if self.end < params.irreplaceable_to {
+                        self.reject_damage(i, position, listing)?;
+                    }
                 }
                 if torn_at.is_some()
                     && next != Some(self.end)
@@ -371,18 +392,8 @@ impl Log {
                 if has_unlisted_abort {
                     unlisted = Some((unlisted.map_or(i, |(first, _)| first), i));
                 }
-                // Segments after a hole do not continue the log. Remove them before truncating this
-                // one, or the next recovery could take the hole for a compaction gap.
-                let lacks_records =
-                    next.is_some_and(|next| self.lost_records_before(next, params, listing));
-                if (!last && torn_at.is_some()) || (lacks_records && params.is_replicated) {
-                    self.drop_segments_after(i)?;
-                } else if lacks_records {
-                    // The partition may get more replicas later, and the gap must not cause a
-                    // truncation then.
-                    allow_gaps(&self.dir)?;
-                    self.gapless_from = None;
-                }
+
+                self.handle_hole_after(i, torn_at.is_some(), params, listing)?;
                 self.finish_scan(i, from, torn_at).map_err(io_at(&*self.dir))?;
                 if synced {
                     // The next recovery will trust the rebuilt indexes.
@@ -392,12 +403,69 @@ impl Log {
             }
             i += 1;
         }
-        unlisted
-            .map_or(Ok(()), |(first, last)| self.rebuild_txn_indexes(first..=last))
-            .map_err(io_at(&*self.dir))?;
-        reindexing
-            .into_iter()
-            .try_for_each(|base| FileOp::Remove(FileKind::Reindexing.path(&self.dir, base)).apply())
+
+        if let Some((first, last)) = unlisted {
+            self.rebuild_txn_indexes(first..=last).map_err(io_at(&*self.dir))?;
+        }
+        for base in reindexing {
+            FileOp::Remove(FileKind::Reindexing.path(&self.dir, base)).apply()?;
+        }
+        Ok(())
+    }
+
+    /// Returns where the scan of segment `i` starts, or `None` if it needs none. A segment is
+    /// `synced` if it ends at or below the recovery point.
+    fn scan_start(
+        &self,
+        i: usize,
+        indexed: bool,
+        synced: bool,
+        shutdown: Shutdown,
+        listing: &Listing,
+    ) -> Option<ScanFrom> {
+        if !indexed {
+            return Some(ScanFrom::Start);
+        }
+        let next = self.segments.get(i + 1);
+        let from = match shutdown {
+            Shutdown::Clean => next.is_none().then_some(ScanFrom::LastEntry),
+            // Include the second-to-last segment: the process may have died between creating the
+            // next file and closing this one.
+            Shutdown::ProcessDied => {
+                (!synced && self.segments.len() <= i + 2).then_some(ScanFrom::LastEntry)
+            }
+            Shutdown::PowerLost => (!synced).then_some(ScanFrom::Start),
+        };
+        // An empty next segment may be left from a failed roll, after which appends continued in
+        // this one.
+        let before_empty = next
+            .and_then(|next| listing.segments.get(&next.base))
+            .is_some_and(|lens| lens.log == 0);
+        from.or(before_empty.then_some(ScanFrom::LastEntry))
+    }
+
+    /// If records are missing between segment `i`, which was just scanned, and the next one,
+    /// removes the later segments or allows the gap.
+    fn handle_hole_after(
+        &mut self,
+        i: usize,
+        is_torn: bool,
+        params: RecoveryParams,
+        listing: &Listing,
+    ) -> Result<(), LogError> {
+        let Some(next) = self.segments.get(i + 1).map(|next| next.base) else { return Ok(()) };
+        let lacks_records = self.lost_records_before(next, params, listing);
+        if is_torn || (lacks_records && params.is_replicated) {
+            // Segments after a hole do not continue the log. Remove them before truncating this
+            // one, or the next recovery could take the hole for a compaction gap.
+            self.drop_segments_after(i)?;
+        } else if lacks_records {
+            // The partition may get more replicas later, and the gap must not cause a truncation
+            // then.
+            allow_gaps(&self.dir)?;
+            self.gapless_from = None;
+        }
+        Ok(())
     }
 
     /// Returns whether a power loss has dropped the end of the segment just scanned. `next` is the
@@ -434,16 +502,17 @@ impl Log {
     fn reject_old_format(&self, i: usize, position: u64) -> Result<(), LogError> {
         let Some(segment) = self.segments.get(i) else { return Ok(()) };
         let path = FileKind::Log.path(&self.dir, segment.base);
-        match is_old_message(position, |at, into| segment.file(&self.dir)?.read_some_at(at, into))
-            .map_err(io_at(&path))?
-        {
-            true => Err(LogError::Malformed {
+        let is_old =
+            is_old_message(position, |at, into| segment.file(&self.dir)?.read_some_at(at, into))
+                .map_err(io_at(&path))?;
+        if is_old {
+            return Err(LogError::Malformed {
                 path,
                 what: "the segment has records in the message format used before Kafka 0.11, which \
                      is not supported",
-            }),
-            false => Ok(()),
+            });
         }
+        Ok(())
     }
 
     /// Fails if truncating segment `i` at `position` would drop valid batches.
@@ -471,12 +540,11 @@ impl Log {
             }
             Ok(false)
         };
-        match later.iter().any(|next| next.bytes_len > 0)
-            || batch_follows().map_err(io_at(&path))?
-        {
-            true => Err(LogError::Damaged { path, position }),
-            false => Ok(()),
+        let has_later_segment = later.iter().any(|next| next.bytes_len > 0);
+        if has_later_segment || batch_follows().map_err(io_at(&path))? {
+            return Err(LogError::Damaged { path, position });
         }
+        Ok(())
     }
 
     /// Rebuilds the transaction indexes of these segments. Consumers would receive aborted records
@@ -484,8 +552,10 @@ impl Log {
     fn rebuild_txn_indexes(&mut self, segments: RangeInclusive<usize>) -> io::Result<()> {
         let dir = Arc::clone(&self.dir);
         // Compaction may have removed the marker of a transaction that is open in an old snapshot.
-        let first = self.segments.get(*segments.start()).filter(|_| !self.config.topic.compact);
-        let known = first.map(|first| read_snapshot(&dir, first.base)).transpose()?.flatten();
+        let known = match self.segments.get(*segments.start()) {
+            Some(first) if !self.config.topic.compact => read_snapshot(&dir, first.base)?,
+            Some(_) | None => None,
+        };
         let (mut producers, from) =
             known.map_or((Producers::default(), 0), |known| (known, *segments.start()));
         for (i, segment) in self.segments.iter_mut().enumerate().take(segments.end() + 1).skip(from)
@@ -497,18 +567,19 @@ impl Log {
             } else if segments.contains(&i) {
                 // Prefer an existing entry. The replay gets the first offset wrong if the previous
                 // transaction's marker was damaged.
-                let found = found
-                    .into_iter()
-                    .map(|found| Ok(segment.aborted_at(found.last, &dir)?.unwrap_or(found)));
-                let found = found.collect::<io::Result<_>>()?;
+                let mut entries = Vec::new();
+                for replayed in found {
+                    let listed = segment.aborted_at(replayed.last, &dir)?;
+                    entries.push(listed.unwrap_or(replayed));
+                }
                 let path = FileKind::TxnIndex.path(&dir, segment.base);
                 // Entries that are carried over stay subject to the old checksum.
                 if segment.aborted.count() == 0 {
-                    segment.aborted.clear(&path)
+                    segment.aborted.clear(&path)?;
                 } else {
-                    segment.aborted.truncate(0, &path)
-                }?;
-                segment.add_aborted(found, &dir)?;
+                    segment.aborted.truncate(0, &path)?;
+                }
+                segment.add_aborted(entries, &dir)?;
                 sync_segment(&dir, segment.base)?;
             }
         }
@@ -536,6 +607,7 @@ impl Log {
             segment.reset(0, &dir, |_| Ok(false))?;
             return Ok(ScanResult::default());
         }
+
         let file = LogFile::open(&path)?;
         let mut reader = BatchReader::new(&file, file_len);
         let mut position = 0;
@@ -550,6 +622,7 @@ impl Log {
             first_header(&file)?.map(|first| first.max_timestamp).filter(|first| *first >= 0);
         segment.held_since =
             segment.first_timestamp.map(|first| WallMs(first).min(segment.created_at));
+
         // A marker may belong to an empty transaction. After a partial scan, an unlisted one does
         // not justify reading the whole segment.
         let is_read_whole = position == 0;
@@ -569,8 +642,10 @@ impl Log {
                 && marker_of(header, batch.bytes())
                     .is_some_and(|marker| marker.control == ControlType::Abort)
             {
-                has_unlisted_abort |= segment.aborted_at(header.base_offset, &dir)?.is_none();
+                let listed = segment.aborted_at(header.base_offset, &dir)?;
+                has_unlisted_abort |= listed.is_none();
             }
+
             segment.record_append(header, &dir, interval);
             position += header.total_len() as u64;
             if let (Some(epoch), Some(base)) =
@@ -622,9 +697,10 @@ impl Log {
     fn drop_covered_segments(&mut self, i: usize) -> Result<(), LogError> {
         let covered =
             self.segments.iter().skip(i + 1).take_while(|next| next.base < self.end).count();
-        self.segments
-            .drain(i + 1..i + 1 + covered)
-            .try_for_each(|segment| remove_segment(&self.dir, segment.base))
+        for segment in self.segments.drain(i + 1..i + 1 + covered) {
+            remove_segment(&self.dir, segment.base)?;
+        }
+        Ok(())
     }
 
     /// Restores the producer state from the newest valid snapshot and the batches after it,
@@ -648,6 +724,7 @@ impl Log {
             let path = FileKind::Snapshot.path(&self.dir, at);
             std::fs::remove_file(&path).map_err(io_at(path))?;
         }
+
         self.drop_snapshots(snapshots);
         self.replay_producers(self.snapshot_at.unwrap_or(self.first_base()))
             .map_err(io_at(&*self.dir))?;

@@ -59,6 +59,7 @@ impl Log {
             segment
                 .aborted
                 .expect_checksum(count, checksum, || FileKind::TxnIndex.path(&self.dir, base))?;
+
             let Some(entry) = entry else { continue };
             let is_too_long =
                 found > entry.bytes_len && entry.state == SegmentState::Closed && base < last;
@@ -93,6 +94,7 @@ impl Log {
             (None, Some(next)) => (self.end < next).then_some((file_len, next)),
             (None, None) => self.reconcile_tail(file_len)?,
         };
+
         let Some((bytes_len, end)) = damaged else { return Ok(false) };
         let segment = &mut self.segments[i];
         segment.bytes_len = bytes_len;
@@ -116,7 +118,7 @@ impl Log {
             && let Some(offsets) = offsets_of(batch.header())
                 .filter(|offsets| offsets.start >= end && batch.check_crc().is_ok())
         {
-            position = position + batch.bytes().len() as u64;
+            position += batch.bytes().len() as u64;
             end = offsets.end;
         }
         Ok((end > self.end).then_some((position, end)))
@@ -129,10 +131,17 @@ impl Log {
             let from = FileKind::Log.path(&self.dir, base);
             // Another in-sync replica has the records, so a full disk does not stop the start.
             let Ok(to) = quarantine_path(&self.dir, FileKind::Log, base, now) else { return };
-            if (n == 0 || std::fs::hard_link(&from, &to).is_err())
-                && !to.exists()
-                && std::fs::copy(&from, &to).is_err()
-            {
+            if n > 0 {
+                let linked = std::fs::hard_link(&from, &to);
+                if linked.is_ok() {
+                    continue;
+                }
+            }
+            if to.exists() {
+                continue;
+            }
+            let copied = std::fs::copy(&from, &to);
+            if copied.is_err() {
                 let _ = std::fs::remove_file(to);
             }
         }

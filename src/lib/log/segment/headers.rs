@@ -60,14 +60,14 @@ impl BatchHeaders<'_> {
     }
 
     /// Finds the first batch that contains `offset` or a later offset.
-    pub(super) fn first_reaching(
-        mut self,
-        offset: Offset,
-    ) -> Result<Option<BatchLocation>, ReadError> {
-        let entry = self.find(|entry| {
-            !entry.as_ref().is_ok_and(|entry| entry.header.last_offset() < offset.get())
-        });
-        Ok(entry.transpose()?.and_then(|entry| entry.location()))
+    pub(super) fn first_reaching(self, offset: Offset) -> Result<Option<BatchLocation>, ReadError> {
+        for entry in self {
+            let entry = entry?;
+            if entry.header.last_offset() >= offset.get() {
+                return Ok(entry.location());
+            }
+        }
+        Ok(None)
     }
 
     /// Sets the expected batch size to that of `found`.
@@ -83,14 +83,9 @@ impl BatchHeaders<'_> {
             |iter: &Self| offset_in(iter).is_some_and(|at| at + HEADER_LEN <= iter.chunk.len());
         if !held(self) {
             let left = usize::try_from(self.end - self.position).map_err(io::Error::other)?;
-            self.chunk.resize(
-                left.min(if self.batch_bytes < CHUNK_BYTES as u64 {
-                    CHUNK_BYTES
-                } else {
-                    HEADER_LEN
-                }),
-                0,
-            );
+            let wanted =
+                if self.batch_bytes < CHUNK_BYTES as u64 { CHUNK_BYTES } else { HEADER_LEN };
+            self.chunk.resize(left.min(wanted), 0);
             self.chunk_at = self.position;
             if self.source == ReadFrom::Disk {
                 self.file.read_at(self.position, &mut self.chunk)?;
@@ -105,6 +100,7 @@ impl BatchHeaders<'_> {
                 })));
             }
         }
+
         let at = offset_in(self).unwrap_or(0);
         let damaged = |source| ReadError::Damaged {
             segment: self.segment.base,
@@ -130,7 +126,8 @@ impl Iterator for BatchHeaders<'_> {
         Some(match self.header() {
             Ok(header) => {
                 let entry = BatchEntry { position, header };
-                (self.position, self.batch_bytes) = (entry.end(), entry.end() - position);
+                self.position = entry.end();
+                self.batch_bytes = entry.end() - position;
                 Ok(entry)
             }
             Err(error) => {

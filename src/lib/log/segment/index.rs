@@ -112,36 +112,31 @@ impl<const N: usize> IndexFile<N> {
         checksum: u64,
         path: impl FnOnce() -> PathBuf,
     ) -> io::Result<()> {
-        self.checksum = checksum.wrapping_add(if count < self.written {
-            self.checksum_from(count, &path())?
-        } else {
-            0
-        });
+        let later = if count < self.written { self.checksum_from(count, &path())? } else { 0 };
+        self.checksum = checksum.wrapping_add(later);
         Ok(())
     }
 
     /// The checksum of the file's entries from the `first`th on.
     fn checksum_from(&self, first: usize, path: &Path) -> io::Result<u64> {
-        Ok(checksum_of(
-            first,
-            read_entries::<N>(path)?.get(first..self.written).unwrap_or_default(),
-        ))
+        let entries = read_entries::<N>(path)?;
+        Ok(checksum_of(first, entries.get(first..self.written).unwrap_or_default()))
     }
 
     /// Whether the file matches its checksum.
     pub(in crate::log) fn is_intact(&self, path: impl FnOnce() -> PathBuf) -> io::Result<bool> {
         if !self.is_verified.get() {
-            self.is_verified.set(
-                self.checksum
-                    == if self.written == 0 { 0 } else { self.checksum_from(0, &path())? },
-            );
+            let found = if self.written == 0 { 0 } else { self.checksum_from(0, &path())? };
+            self.is_verified.set(self.checksum == found);
         }
         Ok(self.is_verified.get())
     }
 
     /// Drops all entries, and with them any mismatch with the checksum.
     pub(in crate::log) fn clear(&mut self, path: &Path) -> io::Result<()> {
-        self.truncate(0, path).map(|()| self.checksum = 0)
+        self.truncate(0, path)?;
+        self.checksum = 0;
+        Ok(())
     }
 
     /// Returns the number of entries in the file.

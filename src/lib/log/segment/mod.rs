@@ -268,7 +268,8 @@ impl Segment {
     /// Stops using the offset and time indexes, whose files may be gone. Lookups then scan from the
     /// start. The largest timestamp must already be cached.
     pub(in crate::log) fn discard_indexes(&mut self) {
-        (self.offsets, self.times) = (OffsetIndex::new(0), TimeIndex::new(0));
+        self.offsets = OffsetIndex::new(0);
+        self.times = TimeIndex::new(0);
     }
 
     /// Updates the size and the indexes for a batch that was written to the end of the file.
@@ -292,6 +293,7 @@ impl Segment {
         if first {
             self.first_timestamp = Some(batch.max_timestamp).filter(|timestamp| *timestamp >= 0);
         }
+
         if self.bytes_since_entry > u64::from(index_interval_bytes)
             && let Some(entry) = self.offset_entry(last, position)
         {
@@ -302,6 +304,7 @@ impl Segment {
             }
             self.bytes_since_entry = 0;
         }
+
         let bytes_len = batch.total_len() as u64;
         if self.recent.len() >= RECENT_BATCHES {
             self.recent.pop_front();
@@ -353,6 +356,7 @@ impl Segment {
         };
         let last =
             entries.before(keep).as_ref().map(|entry| OffsetEntry::from_bytes(entry).relative);
+
         let timed = self.times.entries(|| times.clone())?;
         let keep_times = last.map_or(0, |last| {
             timed.partition_point(|entry| TimeEntry::from_bytes(entry).relative <= last)
@@ -363,7 +367,12 @@ impl Segment {
             timestamp: entry.timestamp,
             offset: self.absolute(entry.relative),
         });
-        let keep_times = keep_times + usize::from(next.map_or(Ok(false), is_valid)?);
+        let keeps_next = match next {
+            Some(next) => is_valid(next)?,
+            None => false,
+        };
+        let keep_times = keep_times + usize::from(keeps_next);
+
         self.offsets.truncate(keep, &index)?;
         self.times.truncate(keep_times, &times)?;
         self.health.truncated(position);
@@ -391,8 +400,10 @@ impl Segment {
             file.set_bytes_len(position)?;
         } else {
             copy_prefix(&file, position, &FileKind::Log.path(dir, self.base))?;
-            (self.file, self.released_file) = (OnceLock::new(), Weak::new());
+            self.file = OnceLock::new();
+            self.released_file = Weak::new();
         }
+
         self.consumer_read_end.set(self.consumer_read_end.get().min(position));
         leased.set(leased.get().min(position));
         self.initial_bytes_len = self.initial_bytes_len.min(position);
@@ -417,6 +428,7 @@ impl Segment {
             .entries(|| index.clone())?
             .partition_point(|entry| u64::from(OffsetEntry::from_bytes(entry).position) < position);
         self.offsets.truncate(keep, &index)?;
+
         // Scan only from the last remaining entry, because this runs under the partition lock.
         let end = self
             .headers(self.position_at_most(position, dir)?, dir)?
@@ -425,6 +437,7 @@ impl Segment {
             .map_err(io::Error::other)?;
         let next = end.and_then(|batch| batch.location()).map(|last| last.last.next());
         let end = end.map_or(-1, |batch| batch.header.last_offset());
+
         let base = self.base.get();
         let keep = self.times.entries(|| times.clone())?.partition_point(|entry| {
             base + i64::from(TimeEntry::from_bytes(entry).relative) <= end
@@ -435,7 +448,8 @@ impl Segment {
             .entries(|| aborted.clone())?
             .partition_point(|entry| AbortedTxn::from_bytes(entry).last <= end);
         self.aborted.truncate(keep, &aborted)?;
-        self.rescan_max_timestamp(dir).map(|()| next)
+        self.rescan_max_timestamp(dir)?;
+        Ok(next)
     }
 
     /// Recomputes the largest timestamp from the last time index entry and the batches after it.
@@ -509,11 +523,11 @@ impl Segment {
         if let Some(max_timestamp) = self.max_timestamp.get() {
             return Ok(*max_timestamp);
         }
-        let last = self
-            .times
-            .last(|| FileKind::TimeIndex.path(dir, self.base))
-            .inspect_err(|error| self.health.suspect_after(error))?;
-        let last = last.as_ref().map(TimeEntry::from_bytes).filter(|entry| entry.timestamp >= 0);
+        let last = self.times.last(|| FileKind::TimeIndex.path(dir, self.base));
+        if let Err(error) = &last {
+            self.health.suspect_after(error);
+        }
+        let last = last?.as_ref().map(TimeEntry::from_bytes).filter(|entry| entry.timestamp >= 0);
         let max_timestamp = last.map(|entry| MaxTimestamp {
             timestamp: entry.timestamp,
             offset: self.absolute(entry.relative),
@@ -567,9 +581,9 @@ impl Segment {
         dir: &Path,
     ) -> io::Result<()> {
         let path = FileKind::TxnIndex.path(dir, self.base);
-        found
-            .into_iter()
-            .for_each(|aborted| self.aborted.push(aborted.to_bytes(), || path.clone()));
+        for aborted in found {
+            self.aborted.push(aborted.to_bytes(), || path.clone());
+        }
         self.aborted.write(&path)
     }
 
@@ -584,11 +598,13 @@ impl Segment {
         dir: &Path,
     ) -> io::Result<bool> {
         if let Some(damage) = &self.health.damage {
-            let modified = || self.modified_at(file_lag_ms, dir).unwrap_or(self.created_at);
-            let newest = self.cached_max_timestamp().map_or_else(
-                || modified().max(self.created_at).0,
-                |max_timestamp| max_timestamp.timestamp,
-            );
+            let newest = match self.cached_max_timestamp() {
+                Some(max_timestamp) => max_timestamp.timestamp,
+                None => {
+                    let modified = self.modified_at(file_lag_ms, dir).unwrap_or(self.created_at);
+                    modified.max(self.created_at).0
+                }
+            };
             // The timestamp may have come from the damaged index.
             return Ok(newest < time && damage.flaw.file() != FileKind::TimeIndex);
         }
@@ -745,6 +761,7 @@ impl Segment {
                 self.headers(run.bytes.start, dir)?.read_from(source).up_to(run.bytes.end);
             return headers.first_reaching(offset);
         }
+
         if self.has_recent_at(offset) {
             return Ok(self
                 .recent
@@ -756,6 +773,7 @@ impl Segment {
         {
             return Ok(Some(next_batch));
         }
+
         self.offsets.check_cached(source, || FileKind::Index.path(dir, self.base))?;
         let begin = self.position_before(offset, dir)?;
         match self.find_from(begin, offset, dir, source)? {
@@ -824,8 +842,10 @@ pub(in crate::log) fn may_open_another(open_count: usize) -> bool {
 fn copy_prefix(file: &LogFile, bytes_len: u64, path: &Path) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
-    let copied = copy_bytes(file, bytes_len, Path::new(&temporary))
-        .and_then(|()| std::fs::rename(&temporary, path));
+    let mut copied = copy_bytes(file, bytes_len, Path::new(&temporary));
+    if copied.is_ok() {
+        copied = std::fs::rename(&temporary, path);
+    }
     if copied.is_err() {
         // The disk may be full, so do not leave a partial copy.
         let _ = std::fs::remove_file(&temporary);

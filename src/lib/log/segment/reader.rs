@@ -70,7 +70,10 @@ impl<'a> BatchReader<'a> {
             if self.file.read_at(position, &mut self.chunk).is_err() {
                 // The bad sector may be after the bytes that are needed.
                 self.chunk.truncate(bytes_len);
-                self.file.read_at(position, &mut self.chunk).inspect_err(|_| self.chunk.clear())?;
+                if let Err(error) = self.file.read_at(position, &mut self.chunk) {
+                    self.chunk.clear();
+                    return Err(error);
+                }
             }
         }
         let at = position.checked_sub(self.chunk_at).and_then(|at| usize::try_from(at).ok());

@@ -30,7 +30,8 @@ enum Step {
 
 fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        4 => (1usize..40, 0usize..3000).prop_map(|(batches, bytes)| Step::Append { batches, bytes }),
+        4 => (1usize..40, 0usize..3000)
+            .prop_map(|(batches, bytes)| Step::Append { batches, bytes }),
         1 => Just(Step::Append { batches: 1, bytes: 200_000 }),
         1 => Just(Step::Epoch),
         1 => (0.0..1.0f64).prop_map(|at| Step::Truncate { at }),
@@ -218,7 +219,12 @@ impl Run {
 }
 
 proptest! {
-    #![proptest_config(proptest::test_runner::Config { cases: 200, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+    #![proptest_config(proptest::test_runner::Config {
+        cases: 200,
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..Default::default()
+    })]
     #[test]
     fn a_log_is_a_list_of_batches(steps in prop::collection::vec(step(), 1..30)) {
         let mut run = Run::new();

@@ -292,9 +292,10 @@ fn without_a_good_copy_only_the_damaged_batch_is_unreadable() {
     let [mut own, peer] = [3, 3].map(|at| Replica::filled("delete", 1).with_bad_batch(at));
     let segment = FileKind::Log.path(own.log.dir(), Offset::ZERO);
     let before = fs::read(&segment).expect("reads");
-    assert!(
-        matches!(repair(&mut own.log, &mut [source(&peer.log)]), Err(RepairError::NoCopy(at)) if at == offset(3))
-    );
+    assert!(matches!(
+        repair(&mut own.log, &mut [source(&peer.log)]),
+        Err(RepairError::NoCopy(at)) if at == offset(3)
+    ));
     for params in [POWER, DIED, CLEAN] {
         own = own.restart(params, |_| ()).expect("opens");
         scrub(&mut own.log);
