@@ -193,6 +193,7 @@ impl Message {
             .ok()
             .and_then(|kind| KINDS.get(kind))
             .ok_or(bad("unknown message type"))?;
+
         let mut m = eraftpb::Message::default();
         m.set_msg_type(*kind);
         m.to = raft_id(wire.to)?;
@@ -207,6 +208,7 @@ impl Message {
         if wire.transfer {
             m.context = raft::CAMPAIGN_TRANSFER.into();
         }
+
         let mut index = m.index;
         let mut term = m.log_term;
         let mut entries = Vec::with_capacity(wire.entries.len());
@@ -223,6 +225,7 @@ impl Message {
             return Err(bad("unexpected entries"));
         }
         m.set_entries(entries.into());
+
         match (wire.snapshot, *kind == MessageType::MsgSnapshot) {
             (Some(snapshot), true) => m.set_snapshot(snapshot_from_wire(snapshot)?),
             (None, false) => (),
@@ -351,7 +354,8 @@ pub(super) fn snapshot_to_wire(snapshot: &eraftpb::Snapshot) -> WireSnapshot {
 pub(super) fn snapshot_from_wire(wire: WireSnapshot) -> Result<eraftpb::Snapshot, RaftError> {
     let mut snapshot = eraftpb::Snapshot { data: wire.state, ..Default::default() };
     let metadata = snapshot.mut_metadata();
-    (metadata.index, metadata.term) = (number(wire.index)?, number(wire.term)?);
+    metadata.index = number(wire.index)?;
+    metadata.term = number(wire.term)?;
     if metadata.index == 0 || metadata.term == 0 {
         return Err(RaftError::BadMessage { what: "a snapshot without index or term" });
     }

@@ -48,15 +48,21 @@ pub fn write(
     voters: &[BrokerId],
     learners: &[BrokerId],
 ) -> Result<(), RaftError> {
+    let (term, index) = last;
     let raft_ids = |nodes: &[BrokerId]| nodes.iter().copied().map(raft_id_of).collect::<Vec<_>>();
     let members: ConfState = (raft_ids(voters), raft_ids(learners)).into();
     let mut snapshot = Snapshot { data: state, ..Snapshot::default() };
     let metadata = snapshot.mut_metadata();
-    (metadata.term, metadata.index) = last;
+    metadata.term = term;
+    metadata.index = index;
     metadata.set_conf_state(members.clone());
-    let base = LogBase { term: last.0, index: last.1 };
+
+    let base = LogBase { term, index };
     let mut stored =
         StoredState { base, snapshot: Some(snapshot), members, ..StoredState::default() };
-    (stored.hard_state.term, stored.hard_state.commit) = last;
-    Wal::open(disk, StoredState::default())?.0.replace(&stored)
+    stored.hard_state.term = term;
+    stored.hard_state.commit = index;
+
+    let (mut wal, _) = Wal::open(disk, StoredState::default())?;
+    wal.replace(&stored)
 }

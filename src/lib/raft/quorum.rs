@@ -131,6 +131,7 @@ impl<D: Disk> Quorum<D> {
                 what: "the election timeout must be longer than the heartbeat interval",
             });
         }
+
         let (wal, stored) = Wal::open(disk, initial_state(&config))?;
         // A snapshot without a log is normal only for a joining node that crashed between writing
         // the two.
@@ -140,6 +141,7 @@ impl<D: Disk> Quorum<D> {
         {
             return Err(RaftError::NoLog);
         }
+
         let applied = stored
             .snapshot
             .as_ref()
@@ -167,6 +169,7 @@ impl<D: Disk> Quorum<D> {
         let node = RawNode::new(&settings, Store::new(stored), &logger).map_err(|_| {
             RaftError::BadConfig { what: "the stored members do not form a valid quorum" }
         })?;
+
         let mut quorum = Quorum {
             random: fastrand::Rng::with_seed(config.seed),
             term_ids: fastrand::Rng::with_seed(!config.seed),
@@ -219,6 +222,7 @@ impl<D: Disk> Quorum<D> {
             raft.election_elapsed = raft.election_timeout().min(raft.election_elapsed + 1);
         }
         self.back_off();
+
         let count_down = |dead: DeadLeader| DeadLeader { ticks_left: dead.ticks_left - 1, ..dead };
         self.dead_leader = self.dead_leader.filter(|dead| dead.ticks_left > 0).map(count_down);
         self.responded_at.retain(|_, at| self.ticks - *at <= u64::from(self.config.election_ticks));
@@ -240,6 +244,7 @@ impl<D: Disk> Quorum<D> {
         if raft.leader_id == raft::INVALID_ID || self.led_since.0 != raft.term {
             self.led_since = (raft.term, self.ticks);
         }
+
         let has_lasted = self.ticks - self.led_since.1
             >= 2 * BACKOFF_MAX * u64::from(self.config.election_ticks);
         // The first entry of a term is the leader's empty one, so a proposal is committed if the
@@ -304,6 +309,7 @@ impl<D: Disk> Quorum<D> {
         if let Some(what) = self.validate(&message) {
             return Err(RaftError::BadMessage { what });
         }
+
         // Check the history before stepping, because a majority that was restored from backups can
         // elect a second leader for a term.
         if !self.accepts_history(&message) {
@@ -321,6 +327,7 @@ impl<D: Disk> Quorum<D> {
         if is_from_leader(kind) && self.dead_leader.is_some_and(is_dead) {
             return Ok(());
         }
+
         // These messages can make this node the leader immediately, and a leader's log must be on
         // disk.
         if matches!(
@@ -328,18 +335,26 @@ impl<D: Disk> Quorum<D> {
             MessageType::MsgRequestVoteResponse
                 | MessageType::MsgRequestPreVoteResponse
                 | MessageType::MsgTimeoutNow
-        ) && !self.ensure_persisted()
-        {
-            return Ok(());
+        ) {
+            let is_persisted = self.ensure_persisted();
+            if !is_persisted {
+                return Ok(());
+            }
         }
-        if (self.is_newcomer() && self.ignores_as_newcomer(message.inner()))
-            || self.report_lost_log(message.inner())
-        {
+
+        if self.is_newcomer() {
+            let is_ignored = self.ignores_as_newcomer(message.inner());
+            if is_ignored {
+                return Ok(());
+            }
+        }
+        if self.report_lost_log(message.inner()) {
             return Ok(());
         }
         if self.request_snapshot_if_needed(&message) {
             return Ok(());
         }
+
         if kind == MessageType::MsgSnapshot {
             self.leader_voters_since = message.voter_set.as_ref().map(|set| set.since);
         }
@@ -352,16 +367,16 @@ impl<D: Disk> Quorum<D> {
     fn step(&mut self, message: Message) {
         let kind = message.inner().get_msg_type();
         let Some(message) = self.hold_newcomer_vote(message) else { return };
-        let (from, term, commit, queued_count) = (
-            message.inner().from,
-            message.term(),
-            message.inner().commit,
-            self.node.raft.msgs.len(),
-        );
+        let from = message.inner().from;
+        let term = message.term();
+        let commit = message.inner().commit;
+        let queued_count = self.node.raft.msgs.len();
         let is_unchecked_heartbeat =
             kind == MessageType::MsgHeartbeat && message.history.terms().is_empty();
+
         // The crate returns an error for a response from a member that was just removed.
-        if self.node.step(message.into_inner()).is_ok() {
+        let stepped = self.node.step(message.into_inner());
+        if stepped.is_ok() {
             self.set_timeout(false);
             if matches!(kind, MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse)
                 && term == self.node.raft.term
@@ -369,20 +384,19 @@ impl<D: Disk> Quorum<D> {
                 self.responded_at.insert(from, self.ticks);
             }
         }
+
         self.mark_votes(queued_count);
         self.count_newcomer_votes();
         if is_unchecked_heartbeat {
             // Do not echo the new commit index. A leader drops a response whose commit index is
             // past its log, and would then never send the entries that reveal a divergence.
-            let responses = self
-                .node
-                .raft
-                .msgs
-                .iter_mut()
-                .skip(queued_count)
-                .filter(|m| m.get_msg_type() == MessageType::MsgHeartbeatResponse);
-            responses.for_each(|response| response.commit = response.commit.min(commit));
+            for sent in self.node.raft.msgs.iter_mut().skip(queued_count) {
+                if sent.get_msg_type() == MessageType::MsgHeartbeatResponse {
+                    sent.commit = sent.commit.min(commit);
+                }
+            }
         }
+
         let raft = &self.node.raft;
         let led_by = (raft.leader_id, raft.term);
         let log = &raft.raft_log;
@@ -397,7 +411,8 @@ impl<D: Disk> Quorum<D> {
     /// Returns why a message is invalid, if it is. The crate trusts its peers, and would panic or
     /// count entries that were never written.
     fn validate(&self, message: &Message) -> Option<&'static str> {
-        let (m, raft) = (message.inner(), &self.node.raft);
+        let m = message.inner();
+        let raft = &self.node.raft;
         let last_index = raft.raft_log.last_index();
         if m.to != raft.id || m.from == raft.id {
             return Some("it is for another node");
@@ -408,6 +423,7 @@ impl<D: Disk> Quorum<D> {
         if m.term > raft.term.saturating_add(AHEAD_MAX) {
             return Some("its term is too far ahead");
         }
+
         match m.get_msg_type() {
             MessageType::MsgAppend if m.index == 0 || m.log_term == 0 || m.log_term > m.term => {
                 Some("entries without a valid previous index and term")
@@ -487,9 +503,13 @@ impl<D: Disk> Quorum<D> {
         let raft = &self.node.raft;
         let leader = raft.leader_id;
         let term = raft.term;
-        if leader == raft::INVALID_ID || leader == raft.id || !self.ensure_persisted() {
+        if leader == raft::INVALID_ID || leader == raft.id {
             return;
         }
+        if !self.ensure_persisted() {
+            return;
+        }
+
         self.dead_leader = Some(DeadLeader {
             id: leader,
             term,
@@ -497,6 +517,7 @@ impl<D: Disk> Quorum<D> {
         });
         self.node.raft.become_follower(term, raft::INVALID_ID);
         self.set_timeout(false);
+
         let before_me = self
             .voters()
             .iter()
@@ -582,7 +603,11 @@ impl<D: Disk> Quorum<D> {
             .snapshot
             .as_ref()
             .map_or(INITIAL_BASE.index, |snapshot| snapshot.get_metadata().index);
-        let Some(term) = stored.term(index).filter(|_| index > newest) else { return Ok(()) };
+        if index <= newest {
+            return Ok(());
+        }
+        let Some(term) = stored.term(index) else { return Ok(()) };
+
         let mut snapshot = Snapshot { data: state, ..Default::default() };
         let (_, members) = self
             .members
@@ -593,6 +618,7 @@ impl<D: Disk> Quorum<D> {
         metadata.index = index;
         metadata.term = term;
         metadata.set_conf_state(members.clone());
+
         let voters_since = self.voters_since(index);
         let first_kept = self.members.range(..=index).next_back().map_or(index, |(at, _)| *at);
         self.members = self.members.split_off(&first_kept);
@@ -674,8 +700,10 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn campaign_now(&mut self) {
-        if self.ensure_persisted() && self.voters().contains(&self.config.me) && self.may_campaign()
-        {
+        if !self.ensure_persisted() {
+            return;
+        }
+        if self.voters().contains(&self.config.me) && self.may_campaign() {
             // This fails only if the node is already the leader.
             let _ = self.node.campaign();
             self.set_timeout(true);
@@ -720,17 +748,19 @@ impl<D: Disk> Quorum<D> {
                 && raft.leader_id == raft::INVALID_ID
                 && self.is_only_voter()
                 && self.may_campaign();
-            if !alone || std::mem::replace(&mut campaigned, true) {
+            if !alone || campaigned {
                 break;
             }
+            campaigned = true;
             let _ = self.node.campaign();
         }
+
         self.set_timeout(false);
         self.emit_role();
         self.check_reports();
-        if self.node.store().take_snapshot_wanted()
-            && !std::mem::replace(&mut self.snapshot_wanted, true)
-        {
+        let is_wanted = self.node.store().take_snapshot_wanted();
+        if is_wanted && !self.snapshot_wanted {
+            self.snapshot_wanted = true;
             self.out.push(Output::SnapshotWanted);
         }
         Ok(())
@@ -748,6 +778,7 @@ impl<D: Disk> Quorum<D> {
         // voted for it.
         let caught_up =
             self.is_newcomer() && (self.caught_up || self.node.raft.state == StateRole::Leader);
+
         let store = self.node.mut_store();
         if caught_up {
             store.set_caught_up();
@@ -761,6 +792,7 @@ impl<D: Disk> Quorum<D> {
             store.set_hard_state(hard_state.clone());
         }
         self.start_term();
+
         if snapshot.is_some() || caught_up {
             self.wal.replace(self.node.store().stored())?;
         } else if must_sync {
@@ -769,6 +801,7 @@ impl<D: Disk> Quorum<D> {
             let stored = self.node.store().stored();
             self.wal.append(Some(&stored.hard_state), &entries, stored)?;
         }
+
         if let Some(snapshot) = snapshot {
             self.emit_snapshot(&snapshot);
         }
@@ -781,6 +814,7 @@ impl<D: Disk> Quorum<D> {
         }
         self.emit_messages(light.take_messages());
         committed.extend(light.take_committed_entries());
+
         let changes_members = committed.iter().any(|entry| change_of(entry).is_some());
         for entry in committed {
             self.emit_entry(entry);
@@ -823,6 +857,7 @@ impl<D: Disk> Quorum<D> {
         let change = change_of(&entry);
         let data = if change.is_some() { Bytes::new() } else { entry.data };
         self.out.push(Output::Commit { index: entry.index, term: entry.term, entry: data });
+
         let Some(change) = change else { return };
         let change = to_conf_change(
             kind_from_wire(change.kind),
@@ -849,8 +884,10 @@ impl<D: Disk> Quorum<D> {
         if role != self.role {
             self.role = role;
             let (leader, term, i_lead) = role;
-            self.was_led |= leader.is_some();
-            self.startup.take_if(|_| leader.is_some());
+            if leader.is_some() {
+                self.was_led = true;
+                self.startup = None;
+            }
             self.out.push(Output::Role { leader, term, i_lead });
         }
     }

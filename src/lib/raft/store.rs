@@ -83,11 +83,15 @@ impl Store {
             .position(index + 1)
             .expect("what was applied is kept, or a snapshot is at least as new");
         let mut bytes_len = 0;
-        let fit = |entry: &&Entry| {
+        let mut retained_count = 0;
+        for entry in self.stored.entries.iter().take(end).rev() {
             bytes_len += entry.data.len() + size_of::<Entry>();
-            bytes_len <= bytes_max
-        };
-        let retained_count = self.stored.entries.iter().take(end).rev().take_while(fit).count();
+            if bytes_len > bytes_max {
+                break;
+            }
+            retained_count += 1;
+        }
+
         let base_index =
             index - u64::try_from(retained_count).expect("a usize has at most 64 bits");
         let base = LogBase {

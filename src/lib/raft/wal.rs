@@ -141,6 +141,7 @@ impl<D: Disk> Wal<D> {
             pending_repair: None,
             history: History::default(),
         };
+
         // A file with only part of the magic never completed its first sync, so the node has not
         // acknowledged anything.
         let begins_with = |magic: &[u8; 16]| bytes.starts_with(magic) || magic.starts_with(&bytes);
@@ -148,6 +149,7 @@ impl<D: Disk> Wal<D> {
         if !newcomer && !begins_with(MAGIC) {
             return Err(unknown_format(LOG, &bytes, &[MAGIC, NEWCOMER_MAGIC]));
         }
+
         let mut stored = None;
         let mut at = MAGIC.len();
         while let Some(body) = frame(&bytes, at) {
@@ -164,6 +166,7 @@ impl<D: Disk> Wal<D> {
             wal.pending_repair = (!bytes.is_empty()).then_some(Repair::Truncate);
             return Ok((wal, fresh.with_snapshot(snapshot)));
         };
+
         // The previous process may have crashed between a write and its sync, and this one is about
         // to acknowledge those entries.
         wal.disk.sync(LOG).map_err(io)?;
@@ -181,12 +184,13 @@ impl<D: Disk> Wal<D> {
         if stored.hard_state.commit > stored.last_index() {
             return Err(RaftError::Damaged { file: LOG, position: at });
         }
-        (wal.bytes_len, wal.pending_repair) =
-            (to_u64(at), (at < bytes.len()).then_some(Repair::Truncate));
+
+        wal.bytes_len = to_u64(at);
+        wal.pending_repair = (at < bytes.len()).then_some(Repair::Truncate);
         if stored.base != base {
             let bytes = to_file(&stored);
-            (wal.bytes_len, wal.pending_repair) =
-                (to_u64(bytes.len()), Some(Repair::Replace(bytes)));
+            wal.bytes_len = to_u64(bytes.len());
+            wal.pending_repair = Some(Repair::Replace(bytes));
         }
         Ok((wal, stored))
     }
@@ -200,8 +204,8 @@ impl<D: Disk> Wal<D> {
         stored: &StoredState,
     ) -> Result<(), RaftError> {
         self.check()?;
-        let is_history_new =
-            std::mem::replace(&mut self.history, stored.history.clone()) != stored.history;
+        let is_history_new = self.history != stored.history;
+        self.history = stored.history.clone();
         if self.bytes_len == 0 {
             return self.write(&to_file(stored));
         }
@@ -228,7 +232,8 @@ impl<D: Disk> Wal<D> {
         match self.pending_repair.take() {
             None => Ok(()),
             Some(Repair::Truncate) => {
-                self.disk.truncate(LOG, self.bytes_len).and_then(|()| self.disk.sync(LOG))
+                self.disk.truncate(LOG, self.bytes_len)?;
+                self.disk.sync(LOG)
             }
             Some(Repair::Replace(bytes)) => self.disk.replace(LOG, &bytes),
         }
@@ -251,7 +256,9 @@ impl<D: Disk> Wal<D> {
         }
         let bytes = to_file(stored);
         self.disk.replace(LOG, &bytes).map_err(io)?;
-        (self.poisoned, self.pending_repair, self.history) = (false, None, stored.history.clone());
+        self.poisoned = false;
+        self.pending_repair = None;
+        self.history = stored.history.clone();
         self.bytes_len = to_u64(bytes.len());
         self.rewritten_len = self.bytes_len;
         Ok(())
@@ -394,9 +401,10 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
         if stored.is_some() {
             return None;
         }
-        let members = match base.voters.is_empty() && base.learners.is_empty() {
-            true => ConfState::default(),
-            false => message::members_from_wire(&base.voters, &base.learners).ok()?,
+        let members = if base.voters.is_empty() && base.learners.is_empty() {
+            ConfState::default()
+        } else {
+            message::members_from_wire(&base.voters, &base.learners).ok()?
         };
         let base = LogBase {
             index: message::number(base.index).ok()?,
@@ -404,6 +412,7 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
         };
         *stored = Some(StoredState { base, members, ..StoredState::default() });
     }
+
     let stored = stored.as_mut()?;
     if let Some(hard_state) = read.hard_state {
         let voted = u64::try_from(i64::from(hard_state.vote) + 1).ok()?;
@@ -414,6 +423,7 @@ fn replay(stored: &mut Option<StoredState>, read: WireFrame) -> Option<()> {
     if !read.history.is_empty() {
         stored.history = History::from_wire(&read.history).ok()?;
     }
+
     for entry in read.entries {
         let entry = message::entry_from_wire(entry).ok()?;
         let at = usize::try_from(entry.index.checked_sub(stored.base.index + 1)?).ok()?;

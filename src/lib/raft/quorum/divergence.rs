@@ -43,7 +43,8 @@ impl<D: Disk> Quorum<D> {
         let raft = &self.node.raft;
         let stored = self.node.store().stored();
         if raft.state == StateRole::Leader && stored.history.id_of(raft.term).is_none() {
-            let history = History::of(stored).with_last_id(self.term_ids.i64(1..));
+            let id = self.term_ids.i64(1..);
+            let history = History::of(stored).with_last_id(id);
             self.node.mut_store().set_history(history);
         }
     }
@@ -74,6 +75,7 @@ impl<D: Disk> Quorum<D> {
         if !is_from_leader(message.inner().get_msg_type()) || message.term() < self.node.raft.term {
             return true;
         }
+
         // A conflict proves a divergence only if the leader has committed an entry. Otherwise it
         // may be a leader that was deposed without this node's knowledge.
         let is_proven = if message.history.terms().is_empty() {
@@ -86,6 +88,7 @@ impl<D: Disk> Quorum<D> {
             self.node.mut_store().set_history(message.history.clone());
             return true;
         };
+
         if is_proven {
             self.handle_diverged_leader(message);
         }
@@ -103,7 +106,8 @@ impl<D: Disk> Quorum<D> {
             Some(theirs)
                 if theirs.voters != ours.voters && !ours.has_majority_in(&message.followers) =>
             {
-                if self.diverged_peers.insert(leader) {
+                let is_new = self.diverged_peers.insert(leader);
+                if is_new {
                     let node = self.config.me.get();
                     let event = "metadata_diverged";
                     tracing::warn!(
@@ -177,7 +181,12 @@ impl<D: Disk> Quorum<D> {
         let request = message.inner();
         let is_diverged = self.node.raft.raft_log.is_up_to_date(request.index, request.log_term)
             && (request.index < self.known_commit() || self.conflicts_with(&message.history));
-        if is_diverged && self.diverged_peers.insert(message.from()) {
+        if !is_diverged {
+            return true;
+        }
+
+        let is_new = self.diverged_peers.insert(message.from());
+        if is_new {
             let node = self.config.me.get();
             let candidate = message.from();
             let event = "metadata_diverged";
@@ -187,7 +196,7 @@ impl<D: Disk> Quorum<D> {
                  all voters to find out which must recover"
             );
         }
-        !is_diverged
+        false
     }
 
     fn known_commit(&self) -> u64 {
@@ -198,7 +207,10 @@ impl<D: Disk> Quorum<D> {
     /// another leader here.
     pub(super) fn conflicts_with(&self, theirs: &History) -> bool {
         let ours = &self.node.store().stored().history;
-        let Some(oldest) = theirs.terms().first().filter(|_| theirs != ours) else { return false };
+        if theirs == ours {
+            return false;
+        }
+        let Some(oldest) = theirs.terms().first() else { return false };
         let commit = self.known_commit();
         let last_term = self.node.raft.raft_log.last_term();
         let (index, term) =

@@ -67,7 +67,8 @@ impl<D: Disk> Quorum<D> {
                 ..RaftMessage::default()
             };
             response.set_msg_type(MessageType::MsgAppendResponse);
-            (response.reject_hint, response.log_term) = (log.last_index(), log.last_term());
+            response.reject_hint = log.last_index();
+            response.log_term = log.last_term();
             self.emit_messages(vec![response]);
         }
         is_lost
@@ -76,12 +77,10 @@ impl<D: Disk> Quorum<D> {
     /// The voters at the start of the log, in order. Empty once a snapshot has replaced them.
     pub(super) fn founders(&self) -> Vec<i32> {
         let stored = self.node.store().stored();
-        let voters = stored
-            .members
-            .get_voters()
-            .iter()
-            .filter(|_| stored.snapshot.is_none())
-            .filter_map(|id| node_of(*id));
+        if stored.snapshot.is_some() {
+            return Vec::new();
+        }
+        let voters = stored.members.get_voters().iter().filter_map(|id| node_of(*id));
         voters.map(|voter| voter.get()).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
@@ -91,7 +90,8 @@ impl<D: Disk> Quorum<D> {
     /// The entries hold only changes to the voter set, so the node would count wrong majorities.
     /// After the rejection, the leader sends a snapshot, which lists the voters.
     pub(super) fn request_snapshot_if_needed(&mut self, message: &Message) -> bool {
-        let (m, raft) = (message.inner(), &self.node.raft);
+        let m = message.inner();
+        let raft = &self.node.raft;
         let is_first = m.get_msg_type() == MessageType::MsgAppend
             && m.index == INITIAL_BASE.index
             && m.term >= raft.term;
@@ -154,9 +154,13 @@ impl<D: Disk> Quorum<D> {
         let (kind, term) = match raft.state {
             StateRole::PreCandidate => (MessageType::MsgRequestPreVoteResponse, raft.term + 1),
             StateRole::Candidate => (MessageType::MsgRequestVoteResponse, raft.term),
-            StateRole::Follower | StateRole::Leader => return self.newcomer_votes.clear(),
+            StateRole::Follower | StateRole::Leader => {
+                self.newcomer_votes.clear();
+                return;
+            }
         };
         self.newcomer_votes.retain(|vote| vote.get_msg_type() == kind && vote.term == term);
+
         let voters = self.voters();
         let from: BTreeSet<_> = self
             .newcomer_votes

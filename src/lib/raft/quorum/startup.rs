@@ -57,31 +57,38 @@ impl<D: Disk> Quorum<D> {
         let has_newer_log = received.get_msg_type() == MessageType::MsgRequestPreVote
             && raft.state == StateRole::Follower
             && !raft.raft_log.is_up_to_date(received.index, received.log_term);
-        let Some(wait) = self.startup.as_mut().filter(|_| is_grant) else {
-            self.step(message);
-            // The candidate cannot win without this node, which need not wait for its own timeout.
-            if has_newer_log
-                && self.startup.is_some()
-                && self.fast_election.is_none()
-                && self.node.raft.leader_id == raft::INVALID_ID
-            {
-                self.campaign();
+
+        match &mut self.startup {
+            Some(wait) if is_grant => {
+                // A voter that has followed a leader since its own start shows that not all nodes
+                // were down.
+                let was_running = message.was_led;
+                wait.grants.insert(message.from(), message);
+                let granted: Vec<BrokerId> = wait.grants.keys().copied().collect();
+                if was_running
+                    || self.voters().iter().all(|voter| *voter == me || granted.contains(voter))
+                {
+                    self.end_startup();
+                }
             }
-            return;
-        };
-        // A voter that has followed a leader since its own start shows that not all nodes were
-        // down.
-        let was_running = message.was_led;
-        wait.grants.insert(message.from(), message);
-        let granted: Vec<BrokerId> = wait.grants.keys().copied().collect();
-        if was_running || self.voters().iter().all(|voter| *voter == me || granted.contains(voter))
-        {
-            self.end_startup();
+            Some(_) | None => {
+                self.step(message);
+                // The candidate cannot win without this node, which need not wait for its own
+                // timeout.
+                if has_newer_log
+                    && self.startup.is_some()
+                    && self.fast_election.is_none()
+                    && self.node.raft.leader_id == raft::INVALID_ID
+                {
+                    self.campaign();
+                }
+            }
         }
     }
 
     fn end_startup(&mut self) {
-        for grant in self.startup.take().into_iter().flat_map(|wait| wait.grants.into_values()) {
+        let Some(wait) = self.startup.take() else { return };
+        for grant in wait.grants.into_values() {
             self.step(grant);
         }
     }
