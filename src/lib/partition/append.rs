@@ -96,6 +96,7 @@ impl<O: Observer> Driver<O> {
         let epoch = self.replica.admit(params.acks)?;
         let log = self.log.as_mut().ok_or(WriteError::Gone)?;
         let segments_count = log.segments_count();
+
         // The last of several pipelined batches joins the buffer too, so that they all take one
         // write.
         let buffers = params.may_buffer || log.has_buffered();
@@ -108,11 +109,13 @@ impl<O: Observer> Driver<O> {
             self.observer.report(log.tp(), StorageEvent::AppendFailed(error));
         }
         let appended = appended?;
+
         let needs_flush = log.flush_due(now);
         // A poisoned log still recognizes a duplicate, but can no longer make it durable.
         if needs_flush && log.is_poisoned() {
             return Err(AppendError::Poisoned.into());
         }
+
         if !appended.duplicate {
             let end = log.end();
             self.deferred.followers = true;
@@ -126,19 +129,22 @@ impl<O: Observer> Driver<O> {
         if !params.may_buffer {
             self.write_buffered().map_err(AppendError::from)?;
         }
+
         let log = self.log.as_mut().ok_or(WriteError::Gone)?;
         let committed = self.replica.is_committed(appended.last.next());
         let written = Written { appended, log_start: log.start(), epoch, committed, needs_flush };
-        Ok((written, AppendJobs::collect(log, segments_count, now)))
+        let jobs = AppendJobs::collect(log, segments_count, now);
+        Ok((written, jobs))
     }
 
     /// Writes the buffered appends and wakes the fetches that wait for them. A failure poisons the
     /// log.
     pub fn write_buffered(&mut self) -> io::Result<()> {
-        if let Some(log) = &mut self.log {
-            log.write_buffered().inspect_err(|error| {
-                self.observer.report(log.tp(), StorageEvent::AppendFailed(error))
-            })?;
+        if let Some(log) = &mut self.log
+            && let Err(error) = log.write_buffered()
+        {
+            self.observer.report(log.tp(), StorageEvent::AppendFailed(&error));
+            return Err(error);
         }
         let DeferredWakeups { consumers, followers } = std::mem::take(&mut self.deferred);
         if consumers {
@@ -161,7 +167,8 @@ impl<O: Observer> Driver<O> {
         deadline: Tick,
     ) {
         if self.log.is_none() {
-            return self.observer.complete(ticket, Outcome::LeaderChanged);
+            self.observer.complete(ticket, Outcome::LeaderChanged);
+            return;
         }
         self.step(tick, Event::Await { ticket, upto, epoch, deadline });
     }
@@ -174,11 +181,8 @@ impl<O: Observer> Driver<O> {
         now: WallMs,
     ) -> Result<TxnProof, WriteError> {
         self.replica.check_leader(None)?;
-        Ok(self.log.as_mut().ok_or(WriteError::Gone)?.begin_verification(
-            by,
-            begins_at_zero,
-            now,
-        )?)
+        let log = self.log.as_mut().ok_or(WriteError::Gone)?;
+        Ok(log.begin_verification(by, begins_at_zero, now)?)
     }
 
     /// Cancels a verification that the transaction coordinator rejected.

@@ -121,17 +121,23 @@ impl<O: Observer> Driver<O> {
     ) -> Result<(FetchResult, Option<LeaderCompaction>), PartitionReadError> {
         let result = self.fetch(params)?;
         let Reader::Replica(follower) = params.by else { return Ok((result, None)) };
-        let Some(log) = self.log.as_ref().filter(|_| result.diverging.is_none()) else {
+        if result.diverging.is_some() {
+            return Ok((result, None));
+        }
+        let Some(log) = &self.log else {
             return Ok((result, None));
         };
         if !log.config().topic.compact && log.removal_bounds().removal_offset <= log.start() {
             return Ok((result, None));
         }
-        if follower.look != ReadPhase::Again
-            && self.compaction.reports.insert(follower.id, report) != Some(report)
-        {
-            self.advance_removal_offset();
+
+        if follower.look != ReadPhase::Again {
+            let previous = self.compaction.reports.insert(follower.id, report);
+            if previous != Some(report) {
+                self.advance_removal_offset();
+            }
         }
+
         let log = self.log.as_ref().ok_or(PartitionReadError::Gone)?;
         let target = self.compaction_target();
         let RemovalBounds { removal_offset, copied_clean_to } = log.removal_bounds();
@@ -163,6 +169,7 @@ impl<O: Observer> Driver<O> {
         } else {
             self.compaction.must_compact
         };
+
         let limit = self.removal_limit();
         let Some(log) = &mut self.log else { return Ok(None) };
         let is_clock_trusted = self.observer.is_clock_trusted();
@@ -171,6 +178,7 @@ impl<O: Observer> Driver<O> {
         }
         #[cfg(test)]
         let limit = if DriverBug::TombstonesRemovedEarly.is_planted() { log.end() } else { limit };
+
         let cleanable_end = log.cleanable_end(self.replica.high_watermark());
         let job = match trigger {
             CompactionTrigger::Request => log.full_compact_job(now, cleanable_end),
@@ -196,13 +204,17 @@ impl<O: Observer> Driver<O> {
     /// On a leader, returns the followers because of which [`Driver::removal_limit`] is below an
     /// expired tombstone or marker.
     pub fn holdbacks(&self) -> Vec<Holdback> {
-        let Some(log) = self.log.as_ref().filter(|_| self.replica.is_leader()) else {
+        if !self.replica.is_leader() {
+            return Vec::new();
+        }
+        let Some(log) = &self.log else {
             return Vec::new();
         };
         let blocked_to = log.removal_blocked_to();
         if blocked_to <= log.start() {
             return Vec::new();
         }
+
         let mut holdbacks = Vec::new();
         for (replica, fetch_offset) in self.replica.fetch_offsets() {
             let cleaned_to = self
@@ -224,7 +236,10 @@ impl<O: Observer> Driver<O> {
     /// Swaps in one compacted segment and returns whether the job may continue.
     pub fn apply_compaction(&mut self, segment: &mut Compacted) -> Result<bool, LogError> {
         let before = self.compaction_report();
-        let may_continue = self.log.as_mut().map_or(Ok(false), |log| log.compacted(segment))?;
+        let may_continue = match &mut self.log {
+            Some(log) => log.compacted(segment)?,
+            None => false,
+        };
         if self.compaction_report() != before {
             // If this run was not enough, the leader's response to the new report sets the flag
             // again.
@@ -237,7 +252,10 @@ impl<O: Observer> Driver<O> {
     /// Forgets the state of the previous leader epoch.
     pub(super) fn reset_compaction(&mut self) {
         self.compaction = CompactionState::default();
-        let Some(log) = self.log.as_mut().filter(|_| self.replica.is_leader()) else { return };
+        if !self.replica.is_leader() {
+            return;
+        }
+        let Some(log) = &mut self.log else { return };
         let old = log.removal_bounds();
         let end = log.end();
         // After an unclean election, new records take the offsets that this log had yet to fetch.
@@ -290,6 +308,7 @@ impl<O: Observer> Driver<O> {
         } else {
             old.copied_clean_to
         };
+
         log.set_removal_bounds(RemovalBounds {
             removal_offset: old.removal_offset.min(end).max(leader.removal_offset),
             copied_clean_to,
@@ -306,7 +325,10 @@ impl<O: Observer> Driver<O> {
 
     /// On a leader, moves the removal offset to the lowest compacted offset of all replicas.
     fn advance_removal_offset(&mut self) {
-        let Some(log) = self.log.as_mut().filter(|_| self.replica.is_leader()) else { return };
+        if !self.replica.is_leader() {
+            return;
+        }
+        let Some(log) = &mut self.log else { return };
         let reported =
             |id| self.compaction.reports.get(&id).map_or(Offset::ZERO, |report| report.cleaned_to);
         let lowest = self

@@ -81,7 +81,10 @@ impl<O: Observer> Driver<O> {
     /// Returns the next fetch and the local log start offset; `None` unless this replica follows a
     /// leader.
     pub fn next_fetch(&self) -> Option<(FollowerFetch, Offset)> {
-        let log = self.log.as_ref().filter(|_| !self.is_paused_for_repair())?;
+        if self.is_paused_for_repair() {
+            return None;
+        }
+        let log = self.log.as_ref()?;
         Some((self.replica.next_fetch(log.latest_epoch())?, log.start()))
     }
 
@@ -105,6 +108,7 @@ impl<O: Observer> Driver<O> {
             has_open,
             compaction_reach: log.compaction_reach(high_watermark),
         };
+
         let mut action =
             self.replica.handle_fetch_response(request, local, summarize(response, log));
         if let (FollowerAction::Append, LeaderFetchResult::Records { batches, .. }) =
@@ -115,6 +119,7 @@ impl<O: Observer> Driver<O> {
         {
             action = self.check_removal_offset(request.leader_epoch, leader)?;
         }
+
         match (action, response) {
             (FollowerAction::CutTo(from) | FollowerAction::CopyAnew(from), _) => {
                 self.copy_committed_tail(request.leader_epoch, from)
@@ -132,6 +137,7 @@ impl<O: Observer> Driver<O> {
                 _,
             ) => (),
         }
+
         let log = self.log.as_mut().ok_or(CopyError::Gone)?;
         let without_jobs = |next| Ok((next, AppendJobs::default()));
         let recovery_point_fell = match action {
@@ -157,6 +163,7 @@ impl<O: Observer> Driver<O> {
             FollowerAction::CopyAnew(_) => log.truncate_fully_and_start_at(start, now),
             FollowerAction::StartAt(at) => log.truncate_fully_and_start_at(at, now),
         };
+
         // Records below the divergence point are fetched again, so they are not reported as lost.
         let lost_from = if let FollowerAction::CopyAnew(diverges_at) = action {
             diverges_at
@@ -170,6 +177,7 @@ impl<O: Observer> Driver<O> {
             );
         }
         self.after_truncation(tick, recovery_point_fell.as_ref().err());
+
         // After an unclean election, the next start would mistake the checkpointed high watermark
         // for data loss.
         let needs_checkpoint =
@@ -214,6 +222,7 @@ impl<O: Observer> Driver<O> {
             // leader will remove it from the ISR.
             return Ok(FollowerAction::Rest);
         }
+
         let copy = match &mut self.log {
             Some(log) if is_stale => log.keep_stale_copy().map(Some),
             Some(_) => self.follow_compaction(epoch, leader).map(|()| None),
@@ -246,6 +255,7 @@ impl<O: Observer> Driver<O> {
         } else if let Err(AppendError::Io(error)) = &appended {
             self.observer.report(log.tp(), StorageEvent::ReplicationFailed(error));
         }
+
         let jobs = AppendJobs::collect(log, segments_count, now);
         if end < request.from {
             // The log was reset to the base offset of a batch that then could not be written.

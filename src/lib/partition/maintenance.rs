@@ -80,12 +80,14 @@ impl<O: Observer> Driver<O> {
         retention: bool,
     ) -> Result<Option<Removal>, LogError> {
         let limit = self.retention_limit();
-        self.log.as_mut().map_or(Ok(None), |log| log.retain(now, limit, retention))
+        let Some(log) = &mut self.log else { return Ok(None) };
+        log.retain(now, limit, retention)
     }
 
     /// Closes the active segment, unless it is empty.
     pub fn roll(&mut self, now: WallMs) -> Result<(), LogError> {
-        self.log.as_mut().map_or(Ok(()), |log| log.roll_active(now))
+        let Some(log) = &mut self.log else { return Ok(()) };
+        log.roll_active(now)
     }
 
     /// Like [`Driver::next_removal`] with retention, and tells the followers the new log start
@@ -98,12 +100,16 @@ impl<O: Observer> Driver<O> {
 
     /// See [`Log::checkpoint`]. A failure only makes the next recovery longer.
     pub fn checkpoint(&mut self) {
-        self.log.iter_mut().for_each(|log| log.checkpoint().unwrap_or_default());
+        if let Some(log) = &mut self.log {
+            let _ = log.checkpoint();
+        }
     }
 
     /// See [`Log::forget_producers_before`].
     pub fn forget_producers_before(&mut self, epoch: LeaderEpoch) {
-        self.log.iter_mut().for_each(|log| log.forget_producers_before(epoch));
+        if let Some(log) = &mut self.log {
+            log.forget_producers_before(epoch);
+        }
     }
 
     /// Applies the result of a flush job.

@@ -131,16 +131,15 @@ struct DeferredWakeups {
 impl<O: Observer> Driver<O> {
     /// Creates a driver. `replica` must have been created with the offsets of `log`.
     pub fn new(log: Log, replica: Replica, observer: O) -> Self {
-        let (compaction, deferred) = Default::default();
         let mut driver = Driver {
             log: Some(log),
             replica,
-            compaction,
+            compaction: compaction::CompactionState::default(),
             rejected_in: None,
             unclean_epoch: None,
             copied_tail: None,
             effects: Vec::new(),
-            deferred,
+            deferred: DeferredWakeups::default(),
             observer,
         };
         driver.reset_compaction();
@@ -281,7 +280,9 @@ impl<O: Observer> Driver<O> {
                         isr,
                     });
                 }
-                Effect::RaiseStart(to) => _ = log.advance_start(to),
+                Effect::RaiseStart(to) => {
+                    log.advance_start(to);
+                }
                 // DeleteRecords requests wait in the consumers' list.
                 Effect::LowWatermarkMoved => self.observer.wake_consumers(),
             }

@@ -163,16 +163,17 @@ impl<O: Observer> Driver<O> {
     fn fetch_batches(&mut self, params: &ReadParams) -> Result<FetchResult, PartitionReadError> {
         match params.by {
             Reader::Consumer => {
-                self.replica.check_readable(None, params.any_replica, params.epoch)?
+                self.replica.check_readable(None, params.any_replica, params.epoch)?;
             }
             Reader::Claims(id) => {
-                self.replica.check_readable(Some(id), params.any_replica, params.epoch)?
+                self.replica.check_readable(Some(id), params.any_replica, params.epoch)?;
             }
-            Reader::Replica(by) => self
-                .replica
-                .check_follower(by.id, by.broker_epoch)
-                .and_then(|()| self.replica.check_leader(params.epoch))?,
-        };
+            Reader::Replica(by) => {
+                self.replica.check_follower(by.id, by.broker_epoch)?;
+                self.replica.check_leader(params.epoch)?;
+            }
+        }
+
         let log = self.readable_log()?;
         let start = log.start();
         let end = log.end();
@@ -186,6 +187,7 @@ impl<O: Observer> Driver<O> {
         {
             return Ok(self.empty_result(log, Some(diverging)));
         }
+
         if let Reader::Replica(FetchingFollower {
             id: by,
             broker_epoch,
@@ -203,6 +205,7 @@ impl<O: Observer> Driver<O> {
                 self.observer.mark_changed_for_followers();
             }
         }
+
         let log = self.readable_log()?;
         let mut result = self.empty_result(log, None);
         let upper = match (params.by, params.isolation) {
@@ -226,6 +229,7 @@ impl<O: Observer> Driver<O> {
             .map_err(|error| log.retriable_if_repairable(error))?;
         result.slice = batches.slice;
         result.has_more = batches.has_more;
+
         if params.isolation == Isolation::Committed {
             result.aborted = Some(match &result.slice {
                 Some(slice) => log
@@ -252,6 +256,7 @@ impl<O: Observer> Driver<O> {
         else {
             return Ok(None);
         };
+
         let upper = if is_read_committed { marks.last_stable } else { marks.high_watermark };
         let bounds = ReadBounds {
             from,

@@ -63,7 +63,8 @@ impl<O: Observer> Driver<O> {
         error: Option<&RepairError>,
         unavailable: &BTreeSet<BrokerId>,
     ) {
-        let (Some(log), assignment) = (&mut self.log, self.replica.assignment()) else { return };
+        let Some(log) = &mut self.log else { return };
+        let assignment = self.replica.assignment();
         let stage = match (error, log.repair_stage()) {
             (Some(RepairError::Io(error)), Some(_)) if is_disk_full(error) => {
                 RepairStage::Postponed

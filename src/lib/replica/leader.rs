@@ -85,9 +85,13 @@ impl Replica {
         if !self.is_leader() {
             return found;
         }
+        if requested > current {
+            return None;
+        }
+        if requested == current {
+            return Some((requested, self.log_end));
+        }
         match latest {
-            _ if requested > current => None,
-            _ if current == requested => Some((requested, self.log_end)),
             Some(latest) if requested < latest => found,
             Some(latest) => Some((latest, self.epoch_start)),
             None => Some((requested, self.epoch_start)),
@@ -135,11 +139,10 @@ impl Replica {
     /// two, because with a single follower either side may be at fault.
     pub(crate) fn has_lost_all_followers(&self, now: Tick) -> bool {
         let is_silent = |id: &BrokerId| {
-            let Some(follower) =
-                self.followers.get(id).filter(|_| self.assignment.eligible.contains_key(id))
-            else {
+            let Some(follower) = self.followers.get(id) else { return false };
+            if !self.assignment.eligible.contains_key(id) {
                 return false;
-            };
+            }
             let has_fetched = follower
                 .last_fetch
                 .is_some_and(|(at, _)| now.ms_since(at) < self.rules.lag_ms_max / 2);
@@ -212,6 +215,7 @@ impl Replica {
         {
             return;
         }
+
         let leader_end = self.log_end;
         let Some(follower) = self.followers.get_mut(&by) else { return };
         let has_progressed = follower.end != Some(end);
@@ -221,11 +225,13 @@ impl Replica {
         if may_stay {
             self.overdue.remove(&by);
         }
+
         let Some(follower) = self.followers.get_mut(&by) else { return };
         if start.is_some() && follower.start != start {
             follower.start = start;
             out.push(Effect::LowWatermarkMoved);
         }
+
         // While the high watermark is stalled, even a follower that makes no progress has reached
         // it. It would join and leave forever.
         if may_stay || has_progressed {

@@ -427,7 +427,9 @@ impl Replica {
         any_replica: bool,
         claimed: Option<LeaderEpoch>,
     ) -> Result<LeaderEpoch, ReplicaError> {
-        as_node.map_or(Ok(()), |id| self.check_follower(id, None))?;
+        if let Some(id) = as_node {
+            self.check_follower(id, None)?;
+        }
         // A leader that may have been replaced rejects reads, so that clients look for the new one.
         if !any_replica || self.is_leader() {
             return self.check_leader(claimed);
@@ -436,13 +438,13 @@ impl Replica {
         if as_node.is_some() {
             return Ok(epoch);
         }
-        match (self.is_isolated, self.is_in_sync()) {
-            (false, true) => Ok(epoch),
-            (false, false) => {
-                Err(ReplicaError::NotLeader { leader: self.assignment.leader, epoch })
-            }
-            (true, _) => Err(ReplicaError::NotLeader { leader: None, epoch }),
+        if self.is_isolated {
+            return Err(ReplicaError::NotLeader { leader: None, epoch });
         }
+        if !self.is_in_sync() {
+            return Err(ReplicaError::NotLeader { leader: self.assignment.leader, epoch });
+        }
+        Ok(epoch)
     }
 
     /// Checks the request's leader epoch against the current one, regardless of which broker is the
@@ -546,6 +548,7 @@ impl Replica {
             self.assignment.eligible = assignment.eligible;
             return;
         }
+
         let was_leader = self.is_leader();
         let new_epoch = (old.leader, old.leader_epoch) != (new.leader, new.leader_epoch);
         if new_epoch || old.partition_epoch != new.partition_epoch {
@@ -555,6 +558,7 @@ impl Replica {
             self.overdue.clear();
             self.maybe_in_isr.clear();
         }
+
         self.assignment = assignment;
         if new_epoch {
             self.epoch_start = self.log_end;

@@ -442,10 +442,11 @@ impl World {
         node.replica = None;
         node.fetch = None;
         node.waiting.clear();
-        self.proposals
-            .iter_mut()
-            .filter(|sent| sent.from == id)
-            .for_each(|sent| sent.awaited = false);
+        for sent in &mut self.proposals {
+            if sent.from == id {
+                sent.awaited = false;
+            }
+        }
         let mut next = self.present().clone();
         next.eligible.remove(&id);
         if next.isr.len() > 1 {
@@ -558,13 +559,13 @@ impl World {
                     "I3: the high watermark of epoch {epoch} fell from {before} to \
                      {high_watermark}"
                 );
-                for (index_in_log, entry) in
-                    self.acked.iter().filter(|_| Some(&epoch) == self.high_watermarks.keys().max())
-                {
-                    assert!(
-                        node.log.holds(*index_in_log, *entry),
-                        "I1: a leader lacks what was acknowledged"
-                    );
+                if Some(&epoch) == self.high_watermarks.keys().max() {
+                    for (index_in_log, entry) in &self.acked {
+                        assert!(
+                            node.log.holds(*index_in_log, *entry),
+                            "I1: a leader lacks what was acknowledged"
+                        );
+                    }
                 }
             }
             for other in &self.nodes {
@@ -620,7 +621,12 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(proptest::test_runner::Config { cases: 1000, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+    #![proptest_config(proptest::test_runner::Config {
+        cases: 1000,
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..Default::default()
+    })]
     #[test]
     fn nothing_acknowledged_is_lost(seed in any::<u64>()) {
         let mut world = World::new(seed);

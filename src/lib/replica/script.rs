@@ -5,16 +5,21 @@
 //! N by default.
 //!
 //! ```text
-//! replica ME leader=N [epoch=E] [pe=P] isr=N,… [replicas=N,…] [eligible=N[@EPOCH],…] [min=N] [lag=MS] [start=] [hw=] [end=]
-//! assign [leader=] [epoch=] [pe=] [isr=] [replicas=] [eligible=]       omitted fields are unchanged; `leader=-` is no leader
+//! replica ME leader=N [epoch=E] [pe=P] isr=N,… [replicas=N,…] [eligible=N[@EPOCH],…]
+//!     [min=N] [lag=MS] [start=] [hw=] [end=]
+//! assign [leader=] [epoch=] [pe=] [isr=] [replicas=] [eligible=]
+//!     omitted fields are unchanged; `leader=-` is no leader
 //! rules [min=] [lag=] [unclean=1]
 //! append END · died N · cut START END · learn HW START
-//! fetch BY END [epoch=] [start=]                                       `epoch=-` omits the broker epoch
+//! fetch BY END [epoch=] [start=]
+//!     `epoch=-` omits the broker epoch
 //! answer accepted isr=N,… pe=P | refused | superseded | unanswered [epoch= at=P]
-//! await T UPTO [for=MS] · wait MS                                      `wait` fires every timer that becomes due
+//! await T UPTO [for=MS] · wait MS
+//!     `wait` fires every timer that becomes due
 //! admit all|leader · lead [E] · known [E] · follower N [EPOCH] · settled · hw · isr · deadline
 //! end-of E [latest=E] [found=E:END] · low START · has N OFFSET
-//! ask [last=E]                                                         builds a follower's fetch
+//! ask [last=E]
+//!     builds a follower's fetch
 //! said records|range START END|outside|notnow|failed|diverging E|- END [own=E:END]
 //! ```
 //!
