@@ -79,6 +79,7 @@ impl Transactions {
             }
             return;
         }
+
         let first = self.open.remove(&producer_id);
         let mut control = None;
         // The caller reports unreadable records.
@@ -88,11 +89,9 @@ impl Transactions {
         });
         if control == Some(ControlType::Abort) {
             self.markers.insert((producer_id, base_offset));
-            self.aborted.extend(first.map(|first| Aborted {
-                producer_id,
-                first,
-                marker: base_offset,
-            }));
+            if let Some(first) = first {
+                self.aborted.push(Aborted { producer_id, first, marker: base_offset });
+            }
         }
     }
 
@@ -110,11 +109,14 @@ impl Transactions {
                 stray.producer_id, stray.marker
             ));
         }
+
+        if !must_be_complete {
+            return None;
+        }
         let firsts: BTreeMap<i64, i64> =
             listed.iter().map(|listed| (listed.marker, listed.first)).collect_map();
         let missing = aborted.iter().find(|aborted| {
-            must_be_complete
-                && firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first)
+            firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first)
         })?;
         Some(format!(
             "missing entry for the transaction at offset {}, aborted at offset {}",

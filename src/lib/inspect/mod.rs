@@ -71,23 +71,25 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
         return Ok(vec![partition_dir]);
     }
     if let Some(partition_dir) = partition(path)?
-        .filter(|partition_dir| !partition_dir.segments.is_empty() || path.join(MANIFEST).exists())
+        && (!partition_dir.segments.is_empty() || path.join(MANIFEST).exists())
     {
         return Ok(vec![partition_dir]);
     }
+
     let mut found = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         if entry.path().is_dir()
             && entry.file_name().to_str().is_some_and(|name| original_name(name) == name)
         {
+            let Some(partition_dir) = partition(&entry.path())? else { continue };
             // A directory such as `backup-2024` only looks like a partition.
-            let is_of_log = |partition_dir: &Partition| {
-                !partition_dir.segments.is_empty()
-                    || partition_dir.folder.join(files::PARTITION_METADATA).exists()
-                    || partition_dir.check_whole().is_err()
-            };
-            found.extend(partition(&entry.path())?.filter(is_of_log));
+            let is_of_log = !partition_dir.segments.is_empty()
+                || partition_dir.folder.join(files::PARTITION_METADATA).exists()
+                || partition_dir.check_whole().is_err();
+            if is_of_log {
+                found.push(partition_dir);
+            }
         }
     }
     found.order_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));
@@ -124,8 +126,14 @@ impl Partition {
 /// and not repaired them yet.
 pub fn awaiting_repair(data: &Path) -> Vec<String> {
     let dirs = fs::read_dir(data).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut damaged: Vec<_> =
-        dirs.filter_map(|dir| partition_of(&dir).filter(|_| has_recorded_damage(&dir))).collect();
+    let mut damaged = Vec::new();
+    for dir in dirs {
+        if let Some(tp) = partition_of(&dir)
+            && has_recorded_damage(&dir)
+        {
+            damaged.push(tp);
+        }
+    }
     damaged.sort();
     damaged.iter().map(ToString::to_string).collect()
 }
@@ -151,11 +159,16 @@ pub fn data_folder(path: &Path, partitions: &[Partition]) -> PathBuf {
 fn absolute_paths(dir: &Path) -> Vec<PathBuf> {
     // Remove a trailing slash, which would resolve the symlink.
     let dir = dir.components().as_path();
-    std::path::absolute(dir)
-        .into_iter()
-        .filter(|_| dir.is_symlink())
-        .chain(dir.canonicalize())
-        .collect()
+    let mut paths = Vec::new();
+    if let Ok(link) = std::path::absolute(dir)
+        && dir.is_symlink()
+    {
+        paths.push(link);
+    }
+    if let Ok(canonical) = dir.canonicalize() {
+        paths.push(canonical);
+    }
+    paths
 }
 
 fn unnamed_partition(dir: &Path) -> Partition {
@@ -189,12 +202,15 @@ fn partition(dir: &Path) -> io::Result<Option<Partition>> {
     let Some((name, topic, number)) = absolute_paths(dir).iter().find_map(named) else {
         return Ok(None);
     };
+
     let mut segments = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
-        segments.extend(
-            base_of(&path).map(|base| Segment { base, path }).filter(Segment::has_broker_name),
-        );
+        let Some(base) = base_of(&path) else { continue };
+        let segment = Segment { base, path };
+        if segment.has_broker_name() {
+            segments.push(segment);
+        }
     }
     segments.order_by_key(|segment| segment.base);
     Ok(Some(Partition { name, topic, number, folder: dir.to_owned(), segments }))

@@ -52,55 +52,25 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
+
     let mut done = Vec::new();
-    let mut left = Vec::new();
     let mut indexes: Vec<PathBuf> = Vec::new();
     let mut damaged = partition.audit()?;
     damaged.retain(|damage| base_of(&damage.file).is_some());
     let partition = &with_missing(partition, &damaged, dry, &mut done)?;
     let unmarked = without_marker(partition, &damaged)?;
+    check_covers(partition, &unmarked)?;
+
     let mut changed = Vec::new();
-    let start_of = |partition: &Partition| partition.segments.first().map(|segment| segment.base);
-    let start = start_of(partition);
-    if unmarked.iter().any(|aborted| Some(aborted.first) < start)
-        && super::partition(&partition.folder)?.is_some_and(|whole| start_of(&whole) < start)
-    {
-        let why = format!(
-            "an aborted transaction has lost its marker and has records in earlier segments: \
-             repair the whole partition directory {}",
-            partition.folder.display()
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
-    }
     for (at, segment) in partition.segments.iter().enumerate() {
-        let (mut good, mut bad): (Vec<ByteRange>, Vec<ByteRange>) = (Vec::new(), Vec::new());
-        scan_before(
-            &segment.path,
-            partition.segments.get(at + 1).map(|next| next.base),
-            |piece| match piece {
-                Piece::Batch(batch) => {
-                    let ranges = if unmarked.iter().any(|aborted| aborted.contains(batch.header()))
-                    {
-                        &mut bad
-                    } else {
-                        &mut good
-                    };
-                    ranges.push(ByteRange {
-                        position: batch.position,
-                        bytes_len: batch.header().total_len() as u64,
-                    });
-                }
-                Piece::Damage { position, bytes_len, .. } => {
-                    bad.push(ByteRange { position: *position, bytes_len: *bytes_len })
-                }
-                Piece::Room { .. } => {}
-            },
-        )?;
+        let next = partition.segments.get(at + 1).map(|next| next.base);
+        let (good, bad) = good_and_bad_ranges(segment, next, &unmarked)?;
         let damage = damaged.iter().find(|damage| damage.file == segment.path);
         if bad.is_empty() {
             let Some(damage) = damage else { continue };
             done.push(accepted(damage));
         }
+
         changed.extend(Offset::new(segment.base));
         for range in &bad {
             let kept = damage_path(&segment.path, range.position);
@@ -109,6 +79,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
                 format!("move {} bytes at position {} to {name}", range.bytes_len, range.position);
             done.push(Repair { file: segment.path.clone(), what });
         }
+
         let segment_indexes: Vec<PathBuf> = ["index", "timeindex"]
             .map(|kind| segment.path.with_extension(kind))
             .into_iter()
@@ -117,12 +88,15 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
         if !dry {
             // Delete the indexes first. After an interruption, they must not describe a segment
             // whose batches have moved.
-            segment_indexes.iter().try_for_each(fs::remove_file)?;
+            for index in &segment_indexes {
+                fs::remove_file(index)?;
+            }
             allow_gaps(&partition.folder).map_err(io::Error::other)?;
             sync_folder(&partition.folder)?;
             rewrite(&segment.path, &good, &bad)?;
         }
         indexes.extend(segment_indexes);
+
         // Edit the transaction index instead of rebuilding it, because it may have entries that the
         // log no longer shows.
         if Aborted::listed(segment)?.iter().any(|listed| unmarked.contains(listed)) {
@@ -136,30 +110,94 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             });
         }
     }
+
     if !dry && !changed.is_empty() {
         fill_tail(partition, &changed)?;
         // Last, so that a broker still sees the damage after an interrupted repair.
         accept_loss(&partition.folder, &changed)?;
     }
+    let left = remove_invalid_files(partition, indexes, dry, &mut done)?;
+    if !dry && !done.is_empty() {
+        sync_folder(&partition.folder)?;
+    }
+    Ok(Repaired { done, left })
+}
+
+/// Fails if an `unmarked` transaction has records in segments that were not selected.
+fn check_covers(partition: &Partition, unmarked: &[Aborted]) -> io::Result<()> {
+    let start_of = |partition: &Partition| partition.segments.first().map(|segment| segment.base);
+    let start = start_of(partition);
+    if unmarked.iter().any(|aborted| Some(aborted.first) < start)
+        && super::partition(&partition.folder)?.is_some_and(|whole| start_of(&whole) < start)
+    {
+        let why = format!(
+            "an aborted transaction has lost its marker and has records in earlier segments: \
+             repair the whole partition directory {}",
+            partition.folder.display()
+        );
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
+    }
+    Ok(())
+}
+
+/// Scans a segment into the ranges to keep, and those with damage or `unmarked` transactions.
+fn good_and_bad_ranges(
+    segment: &Segment,
+    next: Option<i64>,
+    unmarked: &[Aborted],
+) -> io::Result<(Vec<ByteRange>, Vec<ByteRange>)> {
+    let mut good = Vec::new();
+    let mut bad = Vec::new();
+    scan_before(&segment.path, next, |piece| match piece {
+        Piece::Batch(batch) => {
+            let header = batch.header();
+            let range =
+                ByteRange { position: batch.position, bytes_len: header.total_len() as u64 };
+            if unmarked.iter().any(|aborted| aborted.contains(header)) {
+                bad.push(range);
+            } else {
+                good.push(range);
+            }
+        }
+        Piece::Damage { position, bytes_len, .. } => {
+            bad.push(ByteRange { position: *position, bytes_len: *bytes_len });
+        }
+        Piece::Room { .. } => {}
+    })?;
+    Ok((good, bad))
+}
+
+/// Verifies the partition, and deletes `indexes` and each invalid file that the broker rebuilds.
+/// Returns the problems that remain in the segments.
+fn remove_invalid_files(
+    partition: &Partition,
+    mut indexes: Vec<PathBuf>,
+    dry: bool,
+    done: &mut Vec<Repair>,
+) -> io::Result<Vec<Problem>> {
+    let mut left = Vec::new();
     for problem in verify(partition)?.problems {
         let file = problem.file.clone();
         match file.extension().and_then(|kind| kind.to_str()) {
             Some("log") => left.push(problem),
             Some("index" | "timeindex" | "snapshot") if file.exists() => indexes.push(file),
             Some("txnindex") if done.iter().all(|done| done.file != file) => {
-                if let Some(base) =
-                    base_of(&file.with_extension("log")).and_then(Offset::new).filter(|_| !dry)
+                if !dry
+                    && let Some(base) = base_of(&file.with_extension("log")).and_then(Offset::new)
                 {
                     accept_loss(&partition.folder, &[base])?;
                 }
-                indexes.extend(
-                    [file.with_extension("index"), file].into_iter().filter(|path| path.exists()),
-                )
+                for path in [file.with_extension("index"), file] {
+                    if path.exists() {
+                        indexes.push(path);
+                    }
+                }
             }
             None if file.ends_with(LEADER_EPOCHS) || file.ends_with(MANIFEST) => indexes.push(file),
             Some(_) | None => (),
         }
     }
+
     indexes.sort();
     indexes.dedup();
     for path in indexes {
@@ -171,10 +209,7 @@ pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
             what: "delete (the broker rebuilds it from the log)".to_owned(),
         });
     }
-    if !dry && !done.is_empty() {
-        sync_folder(&partition.folder)?;
-    }
-    Ok(Repaired { done, left })
+    Ok(left)
 }
 
 /// Deletes the damaged checkpoints of a data directory, or with `dry` only reports them. A broker
@@ -184,7 +219,11 @@ pub fn repair_data_folder(data: &Path, dry: bool) -> io::Result<Repaired> {
         .map_err(io::Error::other)?
         .into_iter()
         .partition(|it| it.file.ends_with(META) || it.file.is_dir());
-    checkpoints.iter().filter(|_| !dry).try_for_each(|problem| fs::remove_file(&problem.file))?;
+    if !dry {
+        for problem in &checkpoints {
+            fs::remove_file(&problem.file)?;
+        }
+    }
     let done = checkpoints.into_iter().map(|problem| Repair {
         file: problem.file,
         what: "delete (the broker writes it again)".to_owned(),
@@ -209,9 +248,9 @@ fn with_missing(
             done.push(accepted(damage));
         } else {
             File::create(&damage.file)?;
-            partition.segments.extend(
-                base_of(&damage.file).map(|base| Segment { base, path: damage.file.clone() }),
-            );
+            if let Some(base) = base_of(&damage.file) {
+                partition.segments.push(Segment { base, path: damage.file.clone() });
+            }
         }
     }
     partition.segments.order_by_key(|segment| segment.base);
@@ -250,14 +289,16 @@ fn without_marker(partition: &Partition, damaged: &[DamageReport]) -> io::Result
         if listed.is_empty() {
             continue;
         }
+
         let mut lost = Vec::new();
         let mut end = segment.base;
         let mut is_in_damage = false;
         scan_before(&segment.path, next, |piece| match piece {
             Piece::Batch(batch) => {
-                lost.extend(
-                    std::mem::take(&mut is_in_damage).then_some(end..batch.header().base_offset),
-                );
+                if is_in_damage {
+                    lost.push(end..batch.header().base_offset);
+                    is_in_damage = false;
+                }
                 end = batch.header().last_offset().saturating_add(1);
             }
             Piece::Damage { .. } => is_in_damage = true,
@@ -265,7 +306,10 @@ fn without_marker(partition: &Partition, damaged: &[DamageReport]) -> io::Result
         })?;
         is_in_damage |=
             damaged.iter().any(|damage| damage.file == segment.path && damage.offsets.is_some());
-        lost.extend(is_in_damage.then_some(end..next.unwrap_or(i64::MAX)));
+        if is_in_damage {
+            lost.push(end..next.unwrap_or(i64::MAX));
+        }
+
         without_marker.extend(
             listed
                 .into_iter()

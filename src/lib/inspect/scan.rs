@@ -107,11 +107,14 @@ pub fn scan(path: &Path, mut visit: impl FnMut(&Piece<'_>) -> ControlFlow<()>) -
                     );
                     return Err(io::Error::new(io::ErrorKind::Unsupported, text));
                 }
+
                 let end = next_batch(&mut bytes, position, last_offset)?;
                 let bytes_len = end.unwrap_or(bytes.file_len) - position;
-                let piece = match end.is_none() && bytes.is_zero(position)? {
-                    true => Piece::Room { position, bytes_len },
-                    false => Piece::Damage { position, bytes_len, why, at_end: end.is_none() },
+                let is_room = end.is_none() && bytes.is_zero(position)?;
+                let piece = if is_room {
+                    Piece::Room { position, bytes_len }
+                } else {
+                    Piece::Damage { position, bytes_len, why, at_end: end.is_none() }
                 };
                 if visit(&piece).is_break() {
                     return Ok(());
@@ -198,6 +201,7 @@ fn plausible_batch_at(
     if segment_base.is_some_and(|first| is_too_far(&header, position, first)) {
         return Ok(Err(format!("offset {last} is too far above the segment's base offset")));
     }
+
     let leaves_gap = base != last_offset.saturating_add(1) && segment_base != Some(base);
     if leaves_gap
         && position + len < bytes.file_len
@@ -262,6 +266,7 @@ fn next_batch(
     let Ok(damaged) = BatchHeader::read(bytes.at(position, HEADER_LEN)?) else {
         return Ok(Some(first));
     };
+
     let stated_end = position + damaged.total_len() as u64;
     let follows =
         |next: &BatchHeader| damaged.last_offset().checked_add(1) == Some(next.base_offset);
@@ -277,6 +282,7 @@ fn next_batch(
     {
         return first_batch_from(bytes, stated_end, last_offset);
     }
+
     if stated_end <= first || damaged.attributes.compression() != Ok(Compression::None) {
         return Ok(Some(first));
     }
@@ -285,6 +291,7 @@ fn next_batch(
     if !ends_amid_field(before.get(HEADER_LEN..).unwrap_or_default(), damaged.records_count) {
         return Ok(Some(first));
     }
+
     let mut found = Some(first);
     while let Some(candidate) = found.filter(|candidate| *candidate < stated_end) {
         let next = BatchHeader::read(bytes.at(candidate, HEADER_LEN)?).map_err(io::Error::other)?;
@@ -300,10 +307,8 @@ fn next_batch(
 /// damage is then in its base offset, its magic byte or one bit of its length.
 fn proven_end(bytes: &mut BufferedFile, position: u64, inner: u64) -> io::Result<Option<u64>> {
     let header = bytes.at(position, HEADER_LEN)?;
-    let (Some(mut suspect), damaged) = (BatchEndFinder::new(header), BatchHeader::read(header))
-    else {
-        return Ok(None);
-    };
+    let Some(mut suspect) = BatchEndFinder::new(header) else { return Ok(None) };
+    let damaged = BatchHeader::read(header);
     let end_by = |length: u32| position + PREFIX_LEN as u64 + u64::from(length);
     // Usually the damage is in the records, and the next batch starts at the stated end.
     let stated_end = end_by(suspect.said_len);
@@ -314,6 +319,7 @@ fn proven_end(bytes: &mut BufferedFile, position: u64, inner: u64) -> io::Result
     {
         return Ok(None);
     }
+
     let ends: BTreeSet<u64> = (0..u32::BITS)
         .map(|bit| end_by(suspect.said_len ^ (1 << bit)))
         .chain([stated_end])

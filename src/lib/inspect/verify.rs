@@ -63,6 +63,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
     partition.check_whole()?;
     let audited = partition.audit()?;
     let partition = &without_replaced(partition)?;
+
     let mut verified = Verified::default();
     let mut transactions = Transactions::default();
     for (at, segment) in partition.segments.iter().enumerate() {
@@ -83,6 +84,7 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
             });
         }
     }
+
     verify_epochs(&partition.folder.join(LEADER_EPOCHS), &mut verified)?;
     for damage in audited {
         if verified.problems.iter().all(|known| known.file != damage.file) {
@@ -115,15 +117,15 @@ pub fn verify_data_folder(data: &Path) -> Result<Vec<Problem>, FolderError> {
 }
 
 fn verify_metadata_log(path: PathBuf) -> Option<Result<Problem, FolderError>> {
-    let disk = path.is_dir().then(|| FolderDisk::open(&path).ok())??;
+    if !path.is_dir() {
+        return None;
+    }
+    let disk = FolderDisk::open(&path).ok()?;
     let me = BrokerId::new(0)?;
+    let config =
+        QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 };
     // Opening writes nothing.
-    match Quorum::open(
-        disk,
-        QuorumConfig { me, voters: [me].into(), election_ticks: 20, heartbeat_ticks: 4, seed: 0 },
-    )
-    .err()?
-    {
+    match Quorum::open(disk, config).err()? {
         error @ (RaftError::Foreign { .. }
         | RaftError::Damaged { .. }
         | RaftError::NoSnapshot
@@ -148,7 +150,7 @@ fn without_replaced(partition: &Partition) -> io::Result<Partition> {
         segments.push(segment.clone());
         let covers =
             Offset::new(segment.base).is_some_and(|base| is_exchanging(&partition.folder, base));
-        if let Some(next) = partition.segments.get(at + 1).filter(|_| covers) {
+        if covers && let Some(next) = partition.segments.get(at + 1) {
             scan_before(&segment.path, Some(next.base), |piece| {
                 if let Piece::Batch(batch) = piece {
                     last = Some(batch.header().last_offset());
@@ -169,8 +171,11 @@ fn own_aborted(partition: &Partition, segment: &Segment) -> io::Result<Vec<Abort
             .iter()
             .rfind(|other| other.base <= aborted.marker)
             .filter(|other| other.base > segment.base);
-        if !later.map(Aborted::listed).transpose()?.is_some_and(|listed| listed.contains(&aborted))
-        {
+        let is_listed_later = match later {
+            Some(later) => Aborted::listed(later)?.contains(&aborted),
+            None => false,
+        };
+        if !is_listed_later {
             own.push(aborted);
         }
     }
@@ -214,6 +219,7 @@ fn verify_segment(
                 if let Err(error) = batch.records(|_, _, _| ControlFlow::Continue(())) {
                     report(batch.position, error.to_string());
                 }
+
                 batches.push(BatchSummary {
                     position: batch.position,
                     base: header.base_offset,
@@ -268,12 +274,14 @@ fn verify_index(
             .binary_search_by_key(&position, |batch| batch.position)
             .ok()
             .and_then(|at| batches.get(at));
-        let what = match (found, last.is_some_and(|last| offset <= last)) {
-            (_, true) => format!("offset {offset} follows a larger one"),
-            (None, false) => format!(
+        let what = match found {
+            _ if last.is_some_and(|last| offset <= last) => {
+                format!("offset {offset} follows a larger one")
+            }
+            None => format!(
                 "the entry for offset {offset} points to byte {position}, where no batch begins"
             ),
-            (Some(batch), false)
+            Some(batch)
                 if !(batch.base..=batches.last().unwrap_or(batch).last).contains(&offset) =>
             {
                 format!(
@@ -281,7 +289,7 @@ fn verify_index(
                     batch.base, batch.last
                 )
             }
-            (Some(_), false) => {
+            Some(_) => {
                 last = Some(offset);
                 continue;
             }
@@ -326,18 +334,24 @@ fn verify_time_index(
         });
         return Ok(());
     }
+
     // A closed segment's index must end with the largest timestamp, which retention uses. There are
     // two exceptions: an empty next segment may be from an unfinished roll, and an entry cannot
     // refer to a batch 2³² offsets past the base.
-    let is_closed =
-        next.map(|next| fs::metadata(&next.path)).transpose()?.is_some_and(|next| next.len() > 0);
+    let is_closed = match next {
+        Some(next) => fs::metadata(&next.path)?.len() > 0,
+        None => false,
+    };
     let is_near = batches
         .last()
         .is_some_and(|batch| u32::try_from(batch.last.saturating_sub(segment.base)).is_ok());
     let largest = batches.iter().map(|batch| batch.time).max().filter(|time| *time > 0);
     let indexed = last.map(|(time, _)| time);
-    if let Some(largest) =
-        largest.filter(|_| is_closed && is_near && path.exists() && largest != indexed)
+    if let Some(largest) = largest
+        && is_closed
+        && is_near
+        && path.exists()
+        && indexed != Some(largest)
     {
         verified.problems.push(Problem {
             file: path,

@@ -153,6 +153,7 @@ impl Window {
         if filled {
             fill(file, whole, end)?;
         }
+
         let len = usize::try_from(end - start).map_err(io::Error::other)?;
         // SAFETY: the range was allocated above, so every mapped byte is within the file, whatever
         // the page size. The file is shortened only by `Appender::cut_tail_by`, which first waits
@@ -181,8 +182,10 @@ impl Window {
         let at = usize::try_from(at - self.start).expect("a window is smaller than memory");
         let space = self.map.get_mut(at..).unwrap_or_default();
         let len = space.len().min(bytes.len());
-        super::sigbus::guarded(space.as_ptr_range(), || space[..len].copy_from_slice(&bytes[..len]))
-            .then_some(len)
+        let is_backed = super::sigbus::guarded(space.as_ptr_range(), || {
+            space[..len].copy_from_slice(&bytes[..len]);
+        });
+        is_backed.then_some(len)
     }
 }
 
@@ -194,7 +197,9 @@ fn windows_end_of(bytes_max: u64) -> u64 {
 
 /// Writes zeros into `[from, end)`.
 fn fill(file: &LogFile, from: u64, end: u64) -> io::Result<()> {
-    write_all_at(file, &mut zeros(end.saturating_sub(from)).collect::<Vec<_>>(), from).map(drop)
+    let mut slices: Vec<_> = zeros(end.saturating_sub(from)).collect();
+    write_all_at(file, &mut slices, from)?;
+    Ok(())
 }
 
 /// Returns slices with `bytes_len` zeros in total.
@@ -216,12 +221,17 @@ fn write_all_at(file: &LogFile, slices: &mut [IoSlice<'_>], mut at: u64) -> io::
         // Folios are aligned to their size, so align the writes too.
         let mut space =
             usize::try_from((at + 1).next_multiple_of(RUN_BYTES) - at).map_err(io::Error::other)?;
-        let run = left.iter().map_while(|slice| {
-            let part = (space > 0).then(|| &slice[..slice.len().min(space)])?;
+        let mut run = Vec::new();
+        for slice in left.iter().take(SLICES_MAX) {
+            if space == 0 {
+                break;
+            }
+            let part = &slice[..slice.len().min(space)];
             space -= part.len();
-            Some(IoSlice::new(part))
-        });
-        match pwritev(file.file.as_fd(), &run.take(SLICES_MAX).collect::<Vec<_>>(), offset) {
+            run.push(IoSlice::new(part));
+        }
+
+        match pwritev(file.file.as_fd(), &run, offset) {
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
             Ok(n) => {
                 at += n as u64;
@@ -292,7 +302,9 @@ impl Appender {
     /// Looks for an external truncation. Must precede whatever extends the file, which would hide
     /// it.
     pub(crate) fn check_length(&mut self) {
-        self.was_truncated |= self.file.is_shorter_than(self.end);
+        if self.file.is_shorter_than(self.end) {
+            self.was_truncated = true;
+        }
     }
 
     /// Returns whether the file may be longer than [`Appender::end`], so that
@@ -326,6 +338,7 @@ impl Appender {
         if self.requested_from.is_some_and(|requested_from| end > requested_from) {
             self.finish_prefault();
         }
+
         self.used_window = false;
         let is_cold = self.unbuffered_appends < COLD_APPENDS;
         let may_map = self.has_windows
@@ -341,6 +354,7 @@ impl Appender {
             self.used_window = true;
             self.append_copy(parts)
         };
+
         if let Err(error) = written {
             // A complete but unacknowledged batch may now follow `end`, so remove it. If that fails
             // too, the next append overwrites it.
@@ -374,17 +388,19 @@ impl Appender {
         let from = self.reserved.max(self.end);
         let ahead = if self.appends < COLD_APPENDS { 0 } else { self.end.min(RESERVED_BYTES_MAX) };
         let to = (end + ahead).min(self.windows_end).max(end);
-        self.reserved = if self.file.allocate(FileLength::Extend, from..to).is_ok() {
-            to
-        } else {
-            match sys::allocate_or_write(&self.file.file, from..end) {
-                // The append follows at once, so it overwrites the zeros in the page cache and
-                // needs no further space.
-                Err(error) if is_unsupported(&error) => fill(&self.file, from, end)?,
-                allocated => allocated?,
-            }
-            end
-        };
+        let extended = self.file.allocate(FileLength::Extend, from..to);
+        if extended.is_ok() {
+            self.reserved = to;
+            return Ok(());
+        }
+
+        match sys::allocate_or_write(&self.file.file, from..end) {
+            // The append follows at once, so it overwrites the zeros in the page cache and needs no
+            // further space.
+            Err(error) if is_unsupported(&error) => fill(&self.file, from, end)?,
+            allocated => allocated?,
+        }
+        self.reserved = end;
         Ok(())
     }
 
@@ -397,12 +413,13 @@ impl Appender {
     /// Allocates the whole file with [`LogFile::allocate_whole`], which blocks once instead of many
     /// times. It is attempted only once until the tail is cut.
     pub fn reserve_whole(&mut self, full: FullLen) {
-        if !self.is_fully_reserved {
-            self.check_length();
+        if self.is_fully_reserved {
+            return;
         }
-        if !std::mem::replace(&mut self.is_fully_reserved, true)
-            && self.file.allocate_whole(self.reserved.max(self.end), full)
-        {
+        self.check_length();
+        self.is_fully_reserved = true;
+        let is_allocated = self.file.allocate_whole(self.reserved.max(self.end), full);
+        if is_allocated {
             self.reserved = self.reserved.max(full.bytes_max);
         }
     }
@@ -416,10 +433,14 @@ impl Appender {
             write_all_at(&self.file, &mut slices, self.end)
         };
         // The disk may have space for the parts but not for the padding.
-        match self.padding_after(end).map(write) {
-            Some(Ok(padded)) => self.padded = padded,
-            Some(Err(_)) | None => drop(write(0)?),
+        if let Some(padding_len) = self.padding_after(end) {
+            let written = write(padding_len);
+            if let Ok(padded) = written {
+                self.padded = padded;
+                return Ok(());
+            }
         }
+        write(0)?;
         Ok(())
     }
 
@@ -511,7 +532,8 @@ impl Appender {
     /// filled are left out, because writing to a page under writeback faults again.
     pub fn write_back(&mut self) -> Option<WriteBack> {
         // The fill rate is known from the second call on.
-        let grown = self.end.saturating_sub(self.last_checked_end.replace(self.end)?);
+        let previous_end = self.last_checked_end.replace(self.end)?;
+        let grown = self.end.saturating_sub(previous_end);
         if grown > 0 && self.end + CALLS_UNTIL_FULL_MIN * grown > self.windows_end {
             return None;
         }
@@ -546,6 +568,7 @@ impl Appender {
         self.is_fully_reserved = false;
         self.pads_from = self.pads_from.map(|_| self.end + UNPADDED_BYTES);
         self.padded = self.end;
+
         let bytes_len = self.file.bytes_len()?;
         self.was_truncated |= bytes_len < self.end;
         let left = bytes_len.saturating_sub(bytes_max).max(self.end);

@@ -45,8 +45,9 @@ impl FolderDisk {
     /// Opens the directory. A new one is accessible only to its owner, because the metadata
     /// includes credentials.
     pub fn open(dir: &Path) -> io::Result<FolderDisk> {
-        if make_private(dir)? {
-            dir.parent().map_or(Ok(()), sync_folder)?;
+        let is_new = make_private(dir)?;
+        if is_new && let Some(parent) = dir.parent() {
+            sync_folder(parent)?;
         }
         Ok(FolderDisk { dir: dir.to_owned(), open: BTreeMap::new() })
     }
@@ -129,7 +130,9 @@ impl Disk for FolderDisk {
         retry_if_out_of_files(|| sync_folder(&self.dir)).map_err(io::Error::other)?;
         if is_appended_to {
             // Reclaim the space of the old file now, before something else takes it.
-            let _ = self.file(name).and_then(|open| allocate_ahead(&open.file));
+            if let Ok(open) = self.file(name) {
+                let _ = allocate_ahead(&open.file);
+            }
         }
         Ok(())
     }

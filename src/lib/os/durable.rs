@@ -17,7 +17,10 @@ use super::{PAGE_BYTES, sys};
 /// new contents.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     replace(path, content, true)?;
-    path.parent().map_or(Ok(()), sync_folder)
+    match path.parent() {
+        Some(dir) => sync_folder(dir),
+        None => Ok(()),
+    }
 }
 
 /// Replaces the file at `path` atomically without syncing it. Use it for files that can be rebuilt.
@@ -53,12 +56,21 @@ pub(super) fn replace(path: &Path, content: &[u8], sync: bool) -> io::Result<()>
     let mut name = path.as_os_str().to_owned();
     name.push(".tmp");
     let mut file = File::create(&name)?;
-    let written =
-        file.write_all(content).and_then(|()| if sync { file.sync_all() } else { Ok(()) });
+    let mut written = file.write_all(content);
+    if written.is_ok() && sync {
+        written = file.sync_all();
+    }
     // A directory shared from Windows may not allow renaming an open file.
     drop(file);
-    // A partial file would use up the last space of a full disk.
-    written.and_then(|()| fs::rename(&name, path)).inspect_err(|_| drop(fs::remove_file(&name)))
+
+    if written.is_ok() {
+        written = fs::rename(&name, path);
+    }
+    if written.is_err() {
+        // A partial file would use up the last space of a full disk.
+        let _ = fs::remove_file(&name);
+    }
+    written
 }
 
 /// Returns whether a write failed because the disk is full or a quota is exceeded.
@@ -145,10 +157,16 @@ impl LockFile {
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
             Ok(()) if !sys::HAS_INDEPENDENT_LOCKS => Ok(Some(LockFile { file })),
-            // NFS and SMB merge both kinds of lock, so the POSIX lock may conflict with the `flock`
-            // just taken.
-            Ok(()) => Ok((take_posix(&file)? || file.unlock().and_then(|()| take_posix(&file))?)
-                .then_some(LockFile { file })),
+            Ok(()) => {
+                if take_posix(&file)? {
+                    return Ok(Some(LockFile { file }));
+                }
+                // NFS and SMB merge both kinds of lock, so the POSIX lock may conflict with the
+                // `flock` just taken.
+                file.unlock()?;
+                let is_taken = take_posix(&file)?;
+                Ok(is_taken.then_some(LockFile { file }))
+            }
             Err(fs::TryLockError::WouldBlock) => Ok(None),
             Err(fs::TryLockError::Error(error)) => Err(error),
         }

@@ -144,7 +144,10 @@ impl LogFile {
     /// have dropped the dirty pages.
     pub fn sync(&self) -> io::Result<()> {
         let failed = self.sync_failed.read().unwrap_or_else(PoisonError::into_inner);
-        self.file.sync_data().inspect_err(|_| failed.store(true, Ordering::Relaxed))?;
+        if let Err(error) = self.file.sync_data() {
+            failed.store(true, Ordering::Relaxed);
+            return Err(error);
+        }
         drop(failed);
         // If two threads sync and the disk fails, the kernel reports the error to only one. The
         // other waits here until it is recorded.
@@ -164,9 +167,10 @@ const WRITE_BACK_CHUNK_BYTES: u64 = 8 << 20;
 /// its own, and an existing [`LogFile`] still gets the error in its next sync.
 pub fn write_back_gently(path: &Path) -> io::Result<()> {
     let own = LogFile::of(File::open(path)?);
-    for part in
-        (0..own.bytes_len()?.div_ceil(WRITE_BACK_CHUNK_BYTES)).take_while(|_| !own.is_deleted())
-    {
+    for part in 0..own.bytes_len()?.div_ceil(WRITE_BACK_CHUNK_BYTES) {
+        if own.is_deleted() {
+            break;
+        }
         own.start_write_back(part * WRITE_BACK_CHUNK_BYTES, WRITE_BACK_CHUNK_BYTES)?;
         if let Some(before) = part.checked_sub(1) {
             sys::wait_for_write_back(
@@ -250,11 +254,9 @@ impl FileSlice {
     /// fails.
     pub fn unaligned<'a>(&self, into: &'a mut [u8; PAGE_BYTES]) -> &'a [u8] {
         let in_page = usize::try_from(self.position % PAGE_BYTES as u64).unwrap_or(0);
-        let bytes = &mut into[..if in_page == 0 || self.bytes_len < ALIGNED_BYTES_MIN {
-            0
-        } else {
-            PAGE_BYTES - in_page
-        }];
+        let is_sent_whole = in_page == 0 || self.bytes_len < ALIGNED_BYTES_MIN;
+        let bytes_len = if is_sent_whole { 0 } else { PAGE_BYTES - in_page };
+        let bytes = &mut into[..bytes_len];
         if self.read_at(0, bytes).is_ok() { bytes } else { &[] }
     }
 
@@ -277,7 +279,8 @@ impl FileSlice {
             // A page counts as cached as soon as its read has started, for example by readahead, so
             // check the last one. Usually the lookup of the slice's end has just read it.
             Some(true) => {
-                self.file.page_read.swap(0, Ordering::Relaxed) == page_of(last) || is_there(last)
+                let page_read = self.file.page_read.swap(0, Ordering::Relaxed);
+                page_read == page_of(last) || is_there(last)
             }
             Some(false) => false,
             None => is_there(self.position) && is_there(last),
@@ -286,7 +289,10 @@ impl FileSlice {
 
     /// Loads the slice into the page cache. Blocks on the disk.
     pub fn load(&self) -> io::Result<()> {
-        self.load_uncopied().or_else(|_| self.load_copied())
+        match self.load_uncopied() {
+            Ok(()) => Ok(()),
+            Err(_) => self.load_copied(),
+        }
     }
 
     /// For a long slice, loads as many bytes again after it, up to the end of the file. Blocks on
@@ -362,7 +368,8 @@ pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::R
     match sys::send_uncopied(socket, &slice.file.file, slice.position + sent as u64, left) {
         Ok(0) => Err(io::ErrorKind::UnexpectedEof.into()),
         Err(error) if is_unsupported(&error) => {
-            Ok(nix::unistd::write(socket, &slice.part(sent, LOAD_BYTES).to_vec()?)?)
+            let chunk = slice.part(sent, LOAD_BYTES).to_vec()?;
+            Ok(nix::unistd::write(socket, &chunk)?)
         }
         sent => sent,
     }

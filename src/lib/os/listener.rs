@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::{FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd as _, FromRawFd as _, IntoRawFd as _, OwnedFd, RawFd};
 
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::socket::{SockaddrStorage, getpeername, getsockname, setsockopt, sockopt};
@@ -26,26 +26,12 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     // first call below fails and ownership is released without closing it.
     #[allow(unsafe_code)]
     let socket = unsafe { OwnedFd::from_raw_fd(descriptor) };
-    let listens = fcntl(&socket, FcntlArg::F_GETFD).and_then(|_| is_listening(&socket));
-    let stopped_at =
-        || getsockname(descriptor).ok().as_ref().and_then(address_of).filter(|at| at.port() != 0);
-    // `listen_again` would disconnect a connected socket.
-    let is_connected = || getpeername::<SockaddrStorage>(descriptor).is_ok();
-    match listens.map(|listens| {
-        listens
-            || (!is_connected() && stopped_at().is_some_and(|at| listen_again(&socket, at).is_ok()))
-    }) {
-        Ok(true) => (),
-        rejected => {
-            // Release the descriptor without closing it.
-            let _ = socket.into_raw_fd();
-            let why = rejected.err().map_or_else(
-                || io::Error::new(io::ErrorKind::InvalidInput, "not a listening socket"),
-                io::Error::from,
-            );
-            return Err(why);
-        }
+    if let Err(error) = ensure_listening(&socket) {
+        // Release the descriptor without closing it.
+        let _ = socket.into_raw_fd();
+        return Err(error);
     }
+
     fcntl(&socket, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
     // Accepted connections inherit this option. Without it they would block the port after
     // `stop_listening`.
@@ -53,6 +39,26 @@ pub fn inherited_listener(descriptor: RawFd) -> io::Result<TcpListener> {
     let listener = TcpListener::from(socket);
     listener.set_nonblocking(true)?;
     Ok(listener)
+}
+
+/// Resumes a socket that was stopped. Fails if it neither listens nor can be resumed.
+fn ensure_listening(socket: &OwnedFd) -> io::Result<()> {
+    fcntl(socket, FcntlArg::F_GETFD)?;
+    if is_listening(socket)? {
+        return Ok(());
+    }
+
+    let not_listening = || io::Error::new(io::ErrorKind::InvalidInput, "not a listening socket");
+    // `listen_again` would disconnect a connected socket.
+    let is_connected = getpeername::<SockaddrStorage>(socket.as_raw_fd()).is_ok();
+    if is_connected {
+        return Err(not_listening());
+    }
+    let bound = getsockname(socket.as_raw_fd()).ok();
+    let Some(address) = bound.as_ref().and_then(address_of).filter(|at| at.port() != 0) else {
+        return Err(not_listening());
+    };
+    listen_again(socket, address).map_err(|_| not_listening())
 }
 
 fn address_of(address: &SockaddrStorage) -> Option<SocketAddr> {
@@ -66,7 +72,6 @@ fn address_of(address: &SockaddrStorage) -> Option<SocketAddr> {
 mod tests {
     use super::*;
     use std::net::TcpStream;
-    use std::os::fd::AsRawFd as _;
 
     #[test]
     fn only_a_listening_socket_is_inherited() {

@@ -66,9 +66,10 @@ impl ReadMap {
         let mut entry = [0; N];
         // SAFETY: the pointer comes from a reference. The read is volatile so that it stays inside
         // the guard.
-        if !super::sigbus::guarded(mapped.as_ptr_range(), || {
+        let is_backed = super::sigbus::guarded(mapped.as_ptr_range(), || {
             entry = unsafe { std::ptr::read_volatile(mapped) }
-        }) {
+        });
+        if !is_backed {
             self.has_faulted.store(true, Ordering::Relaxed);
         }
         (!self.has_faulted.load(Ordering::Relaxed)).then_some(entry)

@@ -23,7 +23,8 @@ pub fn make_private(dir: &Path) -> io::Result<bool> {
         Err(error) => return Err(error),
     };
     // Check again, because another user may have created it in between.
-    check_not_planted(dir).map(|()| is_new)
+    check_not_planted(dir)?;
+    Ok(is_new)
 }
 
 /// Fails if another user owns a directory or symlink on the way to `path` inside a shared directory

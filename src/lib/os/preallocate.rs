@@ -33,10 +33,14 @@ impl LogFile {
     pub fn allocate_whole(&self, from: u64, full: FullLen) -> bool {
         let bytes_usable = fstatvfs(&self.file).map_or(0, |stat| DiskSpace::of(&stat).bytes_usable);
         let end = full.bytes_min.max(from);
-        full.bytes_max.saturating_sub(from) <= bytes_usable / FREE_SPACE_DIVISOR
-            && !sys::is_copied_on_write(&self.file)
-            && self.allocate(FileLength::Extend, from..end).is_ok()
-            && self.allocate(FileLength::Keep, end..full.bytes_max).is_ok()
+        let has_space = full.bytes_max.saturating_sub(from) <= bytes_usable / FREE_SPACE_DIVISOR;
+        if !has_space || sys::is_copied_on_write(&self.file) {
+            return false;
+        }
+        if self.allocate(FileLength::Extend, from..end).is_err() {
+            return false;
+        }
+        self.allocate(FileLength::Keep, end..full.bytes_max).is_ok()
     }
 
     pub(super) fn allocate(

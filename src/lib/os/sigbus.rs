@@ -23,7 +23,13 @@ struct Access {
 
 thread_local! {
     // Constant and without a destructor, so the handler can use it without allocating.
-    static ACCESS: Access = const { Access { start: AtomicUsize::new(0), end: AtomicUsize::new(0), has_faulted: AtomicBool::new(false) } };
+    static ACCESS: Access = const {
+        Access {
+            start: AtomicUsize::new(0),
+            end: AtomicUsize::new(0),
+            has_faulted: AtomicBool::new(false),
+        }
+    };
 }
 
 /// The previous handler and the page size.
@@ -35,13 +41,11 @@ pub(super) fn guarded(bytes: Range<*const u8>, copy: impl FnOnce()) -> bool {
     INSTALLED.get_or_init(|| {
         let action =
             SigAction::new(SigHandler::SigAction(handle), SaFlags::SA_ONSTACK, SigSet::empty());
-        // SAFETY: the handler uses only atomics and system calls. `sysconf` takes no pointer.
-        unsafe {
-            (
-                sigaction(Signal::SIGBUS, &action).ok(),
-                usize::try_from(libc::sysconf(libc::_SC_PAGESIZE)).unwrap_or(super::PAGE_BYTES),
-            )
-        }
+        // SAFETY: the handler uses only atomics and system calls.
+        let previous = unsafe { sigaction(Signal::SIGBUS, &action) };
+        // SAFETY: `sysconf` takes no pointer.
+        let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+        (previous.ok(), usize::try_from(page_bytes).unwrap_or(super::PAGE_BYTES))
     });
     ACCESS.with(|access| {
         access.has_faulted.store(false, Relaxed);
@@ -61,20 +65,23 @@ extern "C" fn handle(signal: c_int, info: *mut siginfo_t, context: *mut c_void) 
     // SAFETY: the kernel passes a valid `siginfo_t` to a handler that was installed with
     // SA_SIGINFO.
     let address = unsafe { (*info).si_addr() };
-    if ACCESS.with(|access| {
+    let is_announced = ACCESS.with(|access| {
         (access.start.load(Relaxed)..access.end.load(Relaxed)).contains(&address.addr())
-    }) {
+    });
+    if is_announced {
         let page = address.map_addr(|address| address / page_bytes * page_bytes);
         let flags = libc::MAP_FIXED | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
         // SAFETY: the page belongs to the mapping that the caller of `guarded` borrows, and is
         // unmapped along with it.
-        if unsafe {
+        let mapped = unsafe {
             libc::mmap(page, *page_bytes, libc::PROT_READ | libc::PROT_WRITE, flags, -1, 0)
-        } != libc::MAP_FAILED
-        {
-            return ACCESS.with(|access| access.has_faulted.store(true, Relaxed));
+        };
+        if mapped != libc::MAP_FAILED {
+            ACCESS.with(|access| access.has_faulted.store(true, Relaxed));
+            return;
         }
     }
+
     match previous.map(|action| action.handler()) {
         Some(SigHandler::SigAction(previous)) => previous(signal, info, context),
         Some(SigHandler::Handler(previous)) => previous(signal),

@@ -125,7 +125,9 @@ fn translate(pattern: &str) -> String {
         } else if c == '[' {
             rest = push_class(rest, &mut out);
         } else {
-            out.push_str(if c == '{' && !is_repetition(rest) { "\\" } else { "" });
+            if c == '{' && !is_repetition(rest) {
+                out.push('\\');
+            }
             out.push(c);
             rest = &rest[c.len_utf8()..];
         }
@@ -155,6 +157,7 @@ fn push_escape<'a>(text: &'a str, out: &mut String) -> &'a str {
         out.push_str(&escape(&number.to_string()));
         return after;
     }
+
     let Some(c) = escaped.chars().next() else {
         out.push('\\');
         return "";
@@ -168,6 +171,7 @@ fn push_escape<'a>(text: &'a str, out: &mut String) -> &'a str {
         out.push_str(set);
         return &escaped[len..];
     }
+
     // Include the argument of `\p{Greek}`, `\pL` and `\x{41}`.
     if "pPx".contains(c) && escaped[len..].starts_with('{') {
         len = escaped.find('}').map_or(escaped.len(), |end| end + 1);
@@ -196,6 +200,7 @@ fn push_class<'a>(text: &'a str, out: &mut String) -> &'a str {
             rest = after;
             continue;
         }
+
         let is_set = rest.starts_with('\\')
             && rest[1..].starts_with(['d', 'D', 's', 'S', 'w', 'W', 'p', 'P']);
         rest = push_member(rest, out);

@@ -55,7 +55,9 @@ impl<'a> Placement<'a> {
             (host.id, Load { rack: host.rack, is_active: host.is_active, ..Load::default() })
         });
         let mut placement = Placement { nodes: nodes.collect_map() };
-        partitions.for_each(|replicas| placement.count(replicas, 1));
+        for replicas in partitions {
+            placement.count(replicas, 1);
+        }
         placement
     }
 
@@ -81,7 +83,9 @@ impl<'a> Placement<'a> {
     pub fn begin_topic(&mut self, leaders: impl Iterator<Item = BrokerId>) {
         for load in self.nodes.values_mut() {
             load.topic_leaders_count = 0;
-            load.followers.values_mut().for_each(|follows| follows.topic_second_count = 0);
+            for follows in load.followers.values_mut() {
+                follows.topic_second_count = 0;
+            }
         }
         for leader in leaders {
             self.nodes.entry(leader).and_modify(|load| load.topic_leaders_count += 1);
@@ -132,13 +136,21 @@ impl<'a> Placement<'a> {
         allowed: impl Fn(BrokerId) -> bool,
     ) -> Option<Vec<BrokerId>> {
         // Reject an impossible count before allocating for it.
-        let slots_count =
-            Some(replicas_count).filter(|count| *count <= kept.len() + self.nodes.len())?;
-        let mut free = kept.len()..slots_count;
-        let slots = before.iter().map(|id| kept.contains(id).then_some(*id));
-        let mut slots: Vec<Option<BrokerId>> =
-            slots.filter(|slot| slot.is_some() || free.next().is_some()).collect();
-        slots.resize(slots_count, None);
+        if replicas_count > kept.len() + self.nodes.len() {
+            return None;
+        }
+
+        let mut free_count = replicas_count.saturating_sub(kept.len());
+        let mut slots = Vec::new();
+        for id in before {
+            if kept.contains(id) {
+                slots.push(Some(*id));
+            } else if free_count > 0 {
+                free_count -= 1;
+                slots.push(None);
+            }
+        }
+        slots.resize(replicas_count, None);
         self.fill(before, slots, allowed)
     }
 

@@ -135,12 +135,9 @@ pub fn is_cached(file: &File, first: u64, last: u64) -> Option<bool> {
     let mut counts = CacheStat::default();
     // SAFETY: the pointers refer to two and five 64-bit integers, as `cachestat` expects, and the
     // descriptor is open.
-    let (done, page_bytes) = unsafe {
-        (
-            syscall(CACHESTAT, file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0),
-            sysconf(_SC_PAGESIZE),
-        )
-    };
+    let done = unsafe { syscall(CACHESTAT, file.as_raw_fd(), range.as_ptr(), &raw mut counts, 0) };
+    // SAFETY: `sysconf` takes no pointer.
+    let page_bytes = unsafe { sysconf(_SC_PAGESIZE) };
     let page_bytes =
         u64::try_from(page_bytes).ok().filter(|page_bytes| done == 0 && *page_bytes > 0)?;
     Some(counts.cached > last / page_bytes - first / page_bytes)

@@ -66,9 +66,12 @@ fn mount_id_in(sys: &Path, device: u64) -> Option<u64> {
     let block =
         fs::read_link(sys.join(format!("dev/block/{}:{}", major(device), minor(device)))).ok()?;
     let name = block.file_name()?;
-    ["ext4", "xfs", "f2fs"]
-        .into_iter()
-        .find_map(|kind| Some(fs::metadata(sys.join("fs").join(kind).join(name)).ok()?.ino()))
+    for kind in ["ext4", "xfs", "f2fs"] {
+        if let Ok(metadata) = fs::metadata(sys.join("fs").join(kind).join(name)) {
+            return Some(metadata.ino());
+        }
+    }
+    None
 }
 
 /// Returns the mount points of this process, which in a container include its volumes.
@@ -229,11 +232,9 @@ fn read_proc_file(pid: i32, name: &str) -> Vec<u8> {
     let mut bytes = vec![0; READ_BUFFER_BYTES];
     let mut empty_count = 0;
     loop {
-        let Ok(len) = fs::File::open(format!("/proc/{pid}/{name}"))
-            .and_then(|mut file| file.read(&mut bytes))
-        else {
-            return Vec::new();
-        };
+        let Ok(mut file) = fs::File::open(format!("/proc/{pid}/{name}")) else { return Vec::new() };
+        let Ok(len) = file.read(&mut bytes) else { return Vec::new() };
+        drop(file);
         match len {
             0 if is_in_exec(pid) && Instant::now() < deadline => {
                 std::thread::park_timeout(POLL_INTERVAL)
@@ -292,13 +293,13 @@ pub fn user_of(pid: i32) -> Option<u32> {
 pub fn lock_holder(path: &Path) -> Option<i32> {
     let inode = fs::metadata(path).ok()?.ino();
     let locks = fs::read_to_string("/proc/locks").ok()?;
-    // A line looks like `1: FLOCK  ADVISORY  WRITE 4711 08:01:131076 0 EOF`. The device is ignored, because some file systems report a
-    // different one here.
+    // A line looks like `1: FLOCK  ADVISORY  WRITE 4711 08:01:131076 0 EOF`.
+    // The device is ignored, because some file systems report a different one here.
     locks.lines().find_map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let holds = fields.get(1) == Some(&"FLOCK")
             && fields.get(5)?.rsplit(':').next()?.parse() == Ok(inode);
-        holds.then(|| fields.get(4)?.parse().ok())?
+        if holds { fields.get(4)?.parse().ok() } else { None }
     })
 }
 
@@ -348,7 +349,9 @@ fn listening() -> Vec<(u16, u64)> {
 fn parse_listening(line: &str) -> Option<(u16, u64)> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let (_, port) = fields.get(1)?.rsplit_once(':')?;
-    (*fields.get(3)? == "0A").then_some(())?;
+    if *fields.get(3)? != "0A" {
+        return None;
+    }
     Some((u16::from_str_radix(port, 16).ok()?, fields.get(9)?.parse().ok()?))
 }
 

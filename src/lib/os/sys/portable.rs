@@ -98,18 +98,19 @@ fn sync_entries(dir: &Path, metadata_of: fn(&Path) -> io::Result<fs::Metadata>) 
             if metadata.is_dir() && is_unsupported(&error) { Ok(()) } else { Err(error) }
         })
     };
-    fs::read_dir(dir)?.try_for_each(|entry| match sync(&entry?.path()) {
-        // The entry was deleted concurrently, or belongs to another user, as `lost+found` does.
-        Err(error)
-            if matches!(
-                error.kind(),
-                io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
-            ) =>
-        {
-            Ok(())
+
+    for entry in fs::read_dir(dir)? {
+        match sync(&entry?.path()) {
+            // The entry was deleted concurrently, or belongs to another user, as `lost+found` does.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
+                ) => {}
+            synced => synced?,
         }
-        synced => synced,
-    })
+    }
+    Ok(())
 }
 
 pub fn send_uncopied(_: BorrowedFd<'_>, _: &File, _: u64, _: usize) -> io::Result<usize> {
@@ -162,9 +163,12 @@ pub fn accept_unpaced(_: &impl AsFd) -> io::Result<()> {
 pub fn write_without_blocking(file: &File, bytes: &[u8]) -> rustix::io::Result<usize> {
     let mut written = 0;
     for chunk in bytes.chunks(libc::PIPE_BUF) {
-        let ready = select(&[file.as_fd()], Direction::Write, Some(Duration::ZERO))
-            .and_then(|ready| ready.ok_or(Errno::AGAIN));
-        match ready.and_then(|_| rustix::io::write(file, chunk)) {
+        let result = match select(&[file.as_fd()], Direction::Write, Some(Duration::ZERO)) {
+            Ok(Some(_)) => rustix::io::write(file, chunk),
+            Ok(None) => Err(Errno::AGAIN),
+            Err(error) => Err(error),
+        };
+        match result {
             Ok(count) if count == chunk.len() => written += count,
             Ok(count) => return Ok(written + count),
             Err(error) if written == 0 => return Err(error),
@@ -210,7 +214,9 @@ fn select(
     // The pointers outlive the calls.
     unsafe {
         let mut set: libc::fd_set = std::mem::zeroed();
-        files.iter().for_each(|file| libc::FD_SET(file.as_raw_fd(), &raw mut set));
+        for file in files {
+            libc::FD_SET(file.as_raw_fd(), &raw mut set);
+        }
         let (read, write) = match direction {
             Direction::Read => (&raw mut set, null_mut()),
             Direction::Write => (null_mut(), &raw mut set),
