@@ -69,9 +69,9 @@ impl AddressMap {
         let mut seen = BTreeMap::new();
         for broker in cluster.brokers.values() {
             let reachable = self.apply(&broker.address);
-            if let Some(other) = seen
-                .insert(canonical(&reachable), broker)
-                .filter(|other| other.address != broker.address)
+            let previous = seen.insert(canonical(&reachable), broker);
+            if let Some(other) = previous
+                && other.address != broker.address
             {
                 return Err(ConfigError::BadValue {
                     key: ConnectProperty::ADDRESS_MAP,
@@ -104,6 +104,7 @@ impl AddressMap {
         {
             return None;
         }
+
         let bootstrap = self.apply(reached.first()?);
         let host = HostPort::parse(&bootstrap)?.host;
         let port = |broker: &BrokerInfo| {
@@ -125,6 +126,7 @@ impl AddressMap {
                 format!(" --address-map {entry}")
             }
         };
+
         // The address comes from the broker, and the user may paste the flags into a shell.
         let valid = unmapped().filter(|(_, broker)| HostPort::parse(&broker.address).is_some());
         let flags: String = valid.take(SUGGESTED_ENTRIES_MAX).map(flag).collect();
@@ -168,9 +170,11 @@ impl Entry {
 impl HostPort {
     /// Parses `HOST[:PORT]`. The host may be empty.
     pub fn parse(text: &str) -> Option<HostPort> {
-        let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
-            Some((host, port)) => (host, Some(port.parse().ok().filter(|port| *port != 0)?)),
-            None => (text, None),
+        let (host, port) = match text.rsplit_once(':') {
+            Some((host, port)) if !text.ends_with(']') => {
+                (host, Some(port.parse().ok().filter(|port| *port != 0)?))
+            }
+            Some(_) | None => (text, None),
         };
         let host = match host.strip_prefix('[') {
             Some(rest) => format!("[{}]", rest.strip_suffix(']')?.parse::<Ipv6Addr>().ok()?),

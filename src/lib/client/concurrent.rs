@@ -24,12 +24,9 @@ tokio::task_local! {
 pub async fn concurrently<T>(
     requests: impl IntoIterator<Item = impl Future<Output = T>>,
 ) -> Vec<T> {
-    LAST_RESPONSE
-        .scope(
-            Cell::new(Instant::now()),
-            stream::iter(requests).buffered(CONCURRENCY_MAX).collect(),
-        )
-        .await
+    let started = Cell::new(Instant::now());
+    let outputs = stream::iter(requests).buffered(CONCURRENCY_MAX).collect();
+    LAST_RESPONSE.scope(started, outputs).await
 }
 
 /// Runs up to 64 `requests` at a time, and returns their outputs in order. The first error in that
@@ -37,12 +34,9 @@ pub async fn concurrently<T>(
 pub async fn try_concurrently<T, E>(
     requests: impl IntoIterator<Item = impl Future<Output = Result<T, E>>>,
 ) -> Result<Vec<T>, E> {
-    LAST_RESPONSE
-        .scope(
-            Cell::new(Instant::now()),
-            stream::iter(requests).buffered(CONCURRENCY_MAX).try_collect(),
-        )
-        .await
+    let started = Cell::new(Instant::now());
+    let outputs = stream::iter(requests).buffered(CONCURRENCY_MAX).try_collect();
+    LAST_RESPONSE.scope(started, outputs).await
 }
 
 /// Extends the timeouts of the requests that run concurrently with the current one, if there are

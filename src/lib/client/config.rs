@@ -318,6 +318,7 @@ impl ClientConfig {
         // A record needs time for its delivery after it has lingered.
         producer.linger = producer.linger.map(|linger| linger.min(producer.delivery_timeout / 2));
         self.reconnect_backoff_max = self.reconnect_backoff_max.max(self.reconnect_backoff);
+
         let timeouts = [
             &mut self.request_timeout,
             &mut self.api_timeout,
@@ -340,13 +341,15 @@ impl ClientConfig {
             &mut consumer.poll_interval_max,
         ];
         let consumer_times = [&mut consumer.auto_commit_interval, &mut consumer.fetch_wait_max];
-        timeouts
+        let times = timeouts
             .into_iter()
             .chain(backoffs)
             .chain(producer_times)
             .chain(group_times)
-            .chain(consumer_times)
-            .for_each(|time| *time = DURATION_MAX.min(*time));
+            .chain(consumer_times);
+        for time in times {
+            *time = DURATION_MAX.min(*time);
+        }
         self
     }
 }

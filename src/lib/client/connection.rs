@@ -146,7 +146,9 @@ impl Connection {
         let mut version = NEGOTIATION_VERSION;
         loop {
             let encoded = self.encode_version(version, &request, Vec::new())?;
-            let frame = self.receive_frame(self.enqueue(encoded).await?).await?;
+            let in_flight = self.enqueue(encoded).await?;
+            let frame = self.receive_frame(in_flight).await?;
+
             // A broker that lacks this version of the request responds in version 0 and lists the
             // versions that it has (KIP-511).
             let is_unsupported =
@@ -157,6 +159,7 @@ impl Connection {
                 Some((Api::try_from(api.api_key).ok()?, (api.min_version, api.max_version)))
             });
             self.apis = apis.collect_map();
+
             match ErrorCode::from(response.error_code) {
                 ErrorCode::None => {
                     self.features = response
@@ -252,7 +255,8 @@ impl Connection {
 
     /// Sends a request in the highest common version, and waits for its response.
     pub async fn call<R: ApiRequest>(&self, request: &R) -> Result<R::Response, ClientError> {
-        self.receive(self.submit(i16::MAX, request, Vec::new()).await?).await
+        let pending = self.submit(i16::MAX, request, Vec::new()).await?;
+        self.receive(pending).await
     }
 
     /// Queues a request. Requests are written in the order of these calls.
@@ -266,7 +270,8 @@ impl Connection {
         records: Vec<Bytes>,
     ) -> Result<Pending<R>, ClientError> {
         let encoded = self.encode(max_version, request, records)?;
-        Ok(Pending(self.enqueue(encoded).await?, PhantomData))
+        let in_flight = self.enqueue(encoded).await?;
+        Ok(Pending(in_flight, PhantomData))
     }
 
     /// Waits for a response. The timeout restarts whenever bytes arrive, because a broker that
@@ -279,7 +284,8 @@ impl Connection {
         Pending(in_flight, _): Pending<R>,
     ) -> Result<R::Response, ClientError> {
         let version = in_flight.version;
-        self.decode::<R>(version, self.receive_frame(in_flight).await?)
+        let frame = self.receive_frame(in_flight).await?;
+        self.decode::<R>(version, frame)
     }
 
     /// Sends a request that gets no response (Produce with `acks=0`), and waits until it is
@@ -294,7 +300,9 @@ impl Connection {
             expects_response: false,
             ..self.encode_version(self.version::<R>(max_version)?, request, records)?
         };
-        self.receive_frame(self.enqueue(encoded).await?).await.map(drop)
+        let in_flight = self.enqueue(encoded).await?;
+        self.receive_frame(in_flight).await?;
+        Ok(())
     }
 
     /// Encodes a request in the highest common version. Fails if that version cannot express the
@@ -347,15 +355,19 @@ impl Connection {
         let _session_guard = match &self.sasl_session {
             // The SASL requests are the re-authentication, which already holds the lock.
             Some(session) if api != Api::SaslHandshake && api != Api::SaslAuthenticate => {
-                // The error is retriable: the next connection shows whether the failure is
-                // permanent.
-                Some(session.lock_authenticated(self).await.map_err(|reason| {
-                    self.close(&reason);
-                    self.disconnected(api)
-                })?)
+                match session.lock_authenticated(self).await {
+                    Ok(guard) => Some(guard),
+                    Err(reason) => {
+                        // The error is retriable: the next connection shows whether the failure is
+                        // permanent.
+                        self.close(&reason);
+                        return Err(self.disconnected(api));
+                    }
+                }
             }
             Some(_) | None => None,
         };
+
         let (sender, response) = oneshot::channel();
         let written_at = Arc::default();
         let outgoing = Outgoing {

@@ -73,7 +73,10 @@ impl Connector {
             let mut attempt = 0;
             loop {
                 let result = self.connect_once(address, config).await;
-                let is_limited = matches!(&result, Err(ClientError::Disconnected { reason, .. }) if reason == RATE_LIMITED);
+                let is_limited = matches!(
+                    &result,
+                    Err(ClientError::Disconnected { reason, .. }) if reason == RATE_LIMITED
+                );
                 let wait = backoff(RATE_LIMIT_BACKOFF, RATE_LIMIT_BACKOFF_MAX, attempt);
                 if !is_limited || started.elapsed() + wait >= time_limit {
                     return result;
@@ -100,6 +103,7 @@ impl Connector {
             } else {
                 None
             };
+
             let route = Route {
                 address: address.to_owned(),
                 mapped: options.address_map.get(address),
@@ -131,6 +135,7 @@ impl Connector {
                 route.first_hop_error(timed_out("the DNS lookup returned no address", dns_timeout))
             );
         };
+
         let config = Arc::new(config.clone());
         let attempt = |candidate| {
             handshake(candidate, Arc::clone(&route), Arc::clone(&config), diagnostics.clone())
@@ -148,7 +153,10 @@ impl Connector {
                 .map_err(|error| error.unwrap_or_else(|| route.first_hop_error(no_addresses()))),
             Err(source) => Err(route.first_hop_error(source)),
         };
-        result.map_err(|error| route.record(error, diagnostics))
+        match result {
+            Ok(connection) => Ok(connection),
+            Err(error) => Err(route.record(error, diagnostics)),
+        }
     }
 }
 
@@ -205,15 +213,16 @@ async fn handshake(
     let address = route.address.as_str();
     let failed = |source| connect_error(address, source);
     let expired = |what| failed(timed_out(what, config.connect_timeout));
-    let dialed = timeout(config.connect_timeout, dial(candidate))
-        .await
-        .unwrap_or_else(|_| Err(timed_out("no response", config.connect_timeout)));
+
+    let dialed = timeout(config.connect_timeout, dial(candidate)).await;
+    let dialed = dialed.unwrap_or_else(|_| Err(timed_out("no response", config.connect_timeout)));
     let mut stream = dialed.map_err(|source| route.first_hop_error(source))?;
     set_socket_options(&stream, &config).map_err(failed)?;
     if let Some(proxy) = &route.proxy {
         stream =
             proxy.tunnel(stream, route.target(), config.connect_timeout).await.map_err(failed)?;
     }
+
     let mut connection = if config.security.tls {
         let secured = timeout(
             config.connect_timeout,
@@ -231,6 +240,7 @@ async fn handshake(
     } else {
         Connection::start(stream, TcpStream::set_zero_linger, address, &config, diagnostics)
     };
+
     match timeout(config.connect_timeout, connection.negotiate_versions()).await {
         Ok(Err(ClientError::Timeout { .. })) | Err(_) => Err(expired("connected, but no response")),
         Ok(negotiated) => negotiated.map(|()| connection),
@@ -240,9 +250,9 @@ async fn handshake(
 /// Opens a bare TCP connection to `address` (`host:port`), without a timeout. Inter-broker
 /// connections have their own handshake.
 pub(super) async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
-    race(resolve(address).await?, dial, Rank::of)
-        .await
-        .map_err(|error| error.unwrap_or_else(no_addresses))
+    let candidates = resolve(address).await?;
+    let result = race(candidates, dial, Rank::of).await;
+    result.map_err(|error| error.unwrap_or_else(no_addresses))
 }
 
 /// Returns the socket addresses to dial for `address` (`host:port`).
@@ -255,7 +265,8 @@ async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
 }
 
 async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
-    reject_self_connection(TcpStream::connect(address).await?)
+    let stream = TcpStream::connect(address).await?;
+    reject_self_connection(stream)
 }
 
 /// If nothing listens on a local port, the kernel may choose that port as the source port. The

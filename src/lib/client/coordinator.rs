@@ -48,6 +48,7 @@ impl Client {
             if let Some(coordinator) = cached {
                 return Ok(coordinator);
             }
+
             let (key_type, name) = match key {
                 CoordinatorKey::Group(group) => (0, group),
                 CoordinatorKey::Transaction(id) => (1, id),
@@ -58,6 +59,7 @@ impl Client {
                 coordinator_keys: vec![name.clone()],
             };
             let response = self.request(Target::Any, &request).send().await?;
+
             let (id, advertised, code, message) = match response.coordinators.into_iter().next() {
                 Some(found) => (
                     found.node_id,
@@ -76,6 +78,7 @@ impl Client {
             let coordinator = BrokerId::new(id).ok_or_else(|| {
                 ClientError::broker(key.to_string(), ErrorCode::CoordinatorNotAvailable, None)
             })?;
+
             // If the coordinator has moved, another broker may now listen at its cached address.
             if self
                 .cluster()

@@ -48,7 +48,7 @@ pub enum ClientError {
         reason: String,
     },
     /// Authentication failed.
-    #[error("cannot authenticate to {address}{}: {reason}", if user.is_empty() { String::new() } else { format!(" as '{user}'") })]
+    #[error("cannot authenticate to {address}{}: {reason}", user_text(user))]
     Login {
         /// The broker's `host:port`, or the URL of the OAuth token endpoint.
         address: String,
@@ -127,7 +127,12 @@ pub enum ClientError {
         tp: TopicPartition,
     },
     /// A partition that the topic does not have.
-    #[error("topic '{}' has {}, so there is no partition {}", tp.topic, partitions_text(*partitions_count), tp.partition)]
+    #[error(
+        "topic '{}' has {}, so there is no partition {}",
+        tp.topic,
+        partitions_text(*partitions_count),
+        tp.partition
+    )]
     UnknownPartition {
         /// The requested partition.
         tp: TopicPartition,
@@ -220,7 +225,7 @@ pub enum ClientError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// No such property.
-    #[error("unknown property '{}'{}", crate::types::shown_key(key), near.map(|near| format!(", did you mean '{near}'?")).unwrap_or_default())]
+    #[error("unknown property '{}'{}", crate::types::shown_key(key), suggestion_text(*near))]
     Unknown {
         /// The property name as given.
         key: String,
@@ -242,6 +247,14 @@ pub enum ConfigError {
 /// Formats a count as `1 partition` or `2 partitions`.
 pub(super) fn partitions_text(count: usize) -> String {
     format!("{count} partition{}", if count == 1 { "" } else { "s" })
+}
+
+fn user_text(user: &str) -> String {
+    if user.is_empty() { String::new() } else { format!(" as '{user}'") }
+}
+
+fn suggestion_text(near: Option<&str>) -> String {
+    near.map(|near| format!(", did you mean '{near}'?")).unwrap_or_default()
 }
 
 fn attempts_text(tried: &[FailedAttempt]) -> String {
@@ -323,7 +336,10 @@ impl ClientError {
     /// The protocol has no error code for that, so the broker reuses an unrelated retriable code
     /// and explains it in the response.
     pub fn is_blocked_by_earlier_batch(&self) -> bool {
-        matches!(self.reason(), ClientError::Broker { message: Some(message), .. } if message.contains(EARLIER_BATCH))
+        matches!(
+            self.reason(),
+            ClientError::Broker { message: Some(message), .. } if message.contains(EARLIER_BATCH)
+        )
     }
 
     /// Returns whether the same call may succeed if retried.

@@ -149,17 +149,20 @@ impl FakeBroker {
             let mut input = Reader::new(frame.into());
             let header = RequestHeader::read(&mut input).expect("a header");
             let api = ApiKey::try_from(header.key).expect("is known");
+
             let mut received = self.received.subscribe();
             self.received.send_modify(|received| received.push(api));
             let mut code = None;
             let _ = received
                 .wait_for(|received| {
-                    (self.script)(api, received).inspect(|script| code = Some(*script)).is_some()
+                    code = (self.script)(api, received);
+                    code.is_some()
                 })
                 .await;
             if api == ApiKey::ListOffsets {
                 tokio::time::sleep(self.list_offsets_delay).await;
             }
+
             let mut out = Writer::default();
             write_response_header(api, header.version, header.correlation_id, &mut out);
             self.write_response(
@@ -191,7 +194,8 @@ impl FakeBroker {
         match api {
             ApiKey::ApiVersions => {
                 let range = |api: &ApiKey| {
-                    let (min_version, max_version) = (self.versions)(*api)?;
+                    let versions = self.versions;
+                    let (min_version, max_version) = versions(*api)?;
                     Some(ResponseApiKey { api_key: api.number(), min_version, max_version })
                 };
                 ApiVersionsResponse {

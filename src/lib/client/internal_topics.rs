@@ -210,8 +210,9 @@ fn group_state(value: GroupMetadataValue) -> GroupState {
 
 /// Only the consumer protocol defines the subscription and assignment bytes.
 fn group_member(member: MemberMetadata, is_consumer: bool) -> GroupStateMember {
-    let subscription = Subscription::decode(member.subscription).ok().filter(|_| is_consumer);
-    let assigned = decode_assignment(member.assignment).ok().filter(|_| is_consumer);
+    let subscription =
+        if is_consumer { Subscription::decode(member.subscription).ok() } else { None };
+    let assigned = if is_consumer { decode_assignment(member.assignment).ok() } else { None };
     GroupStateMember {
         id: member.member_id,
         instance_id: member.group_instance_id,

@@ -106,6 +106,7 @@ impl Cluster {
                 BrokerInfo { id, address: address(&broker.host, broker.port), rack: broker.rack },
             );
         }
+
         for topic in response.topics {
             let name = topic.name.clone().unwrap_or_default();
             let code = ErrorCode::from(topic.error_code);
@@ -113,12 +114,14 @@ impl Cluster {
             match (code, described.filter(|topic| !topic.partitions.is_empty())) {
                 // A new topic is described even if its partitions have no leaders yet.
                 (ErrorCode::None | ErrorCode::LeaderNotAvailable, Some(topic)) => {
-                    drop(cluster.topics.insert(topic.name.clone(), topic))
+                    cluster.topics.insert(topic.name.clone(), topic);
                 }
                 (ErrorCode::None, None) => {
-                    drop(cluster.failed.insert(name, ErrorCode::LeaderNotAvailable))
+                    cluster.failed.insert(name, ErrorCode::LeaderNotAvailable);
                 }
-                (code, _) => drop(cluster.failed.insert(name, code)),
+                (code, _) => {
+                    cluster.failed.insert(name, code);
+                }
             }
         }
         cluster
@@ -175,6 +178,7 @@ impl Cluster {
         for name in newer.failed.keys() {
             self.topics.remove(name.as_str());
         }
+
         for (name, topic) in &newer.topics {
             let mut topic = topic.clone();
             if let Some(known) =
@@ -231,6 +235,7 @@ fn topic_from_wire(name: TopicName, topic: ResponseTopic) -> TopicInfo {
     partitions.retain(|partition| partition.index.get() < end);
     partitions.order_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
+
     let is_missing = |number: &i32| {
         partitions.binary_search_by_key(number, |partition| partition.index.get()).is_err()
     };

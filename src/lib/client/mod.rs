@@ -30,7 +30,8 @@
 //! let mut writer = producer.topic(&TopicName::new("orders")?).await?;
 //!
 //! // `send` waits for the acknowledgement. For throughput, use `push` and check the reports.
-//! let (partition, stored) = writer.send(&NewRecord { value: Some("hello".as_bytes()), ..NewRecord::default() }).await?;
+//! let record = NewRecord { value: Some("hello".as_bytes()), ..NewRecord::default() };
+//! let (partition, stored) = writer.send(&record).await?;
 //! println!("partition {partition}, offset {:?}", stored.base_offset);
 //! producer.close().await?;
 //! # Ok(())
@@ -62,7 +63,8 @@
 //!                 println!("{}", String::from_utf8_lossy(record.value.unwrap_or_default()));
 //!                 ControlFlow::Continue(())
 //!             })?;
-//!             consumer.commit(&[(fetched.tp().clone(), CommittedOffset::at(fetched.next_offset()))]).await?;
+//!             let offset = CommittedOffset::at(fetched.next_offset());
+//!             consumer.commit(&[(fetched.tp().clone(), offset)]).await?;
 //!         }
 //!         Event::Failed { error, .. } => return Err(error.into()),
 //!         _ => {}
@@ -230,7 +232,11 @@ use request::{Effect, Outcome, Target};
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// // Start an embedded broker on a free port.
 /// let directory = tempfile::tempdir()?;
-/// let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// let config = ServerConfig {
+///     listen: "127.0.0.1:0".to_owned(),
+///     data: directory.path().join("data"),
+///     ..ServerConfig::default()
+/// };
 /// let server = Server::start(config).await?;
 ///
 /// let mut config = ClientConfig::new(&server.address().to_string());
@@ -516,8 +522,9 @@ impl Client {
                     rack: None,
                 });
             }
-            is_changed =
-                cluster.brokers.contains_key(&leader) && cluster.update_leader(tp, leader, epoch);
+            if cluster.brokers.contains_key(&leader) {
+                is_changed = cluster.update_leader(tp, leader, epoch);
+            }
         });
         is_changed
     }
@@ -531,10 +538,13 @@ pub fn with_port(server: &str) -> String {
         port.parse::<u16>().is_ok()
             && (!host.contains(':') || (host.starts_with('[') && host.ends_with(']')))
     });
-    match (has_port, server.contains(':') && !server.starts_with('[')) {
-        (true, _) => server.to_owned(),
-        (false, true) if server.matches(':').count() > 1 => format!("[{server}]:9092"),
-        (false, _) => format!("{server}:9092"),
+    let is_bare_ipv6 = !server.starts_with('[') && server.matches(':').count() > 1;
+    if has_port {
+        server.to_owned()
+    } else if is_bare_ipv6 {
+        format!("[{server}]:9092")
+    } else {
+        format!("{server}:9092")
     }
 }
 

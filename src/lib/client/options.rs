@@ -232,7 +232,9 @@ impl ConnectOptions {
                 });
             }
             "sasl.jaas.config" if let Some(properties) = login_module_properties(value) => {
-                properties.iter().try_for_each(|(key, value)| self.set(config, key, value))?;
+                for (key, value) in &properties {
+                    self.set(config, key, value)?;
+                }
             }
             _ => {
                 config.set(key, value)?;
@@ -289,7 +291,11 @@ impl ConnectOptions {
         let name = class.rsplit('.').next()?;
         let is_iam =
             ["IAMClientCallbackHandler", "IAMOAuthBearerLoginCallbackHandler"].contains(&name);
-        (is_iam || class.is_empty()).then(|| self.has_iam_handler = is_iam)
+        if !is_iam && !class.is_empty() {
+            return None;
+        }
+        self.has_iam_handler = is_iam;
+        Some(())
     }
 }
 
@@ -310,9 +316,10 @@ pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
     }
     // A module that sets any part of the identity replaces all of it.
     if AWS_OPTIONS.iter().any(|(_, option)| options.contains_key(option)) {
-        properties.extend(
-            AWS_OPTIONS.map(|(key, option)| (key, options.remove(option).unwrap_or_default())),
-        );
+        for (key, option) in AWS_OPTIONS {
+            let value = options.remove(option).unwrap_or_default();
+            properties.push((key, value));
+        }
     }
     Some(properties)
 }
@@ -321,9 +328,12 @@ pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
 #[doc(hidden)]
 pub fn ignored_login_options(jaas: &str) -> Vec<&str> {
     let is_expanded = login_module_properties(jaas).is_some();
-    let is_applied = |name: &str| match is_expanded {
-        true => is_oauth_option(name) || AWS_OPTIONS.iter().any(|(_, option)| *option == name),
-        false => ["username", "password", "tokenauth"].contains(&name),
+    let is_applied = |name: &str| {
+        if is_expanded {
+            is_oauth_option(name) || AWS_OPTIONS.iter().any(|(_, option)| *option == name)
+        } else {
+            ["username", "password", "tokenauth"].contains(&name)
+        }
     };
     // After a stray quote, a part of a password looks like a name.
     let is_name = |name: &str| {

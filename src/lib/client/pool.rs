@@ -190,12 +190,12 @@ impl Client {
         );
         let suggestion =
             options.address_map.suggest(address, &cluster, &lock(&self.shared.reached));
-        match suggestion.filter(|_| is_unreachable) {
-            Some(text) => ClientError::Connect {
+        match suggestion {
+            Some(text) if is_unreachable => ClientError::Connect {
                 address: address.clone(),
                 source: io::Error::new(source.kind(), format!("{source}; {text}")),
             },
-            None => error,
+            Some(_) | None => error,
         }
     }
 
@@ -234,6 +234,7 @@ impl ConnectionSlot {
         {
             return Ok(Arc::clone(connection));
         }
+
         // A failed attempt counts for all callers that waited for it. With an attempt and a backoff
         // each, the last would wait for minutes.
         if let Some((_, error)) =
@@ -241,6 +242,7 @@ impl ConnectionSlot {
         {
             return Err(error.duplicate());
         }
+
         if let Some(wait) =
             state.backoff_until.and_then(|until| until.checked_duration_since(Instant::now()))
         {
@@ -305,7 +307,9 @@ impl ConnectRace<'_> {
                 Ok(Some(Ok(completed))) => return Some(completed),
                 // An attempt that panicked has no result.
                 Ok(Some(Err(_)) | None) => {}
-                Err(_) => drop(self.start_next()),
+                Err(_) => {
+                    self.start_next();
+                }
             }
         }
     }
@@ -315,7 +319,8 @@ impl ConnectRace<'_> {
         let class = self.class;
         let endpoint = self.remaining.pop_front()?;
         self.attempts.spawn(async move {
-            (endpoint.clone(), client.pooled_connection(endpoint, class).await)
+            let connected = client.pooled_connection(endpoint.clone(), class).await;
+            (endpoint, connected)
         });
         Some(())
     }

@@ -58,18 +58,21 @@ impl ClientConfig {
             fits && !property.is_secret() && !value.contains("-BEGIN ") && !value.contains('@');
         let needs_options = text == MSK_IAM
             || (text.contains("IAMLoginModule") && login_module_properties(text).is_some());
-        fits.then(|| (property.apply)(&mut changed, text)).flatten().ok_or_else(|| {
-            ConfigError::BadValue {
+
+        let applied = if fits { (property.apply)(&mut changed, text) } else { None };
+        if applied.is_none() {
+            let value = if is_shown { value } else { "…" };
+            let expected = if needs_options {
+                "a value other than MSK IAM, which needs ConnectOptions::set"
+            } else {
+                property.expects
+            };
+            return Err(ConfigError::BadValue {
                 key: property.key,
-                value: if is_shown { value } else { "…" }.to_owned(),
-                expected: if needs_options {
-                    "a value other than MSK IAM, which needs ConnectOptions::set"
-                } else {
-                    property.expects
-                }
-                .to_owned(),
-            }
-        })?;
+                value: value.to_owned(),
+                expected: expected.to_owned(),
+            });
+        }
         *self = changed;
         Ok(())
     }
@@ -380,7 +383,10 @@ pub const PROPERTIES: &[Property] = &[
              OAuthBearerLoginModule or an IAMLoginModule",
         apply: |c, v| match oauth_module_properties(v) {
             Some(properties) => {
-                properties.iter().try_for_each(|(key, value)| c.set(key, value).ok())
+                for (key, value) in &properties {
+                    c.set(key, value).ok()?;
+                }
+                Some(())
             }
             None => c.security.set_jaas(v),
         },
@@ -700,7 +706,10 @@ mod tests {
             ("batch.size", "0"),
         ] {
             assert!(
-                matches!(check(key, value), Err(ConfigError::BadValue { key: named, .. }) if named == key),
+                matches!(
+                    check(key, value),
+                    Err(ConfigError::BadValue { key: named, .. }) if named == key
+                ),
                 "{key}={value}"
             );
         }

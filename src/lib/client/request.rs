@@ -257,9 +257,18 @@ impl<'a> Call<'a> {
     async fn attempt(&self) -> Result<(), ClientError> {
         let was_in_doubt = self.in_doubt.load(Ordering::Relaxed);
         match self.target {
-            Target::Any if self.options.is_hedged => self.check(self.send_hedged().await?)?,
-            Target::Any => self.check(self.send_to_any().await?)?,
-            Target::Broker(broker) => self.check(self.send_to_broker(broker).await?)?,
+            Target::Any if self.options.is_hedged => {
+                let code = self.send_hedged().await?;
+                self.check(code)?;
+            }
+            Target::Any => {
+                let code = self.send_to_any().await?;
+                self.check(code)?;
+            }
+            Target::Broker(broker) => {
+                let code = self.send_to_broker(broker).await?;
+                self.check(code)?;
+            }
             Target::Coordinator(key) => self.send_to_coordinator(key, was_in_doubt).await?,
             Target::Controller => self.send_to_controller().await?,
         }
@@ -283,7 +292,10 @@ impl<'a> Call<'a> {
         let mut race = ConnectRace::new(self.client, self.options.class, self.client.candidates());
         while let Some((endpoint, connected)) = race.next().await {
             let watch = ResponseWatch::start(self.client, endpoint);
-            let result = async { self.send_on(&*connected?).await }.await;
+            let result = match connected {
+                Ok(connection) => self.send_on(&connection).await,
+                Err(error) => Err(error),
+            };
             watch.finish(result.as_ref().err());
             match result {
                 Err(ClientError::Connect { address, source }) => {
@@ -296,11 +308,18 @@ impl<'a> Call<'a> {
                 result => return result,
             }
         }
+
         // A bootstrap server is usually also a known broker.
         let mut seen = BTreeSet::new();
-        tried.retain(|attempt| seen.insert((attempt.address.clone(), attempt.reason.clone())));
+        let mut distinct = Vec::new();
+        for attempt in tried {
+            let is_first = seen.insert((attempt.address.clone(), attempt.reason.clone()));
+            if is_first {
+                distinct.push(attempt);
+            }
+        }
         // A broker that is reachable but slow explains more than those that are down.
-        Err(timeout.unwrap_or(ClientError::NoBroker { tried }))
+        Err(timeout.unwrap_or(ClientError::NoBroker { tried: distinct }))
     }
 
     async fn send_hedged(&self) -> Result<ErrorCode, ClientError> {
@@ -308,7 +327,8 @@ impl<'a> Call<'a> {
         let mut attempts = FuturesUnordered::new();
         for (position, endpoint) in (0..).zip(&candidates) {
             attempts.push(async move {
-                (endpoint, self.send_after(ATTEMPT_DELAY * position, endpoint).await)
+                let result = self.send_after(ATTEMPT_DELAY * position, endpoint).await;
+                (endpoint, result)
             });
         }
         let mut failure = ClientError::NoBroker { tried: Vec::new() };
@@ -316,7 +336,9 @@ impl<'a> Call<'a> {
             match result {
                 // The first error from a reachable broker is kept.
                 Err(error) if error.is_retriable() => {
-                    failure = if failure.is_connect_error() { error } else { failure }
+                    if failure.is_connect_error() {
+                        failure = error;
+                    }
                 }
                 result => {
                     self.client.mark_overtaken(endpoint, &candidates);
@@ -382,6 +404,7 @@ impl<'a> Call<'a> {
             }
             Err(error) => error,
         };
+
         if error.code().is_none_or(is_coordinator_error) {
             lock(&self.client.shared.coordinators).remove(key);
         }
@@ -404,6 +427,7 @@ impl<'a> Call<'a> {
                 self.send_to_any().await
             }
         };
+
         // Another controller may have been elected.
         if result
             .as_ref()
@@ -435,17 +459,18 @@ impl<'a> Call<'a> {
     /// An error code is retried until `default.api.timeout.ms`, whereas connection errors are
     /// retried only briefly.
     async fn as_failover(&self, error: ClientError, subject: &str, code: ErrorCode) -> ClientError {
-        let can_fail_over = matches!(error, ClientError::Connect { .. })
-            && self.client.connect_to_any_broker().await.is_ok();
-        if can_fail_over {
-            ClientError::broker(subject, code, Some(error.to_string()))
-        } else {
-            error
+        if !matches!(error, ClientError::Connect { .. }) {
+            return error;
+        }
+        match self.client.connect_to_any_broker().await {
+            Ok(()) => ClientError::broker(subject, code, Some(error.to_string())),
+            Err(_) => error,
         }
     }
 
     async fn connect_and_send(&self, broker: BrokerId) -> Result<ErrorCode, ClientError> {
-        self.send_on(&*self.client.connection_to(broker, self.options.class).await?).await
+        let connection = self.client.connection_to(broker, self.options.class).await?;
+        self.send_on(&connection).await
     }
 
     async fn send_on(&self, connection: &Connection) -> Result<ErrorCode, ClientError> {
@@ -455,7 +480,8 @@ impl<'a> Call<'a> {
         let mut in_flight = connection.enqueue(encoded).await?;
         self.in_doubt.store(true, Ordering::Relaxed);
         in_flight.timeout = self.options.timeout.map_or(in_flight.timeout, |(timeout, _)| timeout);
-        match (connection.receive_frame(in_flight).await, self.options.timeout) {
+        let frame = connection.receive_frame(in_flight).await;
+        match (frame, self.options.timeout) {
             (Err(ClientError::Timeout { what, after, .. }), Some((_, setting))) => {
                 Err(ClientError::Timeout { what, after, setting })
             }

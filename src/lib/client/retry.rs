@@ -29,13 +29,10 @@ impl Client {
         let mut attempts =
             Attempts { client: self, started: Instant::now(), count: 0, last_error: None };
         loop {
-            let error = match concurrent::extended_timeout(
-                attempts.time_left(),
-                self.config().api_timeout,
-                attempt(),
-            )
-            .await
-            {
+            let idle_timeout = self.config().api_timeout;
+            let result =
+                concurrent::extended_timeout(attempts.time_left(), idle_timeout, attempt()).await;
+            let error = match result {
                 Some(Ok(value)) => return Ok(value),
                 Some(Err(error)) => error,
                 None => return Err(attempts.timed_out(what)),

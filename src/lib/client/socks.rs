@@ -64,7 +64,8 @@ impl SocksProxy {
             stream.set_nonblocking(true)?;
             Ok(stream)
         };
-        TcpStream::from_std(run_detached("socks", handshake).await??)
+        let stream = run_detached("socks", handshake).await??;
+        TcpStream::from_std(stream)
     }
 
     /// Asks the proxy at the other end of `stream` to connect to `target` (`host:port`). Blocks.
@@ -72,10 +73,8 @@ impl SocksProxy {
         let request = connect_request(target)
             .ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "invalid host name or port"))?;
         greet(stream).map_err(|error| self.unusable(&error))?;
-        stream
-            .write_all(&request)
-            .and_then(|()| read_reply(stream))
-            .map_err(|error| self.cannot_reach_target(&error))
+        stream.write_all(&request).map_err(|error| self.cannot_reach_target(&error))?;
+        read_reply(stream).map_err(|error| self.cannot_reach_target(&error))
     }
 
     /// Returns the error for a proxy that cannot be reached, or does not speak SOCKS5.

@@ -29,7 +29,9 @@ impl ResponseWatch<'_> {
     pub fn finish(mut self, error: Option<&ClientError>) {
         let Some(endpoint) = self.endpoint.take() else { return };
         match error {
-            None => _ = lock(&self.client.shared.unresponsive).remove(&endpoint),
+            None => {
+                lock(&self.client.shared.unresponsive).remove(&endpoint);
+            }
             Some(ClientError::Timeout { .. }) => self.client.mark_endpoint(endpoint),
             Some(ClientError::Connect { source, .. })
                 if source.kind() == io::ErrorKind::TimedOut =>
@@ -43,8 +45,8 @@ impl ResponseWatch<'_> {
 
 impl Drop for ResponseWatch<'_> {
     fn drop(&mut self) {
-        if let Some(endpoint) =
-            self.endpoint.take().filter(|_| self.started.elapsed() >= CANCELLED_AFTER_MIN)
+        if let Some(endpoint) = self.endpoint.take()
+            && self.started.elapsed() >= CANCELLED_AFTER_MIN
         {
             self.client.mark_endpoint(endpoint);
         }

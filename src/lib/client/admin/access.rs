@@ -61,6 +61,7 @@ impl Admin {
             Ok(response)
         };
         let response = self.client.retry("DescribeUserScramCredentials", attempt).await?;
+
         let results = response.results.into_iter().map(|result| {
             let credentials = ClientError::check(
                 || subject(&result.user),
@@ -116,6 +117,7 @@ impl Admin {
                 }
             }
         }
+
         let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
         let response = request
             .retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code)))
@@ -153,6 +155,7 @@ impl Admin {
             Ok(response)
         };
         let response = self.client.retry("DescribeClientQuotas", attempt).await?;
+
         let entries = response.entries.unwrap_or_default().into_iter().map(|entry| {
             let owner = entry
                 .entity
@@ -186,6 +189,7 @@ impl Admin {
         let entries =
             vec![RequestEntry { entity: entity.collect(), ops: limits.iter().map(op).collect() }];
         let request = AlterClientQuotasRequest { entries, validate_only };
+
         let request =
             self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
         let response = request

@@ -92,9 +92,12 @@ fn outcomes(
     acls: &[Acl],
     mut results: impl Iterator<Item = (i16, Option<String>)>,
 ) -> ItemResults<Acl, ()> {
-    acls.iter()
-        .map(|acl| (acl.clone(), ClientError::check_item(|| "ACL".to_owned(), results.next())))
-        .collect()
+    let mut checked = Vec::with_capacity(acls.len());
+    for acl in acls {
+        let result = results.next();
+        checked.push((acl.clone(), ClientError::check_item(|| "ACL".to_owned(), result)));
+    }
+    checked
 }
 
 /// Returns a resource's ACLs, except those with values that this client does not know.

@@ -58,45 +58,43 @@ impl Admin {
     /// Returns the cluster id, the controller and the live brokers.
     pub async fn describe_cluster(&self) -> Result<ClusterInfo, ClientError> {
         let request = DescribeClusterRequest::default();
-        self.client
-            .retry("DescribeCluster", async || {
-                let response =
-                    self.client.request(Target::Any, &request).send().await.and_then(|response| {
-                        ClientError::check(
-                            || "DescribeCluster".to_owned(),
-                            response.error_code,
-                            response.error_message.clone(),
-                        )
-                        .map(|()| response)
-                    });
-                let response = match response {
-                    // Kafka before 2.8 reports the same in its metadata.
-                    Err(error) if error.is_unsupported() => {
-                        return self
-                            .client
-                            .fetch_metadata(Topics::None, false)
-                            .await
-                            .map(from_metadata);
-                    }
-                    response => response?,
-                };
-                let broker = |b: crate::wire::api::k60_describe_cluster::ResponseBroker| {
-                    Some(BrokerInfo {
-                        id: BrokerId::new(b.broker_id)?,
-                        address: address(&b.host, b.port),
-                        rack: b.rack,
-                    })
-                };
-                let mut brokers: Vec<BrokerInfo> =
-                    response.brokers.into_iter().filter_map(broker).collect();
-                brokers.order_by_key(|broker| broker.id);
-                Ok(ClusterInfo {
-                    id: response.cluster_id,
-                    controller: BrokerId::new(response.controller_id),
-                    brokers,
-                })
+        self.client.retry("DescribeCluster", || self.describe_cluster_once(&request)).await
+    }
+
+    async fn describe_cluster_once(
+        &self,
+        request: &DescribeClusterRequest,
+    ) -> Result<ClusterInfo, ClientError> {
+        let result = self.client.request(Target::Any, request).send().await;
+        let checked = result.and_then(|response| {
+            let message = response.error_message.clone();
+            ClientError::check(|| "DescribeCluster".to_owned(), response.error_code, message)?;
+            Ok(response)
+        });
+        let response = match checked {
+            // Kafka before 2.8 reports the same in its metadata.
+            Err(error) if error.is_unsupported() => {
+                let cluster = self.client.fetch_metadata(Topics::None, false).await?;
+                return Ok(from_metadata(cluster));
+            }
+            response => response?,
+        };
+
+        let broker = |b: crate::wire::api::k60_describe_cluster::ResponseBroker| {
+            Some(BrokerInfo {
+                id: BrokerId::new(b.broker_id)?,
+                address: address(&b.host, b.port),
+                rack: b.rack,
             })
-            .await
+        };
+        let mut brokers: Vec<BrokerInfo> =
+            response.brokers.into_iter().filter_map(broker).collect();
+        brokers.order_by_key(|broker| broker.id);
+        Ok(ClusterInfo {
+            id: response.cluster_id,
+            controller: BrokerId::new(response.controller_id),
+            brokers,
+        })
     }
 
     /// Like [`Client::metadata`](crate::client::Client::metadata), but lists only live brokers.
@@ -120,12 +118,8 @@ impl Admin {
         &self,
         broker: BrokerId,
     ) -> Result<BTreeMap<Api, (i16, i16)>, ClientError> {
-        Ok(self
-            .client
-            .connection_to(broker, ConnectionClass::General)
-            .await?
-            .supported_apis()
-            .clone())
+        let connection = self.client.connection_to(broker, ConnectionClass::General).await?;
+        Ok(connection.supported_apis().clone())
     }
 
     /// Returns the log directories and partition sizes of all brokers, and an error for each broker
@@ -135,35 +129,35 @@ impl Admin {
     ) -> Result<(Vec<LogDirInfo>, BTreeMap<BrokerId, ClientError>), ClientError> {
         let brokers = self.describe_cluster().await?.brokers;
         self.client.metadata(Topics::None).await?;
-        let mut dirs = Vec::new();
-        let mut failed = BTreeMap::new();
+
         let mut requests = JoinSet::new();
         for BrokerInfo { id, .. } in brokers {
             let client = self.client.clone();
             let request = DescribeLogDirsRequest::default();
             let timeout = self.timeout;
             requests.spawn(async move {
-                (
-                    id,
-                    client
-                        .request(Target::Broker(id), &request)
-                        .total_timeout(timeout)
-                        .send()
-                        .await,
-                )
+                let call = client.request(Target::Broker(id), &request).total_timeout(timeout);
+                let response = call.send().await;
+                (id, response)
             });
         }
+
+        let mut dirs = Vec::new();
+        let mut failed = BTreeMap::new();
         while let Some(joined) = requests.join_next().await {
             let Ok((broker, response)) = joined else { continue };
-            match response {
-                Err(error) => drop(failed.insert(broker, error)),
-                Ok(response) => {
-                    for result in response.results {
-                        match ClientError::check(|| result.log_dir.clone(), result.error_code, None)
-                        {
-                            Err(error) => drop(failed.insert(broker, error)),
-                            Ok(()) => dirs.push(log_dir(broker, result)),
-                        }
+            let response = match response {
+                Ok(response) => response,
+                Err(error) => {
+                    failed.insert(broker, error);
+                    continue;
+                }
+            };
+            for result in response.results {
+                match ClientError::check(|| result.log_dir.clone(), result.error_code, None) {
+                    Ok(()) => dirs.push(log_dir(broker, result)),
+                    Err(error) => {
+                        failed.insert(broker, error);
                     }
                 }
             }
@@ -194,7 +188,8 @@ impl Admin {
                 !response.results.is_empty() && response.results.iter().all(|dir| dir.is_cordoned);
             is_cordoned.then_some(id)
         };
-        join_all(brokers.into_iter().map(check)).await.into_iter().flatten().collect()
+        let cordoned = join_all(brokers.into_iter().map(check)).await;
+        cordoned.into_iter().flatten().collect()
     }
 }
 

@@ -170,11 +170,8 @@ impl Admin {
             .iter()
             .map(|resource| self.describe_resource(Resource::of(resource), documentation))
             .collect();
-        Ok(resources
-            .iter()
-            .cloned()
-            .zip(crate::client::try_concurrently(requests).await?)
-            .collect())
+        let described = crate::client::try_concurrently(requests).await?;
+        Ok(resources.iter().cloned().zip(described).collect())
     }
 
     async fn describe_resource(
@@ -191,33 +188,29 @@ impl Admin {
             include_synonyms: true,
             include_documentation: documentation,
         };
+
         // The response has no top-level error code, so only network errors are retried.
-        let response = match self
-            .client
-            .request(resource.owner.map_or(Target::Any, Target::Broker), &request)
-            .retry(|_| 0)
-            .send()
-            .await
-        {
+        let target = resource.owner.map_or(Target::Any, Target::Broker);
+        let result = self.client.request(target, &request).retry(|_| 0).send().await;
+        let response = match result {
             // Other brokers may still respond, and many callers can do without configs.
             Err(error) if resource.owner.is_some() || error.is_unsupported() => {
                 return Ok(Err(error));
             }
             response => response?,
         };
-        let described = match response.results.into_iter().next() {
-            None => Err(ClientError::broker(resource.subject, ErrorCode::UnknownServerError, None)),
-            Some(result) => {
-                ClientError::check(|| resource.subject, result.error_code, result.error_message)
-                    .map(|()| {
-                        let mut entries: Vec<ConfigEntry> =
-                            result.configs.into_iter().map(entry).collect();
-                        entries.order_by(|a, b| a.name.cmp(&b.name));
-                        entries
-                    })
-            }
+
+        let Some(result) = response.results.into_iter().next() else {
+            let code = ErrorCode::UnknownServerError;
+            return Ok(Err(ClientError::broker(resource.subject, code, None)));
         };
-        Ok(described)
+        let checked =
+            ClientError::check(|| resource.subject, result.error_code, result.error_message);
+        Ok(checked.map(|()| {
+            let mut entries: Vec<ConfigEntry> = result.configs.into_iter().map(entry).collect();
+            entries.order_by(|a, b| a.name.cmp(&b.name));
+            entries
+        }))
     }
 
     /// Like [`Admin::describe_configs`], for a single resource.
@@ -294,8 +287,8 @@ impl Admin {
                 .request(Target::Controller, &request)
                 .retry(|r| not_controller_in(r.responses.iter().map(|it| it.error_code))),
         };
-        let result =
-            request.effect(write_unless(validate_only)).send().await?.responses.into_iter().next();
+        let response = request.effect(write_unless(validate_only)).send().await?;
+        let result = response.responses.into_iter().next();
         ClientError::check_item(
             || resource.subject,
             result.map(|result| (result.error_code, result.error_message)),

@@ -233,6 +233,7 @@ impl Client {
             }],
             require_stable,
         };
+
         let code = |r: &OffsetFetchResponse| {
             r.groups.first().map_or(r.error_code, |group| group.error_code)
         };
@@ -279,6 +280,7 @@ impl Client {
                 .map_or(-1, |retention| i64::try_from(retention.as_millis()).unwrap_or(i64::MAX)),
             topics: topics.into_iter().map(topic).collect(),
         };
+
         let code = |r: &OffsetCommitResponse| {
             let mut codes = r
                 .topics
@@ -300,6 +302,7 @@ impl Client {
             .effect(Effect::Write)
             .send()
             .await?;
+
         let mut results = BTreeMap::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
@@ -362,22 +365,21 @@ impl Admin {
         let code = |r: &crate::wire::api::k15_describe_groups::DescribeGroupsResponse| {
             r.groups.first().map_or(0, |g| g.error_code)
         };
-        let response = match self
-            .client
-            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
-            .retry(code)
-            .send()
-            .await
-        {
+        let key = CoordinatorKey::group(group);
+        let result =
+            self.client.request(Target::Coordinator(&key), &request).retry(code).send().await;
+        let response = match result {
             Err(error) if error.is_unsupported() => {
                 return self.describe_without_members(group).await.ok_or(error);
             }
             response => response?,
         };
+
         let coordinator = self.client.coordinator(group).await?;
         let Some(described) = response.groups.into_iter().next() else {
             return Err(ClientError::broker(subject(group), ErrorCode::UnknownServerError, None));
         };
+
         // DescribeGroups reports a group of a newer type as dead or unknown.
         let unknown = ErrorCode::from(described.error_code) == ErrorCode::GroupIdNotFound;
         if unknown || described.group_state == "Dead" {
@@ -419,17 +421,15 @@ impl Admin {
             ..ConsumerGroupDescribeRequest::default()
         };
         let code = |r: &ConsumerGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
-        let response = match self
-            .client
-            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
-            .retry(code)
-            .send()
-            .await
-        {
+        let key = CoordinatorKey::group(group);
+        let result =
+            self.client.request(Target::Coordinator(&key), &request).retry(code).send().await;
+        let response = match result {
             Ok(response) => response,
             Err(ClientError::Unsupported { .. }) => return Ok(None),
             Err(error) => return Err(error),
         };
+
         let is_missing = |code| {
             matches!(
                 ErrorCode::from(code),
@@ -445,6 +445,7 @@ impl Admin {
             described.error_code,
             described.error_message.clone(),
         )?;
+
         let partitions = |topics: Vec<ResponseTopicPartition>| -> Vec<TopicPartition> {
             topics
                 .into_iter()
@@ -487,6 +488,7 @@ impl Admin {
             .send()
             .await;
         let response = response.ok().filter(|response| response.error_code == 0)?;
+
         let (state, protocol_type, kind) =
             match response.groups.into_iter().find(|listed| listed.group_id == group) {
                 None => ("Dead", String::new(), GroupKind::Classic),
@@ -603,12 +605,10 @@ impl Admin {
                 .send_tracked()
                 .await;
             let check = |response| ClientError::check(|| subject(group), code(&response), None);
-            (
-                group.clone(),
-                result.and_then(|response| {
-                    accept_repeat(check(response), in_doubt, ErrorCode::GroupIdNotFound)
-                }),
-            )
+            let deleted = result.and_then(|response| {
+                accept_repeat(check(response), in_doubt, ErrorCode::GroupIdNotFound)
+            });
+            (group.clone(), deleted)
         };
         Ok(concurrently(groups.iter().map(delete)).await)
     }
@@ -640,6 +640,7 @@ impl Admin {
             .send()
             .await?;
         ClientError::check(|| subject(group), response.error_code, None)?;
+
         let mut results = BTreeMap::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
@@ -691,6 +692,7 @@ impl Admin {
                 .effect(Effect::Write)
                 .send_tracked()
                 .await;
+
             let check = |response| {
                 ClientError::check(
                     || format!("{key}, member '{}'", member.id),
@@ -787,6 +789,7 @@ fn committed(
             )
         }));
     }
+
     let mut offsets = BTreeMap::new();
     for (topic, partition, offset, epoch, metadata, code) in all {
         let Ok(name) = TopicName::new(&topic) else { continue };

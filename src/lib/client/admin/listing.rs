@@ -66,17 +66,22 @@ impl Admin {
                 .clone()
                 .into_iter()
                 .map(|broker| self.list_at_broker(broker, request, code));
-            for (broker, result) in coordinators.brokers.iter().zip(concurrently(requests).await) {
+            let results = concurrently(requests).await;
+            for (broker, result) in coordinators.brokers.iter().zip(results) {
                 match result {
                     Ok(response) => responses.push((*broker, response)),
-                    Err(error) => drop(failed.insert(*broker, error)),
+                    Err(error) => {
+                        failed.insert(*broker, error);
+                    }
                 }
             }
             if !failed.is_empty() {
                 return Ok((responses, failed));
             }
+
             // Entries that moved to a broker after it had responded are in no response.
-            let before = std::mem::replace(&mut coordinators, self.coordinators(topic).await?);
+            let before = coordinators;
+            coordinators = self.coordinators(topic).await?;
             if coordinators.has_same_leaders(&before) {
                 return Ok((responses, failed));
             }
@@ -107,10 +112,12 @@ impl Admin {
                 .total_timeout(left)
                 .send()
                 .await;
-            match result.and_then(|response| {
-                ClientError::check(|| format!("broker {broker}"), code(&response), None)
-                    .map(|()| response)
-            }) {
+            let checked = result.and_then(|response| {
+                ClientError::check(|| format!("broker {broker}"), code(&response), None)?;
+                Ok(response)
+            });
+
+            match checked {
                 Err(error)
                     if error.is_retriable()
                         && !error.is_connect_error()

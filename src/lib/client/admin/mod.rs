@@ -53,12 +53,17 @@ use crate::wire::error::ErrorCode;
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir()?;
-/// # let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// # let config = ServerConfig {
+/// #     listen: "127.0.0.1:0".to_owned(),
+/// #     data: directory.path().join("data"),
+/// #     ..ServerConfig::default()
+/// # };
 /// # let server = Server::start(config).await?;
 /// let client = Client::connect(ClientConfig::new(&server.address().to_string())).await?;
 /// let admin = client.admin();
 ///
-/// let mut new_topic = NewTopic { name: "orders".to_owned(), partitions: Some(3), ..NewTopic::default() };
+/// let mut new_topic =
+///     NewTopic { name: "orders".to_owned(), partitions: Some(3), ..NewTopic::default() };
 /// new_topic.configs.insert("cleanup.policy".to_owned(), "compact".to_owned());
 /// for (_name, result) in admin.create_topics(&[new_topic], false).await? {
 ///     result?;
@@ -67,7 +72,8 @@ use crate::wire::error::ErrorCode;
 /// assert_eq!(topic.partitions.len(), 3);
 ///
 /// let configs = admin.topic_configs("orders").await?;
-/// assert!(configs.iter().any(|entry| entry.name == "cleanup.policy" && entry.value.as_deref() == Some("compact")));
+/// let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
+/// assert_eq!(policy.and_then(|entry| entry.value.as_deref()), Some("compact"));
 /// # server.stop().await?;
 /// # Ok(())
 /// # }

@@ -84,6 +84,7 @@ impl Admin {
                 timeout_ms: self.timeout_ms(),
             }
         };
+
         let bounds: BTreeSet<&TopicPartition> = requested
             .iter()
             .filter(|(_, spec)| matches!(spec, OffsetSpec::Earliest | OffsetSpec::Latest))
@@ -118,6 +119,7 @@ impl Admin {
             }
             answers
         };
+
         let mut results = self
             .client
             .send_to_leaders(requested, Effect::Read, self.timeout, build, parse)
@@ -157,20 +159,17 @@ impl Admin {
                 .topics
                 .push(ListTopic { name, partitions: indexes.into_iter().map(latest).collect() });
         }
+        let call = self.client.request(Target::Broker(broker), &request);
+        let response = call.total_timeout(self.timeout).send().await?;
+
         let mut ends = BTreeMap::new();
-        for topic in self
-            .client
-            .request(Target::Broker(broker), &request)
-            .total_timeout(self.timeout)
-            .send()
-            .await?
-            .topics
-        {
+        for topic in response.topics {
             for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
-                ends.extend(
-                    parse_partition(&topic.name, partition.partition_index)
-                        .zip(Offset::new(partition.offset)),
-                );
+                if let Some(tp) = parse_partition(&topic.name, partition.partition_index)
+                    && let Some(end) = Offset::new(partition.offset)
+                {
+                    ends.insert(tp, end);
+                }
             }
         }
         Ok(ends)
@@ -205,6 +204,7 @@ impl Admin {
                 too_old.insert(leader, connection.address().to_owned());
             }
         }
+
         let has_response = |listed: &Result<_, ClientError>| {
             listed
                 .as_ref()
@@ -247,6 +247,7 @@ impl Admin {
                 timeout_ms: self.timeout_ms(),
             }
         };
+
         let parse = |response: DeleteRecordsResponse| {
             let mut results = Vec::new();
             for topic in response.topics {
@@ -262,6 +263,7 @@ impl Admin {
             }
             results
         };
+
         // Even after an error, a leader may have advanced its own log start offset, and it may
         // become the leader again.
         self.client.send_to_leaders(requested, Effect::Write, self.timeout, build, parse).await
@@ -290,6 +292,7 @@ impl Admin {
                 topics: by_topic(items).into_iter().map(topic).collect(),
             }
         };
+
         let parse = |response: OffsetForLeaderEpochResponse| {
             let mut results = Vec::new();
             for topic in response.topics {
@@ -306,6 +309,7 @@ impl Admin {
             }
             results
         };
+
         self.client.send_to_leaders(requested, Effect::Read, self.timeout, build, parse).await
     }
 }

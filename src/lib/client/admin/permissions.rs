@@ -28,8 +28,10 @@ impl Admin {
             include_topic_authorized_operations: true,
             ..MetadataRequest::default()
         };
-        let topics = self.client.request(Target::Any, &request).send().await?.topics.into_iter();
-        Ok(topics
+        let response = self.client.request(Target::Any, &request).send().await?;
+        Ok(response
+            .topics
+            .into_iter()
             .filter_map(|topic| {
                 Some((topic.name?, decode(ResourceKind::Topic, topic.topic_authorized_operations)))
             })

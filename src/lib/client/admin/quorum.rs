@@ -101,11 +101,11 @@ impl Admin {
                     )
                 )
         };
-        self.client
-            .retry("DescribeQuorum", async || {
-                self.describe_quorum_once().await.err().filter(lacks_controller).map_or(Ok(()), Err)
-            })
-            .await?;
+        let probe = async || match self.describe_quorum_once().await {
+            Err(error) if lacks_controller(&error) => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        };
+        self.client.retry("DescribeQuorum", probe).await?;
         self.client.metadata(Topics::None).await.map(drop)
     }
 
@@ -122,6 +122,7 @@ impl Admin {
             .send()
             .await?;
         ClientError::check(what, response.error_code, response.error_message)?;
+
         let partition = response
             .topics
             .into_iter()
@@ -131,6 +132,7 @@ impl Admin {
             return Err(ClientError::broker(what(), ErrorCode::UnknownServerError, None));
         };
         ClientError::check(what, p.error_code, p.error_message)?;
+
         let voter = |v: ResponseCurrentVoter| {
             member(
                 v.replica_id,
@@ -206,6 +208,7 @@ impl Admin {
             .send()
             .await?;
         ClientError::check(|| "ElectLeaders".to_owned(), response.error_code, None)?;
+
         let mut results = Vec::new();
         for topic in response.replica_election_results {
             for partition in topic.partition_result {

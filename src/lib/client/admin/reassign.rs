@@ -56,6 +56,7 @@ impl Admin {
             }
             ongoing => ongoing?,
         };
+
         let mut cluster = self.live_metadata(Topics::All).await?;
         for ongoing in &ongoing {
             let mut partitions = cluster
@@ -108,6 +109,7 @@ impl Admin {
             response.error_code,
             response.error_message,
         )?;
+
         let mut results = BTreeMap::new();
         for topic in response.responses {
             for partition in topic.partitions {
@@ -117,11 +119,12 @@ impl Admin {
                 );
             }
         }
-        let each = targets.iter().map(|(tp, _)| {
+        let mut checked = Vec::with_capacity(targets.len());
+        for (tp, _) in targets {
             let result = results.remove(&(tp.topic.as_str().to_owned(), tp.partition.get()));
-            (tp.clone(), ClientError::check_item(|| tp.to_string(), result))
-        });
-        Ok(each.collect())
+            checked.push((tp.clone(), ClientError::check_item(|| tp.to_string(), result)));
+        }
+        Ok(checked)
     }
 
     /// Lists the ongoing reassignments of `partitions`, or of all partitions if it is `None`.
@@ -143,6 +146,7 @@ impl Admin {
             response.error_code,
             response.error_message,
         )?;
+
         let mut ongoing = Vec::new();
         for topic in response.topics {
             let Ok(name) = TopicName::new(&topic.name) else { continue };

@@ -48,9 +48,9 @@ impl Admin {
         // single partitions.
         let attempt = || async {
             let request = self.client.request(Target::Coordinator(&key), &request);
-            share_offsets(
-                request.retry(|r| r.groups.first().map_or(0, |g| g.error_code)).send().await?,
-            )
+            let response =
+                request.retry(|r| r.groups.first().map_or(0, |g| g.error_code)).send().await?;
+            share_offsets(response)
         };
         self.client.retry("DescribeShareGroupOffsets", attempt).await
     }
@@ -83,6 +83,7 @@ impl Admin {
             .send()
             .await?;
         ClientError::check(|| subject(group), response.error_code, response.error_message)?;
+
         let mut results = BTreeMap::new();
         for topic in &response.responses {
             results.extend(topic.partitions.iter().map(|partition| {
@@ -122,6 +123,7 @@ impl Admin {
             .send()
             .await?;
         ClientError::check(|| subject(group), response.error_code, response.error_message)?;
+
         let result = |name: &TopicName| {
             let found = response.responses.iter().find(|topic| topic.topic_name == name.as_str());
             ClientError::check_item(
@@ -143,16 +145,14 @@ impl Admin {
             include_authorized_operations: false,
         };
         let code = |r: &ShareGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
-        let response = match self
-            .client
-            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
-            .retry(code)
-            .send()
-            .await
-        {
+        let key = CoordinatorKey::group(group);
+        let result =
+            self.client.request(Target::Coordinator(&key), &request).retry(code).send().await;
+        let response = match result {
             Err(ClientError::Unsupported { .. }) => return Ok(None),
             result => result?,
         };
+
         let is_missing = |code| {
             matches!(
                 ErrorCode::from(code),
@@ -164,6 +164,7 @@ impl Admin {
             return Ok(None);
         };
         ClientError::check(|| subject(group), found.error_code, found.error_message)?;
+
         let mut members: Vec<GroupMember> = found.members.into_iter().map(member).collect();
         members.order_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
@@ -188,9 +189,10 @@ fn share_offsets(
             for partition in topic.partitions {
                 let is_deleted =
                     ErrorCode::from(partition.error_code) == ErrorCode::UnknownTopicOrPartition;
-                let Some(tp) = parse_partition(&topic.topic_name, partition.partition_index)
-                    .filter(|_| !is_deleted)
-                else {
+                if is_deleted {
+                    continue;
+                }
+                let Some(tp) = parse_partition(&topic.topic_name, partition.partition_index) else {
                     continue;
                 };
                 ClientError::check(

@@ -61,6 +61,7 @@ impl Admin {
             .send_tracked()
             .await;
         let mut response = result?;
+
         // This stays an error, because the existing topic may be an older one with other settings.
         let may_be_ours = in_doubt && !validate_only;
         for topic in response
@@ -74,12 +75,15 @@ impl Admin {
                     .to_owned(),
             );
         }
+
         let mut results: BTreeMap<String, CreatedOnWire> =
             response.topics.into_iter().map(|t| (t.name.clone(), t)).collect_map();
-        let each = topics
-            .iter()
-            .map(|topic| (topic.name.clone(), created(&topic.name, results.remove(&topic.name))));
-        Ok(each.collect())
+        let mut checked = Vec::with_capacity(topics.len());
+        for topic in topics {
+            let result = results.remove(&topic.name);
+            checked.push((topic.name.clone(), created(&topic.name, result)));
+        }
+        Ok(checked)
     }
 
     /// Deletes topics.
@@ -106,6 +110,7 @@ impl Admin {
             .send_tracked()
             .await;
         let response = result?;
+
         let mut results = Vec::new();
         for name in topics {
             let id = known.topic_id(name);
@@ -136,6 +141,7 @@ impl Admin {
                 accept_repeat(checked, in_doubt, ErrorCode::UnknownTopicOrPartition),
             ));
         }
+
         self.client
             .update_cluster(|cluster| cluster.topics.retain(|name, _| !topics.contains(name)));
         Ok(results)
@@ -171,6 +177,7 @@ impl Admin {
             .send_tracked()
             .await;
         let response = result?;
+
         let response_topic =
             response.results.into_iter().next().ok_or_else(|| omitted(topic.as_str()))?;
         if in_doubt
@@ -180,7 +187,8 @@ impl Admin {
             // The topic has at least `count` partitions. If it has exactly that many, the earlier
             // attempt added them.
             let count = usize::try_from(count).unwrap_or_default();
-            if self.client.wait_for_topic(topic, count).await?.partitions.len() == count {
+            let info = self.client.wait_for_topic(topic, count).await?;
+            if info.partitions.len() == count {
                 return Ok(());
             }
         }

@@ -119,12 +119,14 @@ impl Admin {
         };
         let (parts, mut failed) =
             self.list_at_coordinators(TRANSACTIONS_TOPIC, &request, |part| part.error_code).await?;
-        if let Some((_, error)) = failed
-            .extract_if(.., |_, error| matches!(error, ClientError::Unsupported { .. }))
-            .next()
-        {
+        let is_unsupported = |_: &BrokerId, error: &mut ClientError| {
+            matches!(error, ClientError::Unsupported { .. })
+        };
+        let unsupported = failed.extract_if(.., is_unsupported).next();
+        if let Some((_, error)) = unsupported {
             return Err(error);
         }
+
         let mut listed = Vec::new();
         for (broker, response) in parts {
             // Brokers apply the duration filter to an id's last transaction even if it has
@@ -150,10 +152,8 @@ impl Admin {
         &self,
         ids: &[String],
     ) -> Result<ItemResults<String, TransactionInfo>, ClientError> {
-        Ok(crate::client::concurrently(
-            ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await)),
-        )
-        .await)
+        let requests = ids.iter().map(async |id| (id.clone(), self.describe_transaction(id).await));
+        Ok(crate::client::concurrently(requests).await)
     }
 
     /// Like [`Admin::describe_transactions`], for a single id.
@@ -195,6 +195,7 @@ impl Admin {
                 topics: indexes_by_topic(items.iter().map(|(tp, ())| tp)).map(topic).collect(),
             }
         };
+
         let parse = |response: DescribeProducersResponse| {
             let mut results = Vec::new();
             for topic in response.topics {
@@ -261,6 +262,7 @@ impl Admin {
             ..RequestMarker::default()
         };
         let request = WriteTxnMarkersRequest { markers: vec![marker] };
+
         let was_sent = AtomicBool::new(false);
         let attempt = || async {
             if was_sent.load(Ordering::Relaxed) && !self.is_still_open(tp, producer).await? {

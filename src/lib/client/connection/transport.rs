@@ -134,21 +134,18 @@ impl TransportState {
 
     fn fail(&self, error: &io::Error) {
         if error.kind() == io::ErrorKind::UnexpectedEof {
-            return self.close(
-                "the broker closed the connection".to_owned(),
-                Some(ConnectFailure::Closed),
-            );
+            let reason = "the broker closed the connection".to_owned();
+            self.close(reason, Some(ConnectFailure::Closed));
+            return;
         }
         let is_tls =
             matches!(error.get_ref().and_then(|inner| inner.downcast_ref()), Some(BadFrame::Tls));
-        self.close(
-            error.to_string(),
-            if is_tls {
-                Some(ConnectFailure::UnexpectedTls)
-            } else {
-                ConnectFailure::from_io(error)
-            },
-        );
+        let cause = if is_tls {
+            Some(ConnectFailure::UnexpectedTls)
+        } else {
+            ConnectFailure::from_io(error)
+        };
+        self.close(error.to_string(), cause);
     }
 }
 
@@ -259,6 +256,7 @@ async fn read_frame(
         .ok()
         .filter(|len| (4..=bytes_max).contains(len))
         .ok_or_else(bad_frame)?;
+
     // The length is untrusted, so the buffer grows only as bytes arrive.
     let mut frame = BytesMut::with_capacity(len.min(limits::ANSWER_BYTES_AT_ONCE));
     while frame.len() < len {
@@ -266,7 +264,8 @@ async fn read_frame(
             frame.reserve((len - frame.len()).min(frame.len()));
         }
         let missing = (len - frame.len()) as u64;
-        if input.take(missing).read_buf(&mut frame).await? == 0 {
+        let read_len = input.take(missing).read_buf(&mut frame).await?;
+        if read_len == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         last_read.advance(Duration::ZERO);

@@ -76,6 +76,7 @@ impl Commit {
             if self.pending.is_empty() {
                 break;
             }
+
             let offsets: Vec<_> = self
                 .pending
                 .iter()
@@ -85,11 +86,17 @@ impl Commit {
                 .client
                 .commit_offsets(group_id(&shared)?, &membership, &offsets, &self.topic_ids, None)
                 .await?;
+
             let mut errors = results.iter().filter_map(|(_, result)| result.as_ref().err());
             let is_stale = errors.any(|error| error.code() == Some(ErrorCode::StaleMemberEpoch));
             // The coordinator has bumped the member epoch, and its heartbeat response is in flight
             // (KIP-848).
-            if !is_stale || tokio::time::timeout(NEW_EPOCH_TIMEOUT, epoch_changed).await.is_err() {
+            let has_new_epoch = if is_stale {
+                tokio::time::timeout(NEW_EPOCH_TIMEOUT, epoch_changed).await.is_ok()
+            } else {
+                false
+            };
+            if !has_new_epoch {
                 results.append(&mut self.ended);
                 return Ok(results);
             }

@@ -29,7 +29,9 @@ impl EpochHistory {
         if let Some(rewound) = fetched.rewound() {
             let log_end = rewound.start.get();
             self.runs.retain(|(run, _)| run.start < log_end);
-            self.runs.iter_mut().for_each(|(run, _)| run.end = run.end.min(log_end));
+            for (run, _) in &mut self.runs {
+                run.end = run.end.min(log_end);
+            }
         }
         for batch in split_batches(&fetched.records).flatten() {
             let header = batch.header();

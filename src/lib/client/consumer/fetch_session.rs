@@ -59,7 +59,9 @@ impl<'a> Changes<'a> {
         let mut changes = Changes::default();
         let mut cached = cached.iter().peekable();
         for entry @ (tp, params) in wanted {
-            changes.removed.extend(std::iter::from_fn(|| cached.next_if(|(other, _)| other < tp)));
+            while let Some(removed) = cached.next_if(|(other, _)| other < tp) {
+                changes.removed.push(removed);
+            }
             let before = cached.next_if(|(other, _)| other == tp).map(|(_, before)| before);
             if before != Some(params) {
                 changes.has_new_topic_id |=
@@ -84,6 +86,7 @@ impl FetchSession {
         let cached = std::mem::take(&mut self.cached);
         let Changes { mut changed, mut removed, has_new_topic_id } =
             Changes::between(&cached, &wanted);
+
         // A session cannot switch between names and ids. A recreated topic needs a new session too:
         // if it is identified by name, the broker would remove the new topic together with the old
         // one.
@@ -91,6 +94,7 @@ impl FetchSession {
             self.restart();
         }
         self.by_id = by_id;
+
         // Brokers fill a response in request order, so the least recently served partitions go
         // first. Within a session, the broker rotates the order itself.
         if self.epoch == 0 {
@@ -100,6 +104,7 @@ impl FetchSession {
         }
         self.fetch_order
             .prune(wanted.len(), |tp| wanted.binary_search_by(|(other, _)| other.cmp(tp)).is_ok());
+
         let request = SessionRequest {
             session_id: self.id,
             session_epoch: self.epoch,
@@ -121,7 +126,8 @@ impl FetchSession {
         match code {
             ErrorCode::None if session_id == 0 => self.clear(),
             ErrorCode::None => {
-                (self.id, self.epoch) = (session_id, self.epoch.checked_add(1).unwrap_or(1))
+                self.id = session_id;
+                self.epoch = self.epoch.checked_add(1).unwrap_or(1);
             }
             ErrorCode::FetchSessionIdNotFound => self.clear(),
             _ => self.restart(),

@@ -43,7 +43,10 @@ pub struct PartitionOffsets {
 impl PartitionOffsets {
     /// Returns the end of the readable records at this isolation level, if the broker reported it.
     pub(super) fn end(&self, isolation: Isolation) -> Option<Offset> {
-        self.last_stable.filter(|_| isolation == Isolation::ReadCommitted).or(self.high_watermark)
+        match isolation {
+            Isolation::ReadCommitted => self.last_stable.or(self.high_watermark),
+            Isolation::ReadUncommitted => self.high_watermark,
+        }
     }
 }
 
@@ -346,9 +349,11 @@ impl AbortFilter {
         if !self.active || header.producer_id < 0 {
             return Ok(false);
         }
-        while self.upcoming.first().is_some_and(|range| range.first_offset <= header.last_offset())
+        while let Some(&range) = self.upcoming.first()
+            && range.first_offset <= header.last_offset()
         {
-            self.open.extend(self.upcoming.pop_first().map(|range| range.producer_id));
+            self.upcoming.pop_first();
+            self.open.insert(range.producer_id);
         }
         if header.attributes.is_control() {
             if control_type(batch)? == Some(ControlType::Abort) {

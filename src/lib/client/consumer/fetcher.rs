@@ -131,7 +131,11 @@ impl Fetcher {
             self.refresh();
             tokio::select! {
                 () = shared.wake_fetcher.notified() => (),
-                Some(result) = self.tasks.join_next() => if let Ok(result) = result { self.on_task_result(result) },
+                Some(result) = self.tasks.join_next() => {
+                    if let Ok(result) = result {
+                        self.on_task_result(result);
+                    }
+                }
                 () = tokio::time::sleep_until(wake_at.into()) => (),
             }
         }
@@ -143,14 +147,16 @@ impl Fetcher {
         if state.is_rebalancing() {
             return;
         }
+
         // Partitions are grouped by their number of failures, so that a new one does not share the
         // long timeout of a failing one.
         let mut seeks: BTreeMap<u32, Vec<(TopicPartition, u64, Position)>> = BTreeMap::new();
         for (tp, assigned) in &mut state.partitions {
             let is_due = assigned.backoff_until.is_none_or(|at| now >= at);
-            if let Some(position) = assigned
-                .pending_seek
-                .filter(|_| is_due && !assigned.is_resolving && !assigned.failed)
+            if let Some(position) = assigned.pending_seek
+                && is_due
+                && !assigned.is_resolving
+                && !assigned.failed
             {
                 assigned.is_resolving = true;
                 seeks.entry(assigned.resolve_failures).or_default().push((
@@ -161,12 +167,17 @@ impl Fetcher {
             }
         }
         drop(state);
+
         for (failures, seeks) in seeks {
             let timeout =
                 exponential(FIRST_RESOLVE_TIMEOUT, self.client.config().request_timeout, failures);
             let client = self.client.clone();
             let shared = Arc::clone(&self.shared);
-            self.tasks.spawn(async move { TaskResult::Resolved(resolve(&client, &shared, timeout, seeks).await) }.boxed());
+            let task = async move {
+                let resolved = resolve(&client, &shared, timeout, seeks).await;
+                TaskResult::Resolved(resolved)
+            };
+            self.tasks.spawn(task.boxed());
         }
     }
 
@@ -174,6 +185,7 @@ impl Fetcher {
     fn send_fetches(&mut self, now: Instant) -> Instant {
         let mut wake_at = now + Duration::from_secs(1);
         let (fetches, FetchMode { is_full, may_wait }) = self.plan_fetches(now, &mut wake_at);
+
         // A leader may be about to redirect partitions to another broker, where they would queue
         // behind a waiting fetch.
         let is_new = |broker| self.brokers.get(broker).is_none_or(|node| !node.has_responded);
@@ -184,6 +196,7 @@ impl Fetcher {
         let may_wait = may_wait
             && (self.client.config().rack.is_empty()
                 || !fetches.keys().any(is_new) && !self.brokers.values().any(may_redirect));
+
         // The session of a broker with no partitions left stays open until the broker evicts it.
         for (broker, partitions) in fetches {
             let node = self.brokers.entry(broker).or_default();
@@ -194,6 +207,7 @@ impl Fetcher {
             if is_full {
                 continue;
             }
+
             node.in_flight_since = Some(now);
             let session =
                 node.session.next_request(partitions.iter().map(|(tp, fetch)| (tp, &fetch.params)));
@@ -204,24 +218,11 @@ impl Fetcher {
                 request.max_wait_ms = 0;
             }
             let client = self.client.clone();
-            self.tasks.spawn(
-                async move {
-                    let response = async {
-                        let connection =
-                            client.connection_to(broker, ConnectionClass::Fetch).await?;
-                        let pending = connection.submit(max_version, &request, Vec::new()).await?;
-                        // The broker may first wait for `fetch.max.wait.ms`.
-                        connection
-                            .receive(pending.timeout(
-                                client.config().request_timeout
-                                    + client.config().consumer.fetch_wait_max,
-                            ))
-                            .await
-                    };
-                    TaskResult::Fetched { broker, response: response.await, fetches: partitions }
-                }
-                .boxed(),
-            );
+            let task = async move {
+                let response = send_fetch(&client, broker, max_version, &request).await;
+                TaskResult::Fetched { broker, response, fetches: partitions }
+            };
+            self.tasks.spawn(task.boxed());
         }
         wake_at
     }
@@ -243,13 +244,16 @@ impl Fetcher {
         let response_timeout = self.shared.config.fetch_wait_max + FOLLOWER_TIMEOUT;
         let may_wait = merge_fetch_bytes.is_none()
             || !state.partitions.values().any(|assigned| assigned.is_end_stale);
+
         // Empty responses for other partitions, including those still in flight, must not delay a
         // resumed partition.
         if std::mem::take(&mut state.has_resumed) {
             for node in self.brokers.values_mut().filter(|node| node.failures == 0) {
-                (node.backoff_until, node.limiter) = (None, RateLimiter::default());
+                node.backoff_until = None;
+                node.limiter = RateLimiter::default();
             }
         }
+
         let unreachable = state.unreachable.clone();
         let is_assigned_by_id = state.is_assigned_by_id;
         let retry_timeout = state.retry_timeout.map(|limit| {
@@ -258,7 +262,9 @@ impl Fetcher {
         for (tp, assigned) in &mut state.partitions {
             // Time during which the partition would not be fetched does not count towards the retry
             // timeout.
-            assigned.fetch_failure.take_if(|_| is_full || assigned.paused || assigned.failed);
+            if is_full || assigned.paused || assigned.failed {
+                assigned.fetch_failure = None;
+            }
             let is_expired = |(since, _): &(Instant, _)| {
                 retry_timeout.is_some_and(|limit| now.duration_since(*since) >= limit)
             };
@@ -270,46 +276,45 @@ impl Fetcher {
                 failed_partitions.push((tp.clone(), assigned.token, error));
                 continue;
             }
+
             if let Some(at) = assigned.backoff_until.filter(|at| now < *at) {
                 *wake_at = (*wake_at).min(at);
                 continue;
             }
-            let Some(offset) = assigned.fetch_offset.filter(|_| {
-                !assigned.paused && !assigned.failed && assigned.pending_seek.is_none()
-            }) else {
+            if assigned.paused || assigned.failed || assigned.pending_seek.is_some() {
                 continue;
-            };
+            }
+            let Some(offset) = assigned.fetch_offset else { continue };
             if assigned.range_end.is_some_and(|end| offset >= end) {
                 continue;
             }
+
             let topic = cluster.topics.get(&tp.topic);
             let Some(partition) = topic.and_then(|topic| topic.partition(tp.partition)) else {
                 self.needs_refresh = true;
-                if now.duration_since(*assigned.missing_since.get_or_insert(now))
-                    >= MISSING_TOPIC_TIMEOUT
-                {
-                    let error = match topic {
-                        Some(topic) => ClientError::UnknownPartition {
-                            tp: tp.clone(),
-                            partitions_count: topic.partitions.len(),
-                        },
-                        None => ClientError::UnknownTopic { topic: tp.topic.clone() },
-                    };
+                let missing_since = *assigned.missing_since.get_or_insert(now);
+                if now.duration_since(missing_since) >= MISSING_TOPIC_TIMEOUT {
+                    let error = missing_error(tp, topic.map(|topic| topic.partitions.len()));
                     failed_partitions.push((tp.clone(), assigned.token, error));
                 }
                 continue;
             };
             assigned.missing_since = None;
+
             let id = topic.and_then(|topic| topic.id);
             if is_assigned_by_id && id.is_some_and(|id| assigned.has_other_topic_id(id)) {
                 // Either the group is about to revoke the partition, or the metadata is stale.
                 self.needs_refresh = true;
                 continue;
             }
-            if id.is_some_and(|id| assigned.observe_topic_id(id)) {
-                recreated.insert(tp.clone());
-                continue;
+            if let Some(id) = id {
+                let is_recreated = assigned.observe_topic_id(id);
+                if is_recreated {
+                    recreated.insert(tp.clone());
+                    continue;
+                }
             }
+
             let leader = partition.leader.filter(|leader| cluster.brokers.contains_key(leader));
             if leader.is_none() {
                 assigned.record_failure(ClientError::NoLeader { tp: tp.clone() });
@@ -326,6 +331,7 @@ impl Fetcher {
             if self.brokers.get(&broker).is_some_and(|node| node.in_flight_since.is_some()) {
                 continue;
             }
+
             // A broker exceeds the partition limit for only one partition per fetch, so each larger
             // batch would need its own fetch.
             let batch_bytes =
@@ -351,9 +357,12 @@ impl Fetcher {
             };
             by_broker.entry(broker).or_default().push((tp.clone(), fetch));
         }
+
         // The old position is meaningless in a recreated topic, all of whose records are new.
         if !recreated.is_empty() {
-            recreated.iter().for_each(|tp| state.add(tp, Position::Earliest));
+            for tp in &recreated {
+                state.add(tp, Position::Earliest);
+            }
             state.discard_stale();
             state.emit(Event::Remade(recreated));
             self.shared.wake_fetcher.notify_one();
@@ -430,10 +439,9 @@ impl Fetcher {
                     // position when it is delivered.
                     Some(from) => state.queue(token, Fetched::jump(tp.clone(), from, offset)),
                     None => {
-                        (assigned.position, assigned.epochs) = (
-                            Some(offset),
-                            EpochHistory::starting_at(Position::resumed(offset, epoch)),
-                        )
+                        assigned.position = Some(offset);
+                        assigned.epochs =
+                            EpochHistory::starting_at(Position::resumed(offset, epoch));
                     }
                 }
                 drop(state);
@@ -454,11 +462,16 @@ impl Fetcher {
                 self.client.rotate_brokers();
             }
             // A group can assign new partitions before every broker knows them.
-            Err(ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. })
-                if now.duration_since(*assigned.missing_since.get_or_insert(now))
-                    < MISSING_TOPIC_TIMEOUT =>
-            {
-                assigned.backoff_until = Some(now + self.client.config().retry_delay());
+            Err(
+                error @ (ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }),
+            ) => {
+                let missing_since = *assigned.missing_since.get_or_insert(now);
+                if now.duration_since(missing_since) < MISSING_TOPIC_TIMEOUT {
+                    assigned.backoff_until = Some(now + self.client.config().retry_delay());
+                } else {
+                    drop(state);
+                    self.shared.fail_partition(tp, token, error);
+                }
             }
             Err(error) => {
                 drop(state);
@@ -473,58 +486,84 @@ impl Fetcher {
         fetches: impl IntoIterator<Item = (TopicPartition, PartitionFetch)>,
         response: Result<FetchResponse, ClientError>,
     ) {
-        let mut fetches = Vec::from_iter(fetches);
-        let config = self.client.config();
-        let first = config.retry_backoff;
-        let max = config.retry_backoff_max;
+        let fetches = Vec::from_iter(fetches);
         let node = self.brokers.entry(broker).or_default();
         node.in_flight_since = None;
         node.has_responded = true;
-        // A first session error is routine and is retried immediately. Any repeated error causes a
-        // backoff.
-        let mut is_routine = false;
-        let response = response.and_then(|response| {
-            let code = ErrorCode::from(response.error_code);
-            is_routine = node.failures == 0 && is_session_error(code);
-            if node.session.on_response(code, response.session_id) {
-                return Ok(response);
-            }
-            Err(ClientError::broker("Fetch", code, None))
-        });
         let response = match response {
             Ok(response) => response,
             Err(error) => {
-                if matches!(error, ClientError::Timeout { .. }) {
-                    self.client.mark_unresponsive(broker);
-                }
-                if error.code().is_none() {
-                    node.session.restart();
-                }
-                node.backoff_until =
-                    (!is_routine).then(|| Instant::now() + backoff(first, max, node.failures));
-                node.failures = node.failures.saturating_add(1);
-                self.needs_refresh |= !is_routine;
-                for (tp, _) in fetches.extract_if(.., |(_, fetch)| fetch.is_follower && !is_routine)
-                {
-                    self.replicas.fall_back(&tp, Instant::now());
-                }
-                // A retry cannot fix these.
-                if matches!(error, ClientError::Login { .. } | ClientError::Unsupported { .. }) {
-                    fetches.iter().for_each(|(tp, fetch)| {
-                        self.shared.fail_partition(tp, fetch.token, error.duplicate())
-                    });
-                } else if !is_routine {
-                    let mut state = self.shared.state();
-                    fetches.iter().for_each(|(tp, fetch)| {
-                        state.on_fetch_result(tp, fetch.token, Err(error.duplicate()))
-                    });
-                }
+                self.on_fetch_failed(broker, fetches, &error, false);
                 return;
             }
         };
+
+        let code = ErrorCode::from(response.error_code);
+        let is_valid = node.session.on_response(code, response.session_id);
+        if !is_valid {
+            // A first session error is routine and is retried immediately. Any repeated error
+            // causes a backoff.
+            let is_routine = node.failures == 0 && is_session_error(code);
+            let error = ClientError::broker("Fetch", code, None);
+            self.on_fetch_failed(broker, fetches, &error, is_routine);
+            return;
+        }
         node.failures = 0;
-        let mut has_advanced = false;
-        let mut batch_bytes = 0;
+        self.on_fetch_response(broker, &fetches, response);
+    }
+
+    /// Handles a fetch that got no response, or a top-level error. A routine error causes no
+    /// backoff.
+    fn on_fetch_failed(
+        &mut self,
+        broker: BrokerId,
+        mut fetches: Fetches,
+        error: &ClientError,
+        is_routine: bool,
+    ) {
+        let node = self.brokers.entry(broker).or_default();
+        if matches!(error, ClientError::Timeout { .. }) {
+            self.client.mark_unresponsive(broker);
+        }
+        if error.code().is_none() {
+            node.session.restart();
+        }
+
+        let failures = node.failures;
+        node.failures = failures.saturating_add(1);
+        if is_routine {
+            node.backoff_until = None;
+            return;
+        }
+        let config = self.client.config();
+        let wait = backoff(config.retry_backoff, config.retry_backoff_max, failures);
+        node.backoff_until = Some(Instant::now() + wait);
+        self.needs_refresh = true;
+
+        for (tp, _) in fetches.extract_if(.., |(_, fetch)| fetch.is_follower) {
+            self.replicas.fall_back(&tp, Instant::now());
+        }
+        // A retry cannot fix these.
+        if matches!(error, ClientError::Login { .. } | ClientError::Unsupported { .. }) {
+            for (tp, fetch) in &fetches {
+                self.shared.fail_partition(tp, fetch.token, error.duplicate());
+            }
+        } else {
+            let mut state = self.shared.state();
+            for (tp, fetch) in &fetches {
+                state.on_fetch_result(tp, fetch.token, Err(error.duplicate()));
+            }
+        }
+    }
+
+    /// Handles each partition of a response without a top-level error, and schedules the broker's
+    /// next fetch.
+    fn on_fetch_response(
+        &mut self,
+        broker: BrokerId,
+        fetches: &[(TopicPartition, PartitionFetch)],
+        response: FetchResponse,
+    ) {
         let firsts = fetches
             .chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id)
             .filter_map(<[_]>::first);
@@ -535,7 +574,10 @@ impl Fetcher {
             .iter()
             .map(|node| (node.node_id, address(&node.host, node.port)))
             .collect();
+
         let mut included = BTreeSet::new();
+        let mut has_advanced = false;
+        let mut batch_bytes = 0;
         for topic in response.responses {
             let name = if topic.topic.is_empty() {
                 names.get(&topic.topic_id).cloned()
@@ -546,40 +588,42 @@ impl Fetcher {
             for partition in topic.partitions {
                 let Some(index) = PartitionIndex::new(partition.partition_index) else { continue };
                 let tp = TopicPartition { topic: name.clone(), partition: index };
-                let at = fetches.binary_search_by(|(other, _)| other.cmp(&tp)).ok();
-                if let Some(&(_, fetch)) = at.and_then(|at| fetches.get(at)) {
-                    included.extend(at);
-                    if let Some(records) =
-                        partition.records.bytes().filter(|records| !records.is_empty())
-                    {
-                        batch_bytes = batch_bytes
-                            .max(BatchView::first(records).map_or(0, |batch| batch.bytes().len()));
-                        self.brokers.entry(broker).or_default().session.served(&tp);
-                    }
-                    has_advanced |= self.on_partition(tp, fetch, partition, &endpoints);
+                let Ok(at) = fetches.binary_search_by(|(other, _)| other.cmp(&tp)) else {
+                    continue;
+                };
+                let (_, fetch) = fetches[at];
+                included.insert(at);
+                if let Some(records) = partition.records.bytes()
+                    && !records.is_empty()
+                {
+                    let first_bytes =
+                        BatchView::first(records).map_or(0, |batch| batch.bytes().len());
+                    batch_bytes = batch_bytes.max(first_bytes);
+                    self.brokers.entry(broker).or_default().session.served(&tp);
                 }
+                let has_records = self.on_partition(tp, fetch, partition, &endpoints);
+                has_advanced |= has_records;
             }
         }
+
         // An incremental response omits unchanged partitions.
         let mut state = self.shared.state();
         // Errors are never omitted, so these partitions are readable, even if the metadata had no
         // leader in between.
-        for (_, (tp, fetch)) in fetches
-            .iter()
-            .enumerate()
-            .filter(|(at, _)| response.session_id != 0 && !included.contains(at))
-        {
-            state.on_fetch_result(tp, fetch.token, Ok(()));
+        for (at, (tp, fetch)) in fetches.iter().enumerate() {
+            if response.session_id != 0 && !included.contains(&at) {
+                state.on_fetch_result(tp, fetch.token, Ok(()));
+            }
         }
         for (tp, _) in fetches.iter().filter(|(_, fetch)| fetch.is_first_since_pause) {
-            state
-                .partitions
-                .entry(tp.clone())
-                .and_modify(|assigned| assigned.is_end_stale = assigned.paused);
+            if let Some(assigned) = state.partitions.get_mut(tp) {
+                assigned.is_end_stale = assigned.paused;
+            }
             state.has_resume_response = state.merge_fetch_bytes.is_some();
             self.shared.wake_caller.notify_one();
         }
         drop(state);
+
         let node = self.brokers.entry(broker).or_default();
         if has_advanced {
             node.limiter = RateLimiter::default();
@@ -603,6 +647,7 @@ impl Fetcher {
             self.replicas.fall_back(&tp, Instant::now());
             return false;
         }
+
         let rejection = || ClientError::broker(tp.to_string(), code, None);
         let result = match code {
             ErrorCode::None => Ok(()),
@@ -611,6 +656,7 @@ impl Fetcher {
             }
             _ => Err(rejection()),
         };
+
         let mut state = self.shared.state();
         // After a leader change, both leaders may have a fetch for the same offset. The first
         // response wins.
@@ -628,6 +674,7 @@ impl Fetcher {
         }
         state.on_fetch_result(&tp, fetch.token, result);
         drop(state);
+
         match code {
             ErrorCode::None if response.diverging_epoch.epoch >= 0 => {
                 self.on_diverged(&tp, fetch, response.diverging_epoch.end_offset)
@@ -665,8 +712,13 @@ impl Fetcher {
             }
             _ if is_transient(code) => {
                 let leader = &response.current_leader;
-                if !self.client.update_leader(&tp, leader.leader_id, leader.leader_epoch, endpoints)
-                {
+                let is_updated = self.client.update_leader(
+                    &tp,
+                    leader.leader_id,
+                    leader.leader_epoch,
+                    endpoints,
+                );
+                if !is_updated {
                     self.needs_refresh = true;
                 }
                 let wait = self.client.config().retry_delay();
@@ -721,6 +773,7 @@ impl Fetcher {
                 }
             }
         }
+
         if let Some(reason) = corruption {
             if fetch.is_follower {
                 self.replicas.fall_back(tp, Instant::now());
@@ -736,6 +789,7 @@ impl Fetcher {
         if next == fetch.params.offset {
             return false;
         }
+
         let aborted = response.aborted_transactions.iter().flatten();
         let aborted = aborted
             .map(|txn| AbortedRange {
@@ -789,7 +843,8 @@ impl Fetcher {
                     tp: tp.clone(),
                     offset: fetch.params.offset.get(),
                 };
-                return self.shared.fail_partition(tp, fetch.token, error);
+                self.shared.fail_partition(tp, fetch.token, error);
+                return;
             }
         };
         let mut state = self.shared.state();
@@ -810,14 +865,17 @@ impl Fetcher {
                 offset,
                 end: end.get().min(offset - 1).max(0),
             };
-            return self.shared.fail_partition(tp, fetch.token, error);
+            self.shared.fail_partition(tp, fetch.token, error);
+            return;
         }
+
         let mut state = self.shared.state();
         let Some(assigned) = state.current(tp, fetch.token) else { return };
         assigned.last_epoch = None;
         // The same leader, in the same epoch, has returned this batch again and rejected its epoch
         // again. So the batch's epoch, which no checksum covers, is corrupt.
-        if assigned.last_divergence.replace(fetch.params) == Some(fetch.params) {
+        let previous = assigned.last_divergence.replace(fetch.params);
+        if previous == Some(fetch.params) {
             return;
         }
         assigned.fetch_offset = Some(end.min(fetch.params.offset));
@@ -826,6 +884,30 @@ impl Fetcher {
             drop(state);
             self.shared.wake_caller.notify_one();
         }
+    }
+}
+
+async fn send_fetch(
+    client: &Client,
+    broker: BrokerId,
+    max_version: i16,
+    request: &FetchRequest,
+) -> Result<FetchResponse, ClientError> {
+    let connection = client.connection_to(broker, ConnectionClass::Fetch).await?;
+    let pending = connection.submit(max_version, request, Vec::new()).await?;
+    // The broker may first wait for `fetch.max.wait.ms`.
+    let timeout = client.config().request_timeout + client.config().consumer.fetch_wait_max;
+    connection.receive(pending.timeout(timeout)).await
+}
+
+/// Returns the error for a partition that is not in the metadata. `partitions_count` is `None` if
+/// its whole topic is missing.
+fn missing_error(tp: &TopicPartition, partitions_count: Option<usize>) -> ClientError {
+    match partitions_count {
+        Some(partitions_count) => {
+            ClientError::UnknownPartition { tp: tp.clone(), partitions_count }
+        }
+        None => ClientError::UnknownTopic { topic: tp.topic.clone() },
     }
 }
 

@@ -137,17 +137,27 @@ pub enum Event {
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir()?;
-/// # let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// # let config = ServerConfig {
+/// #     listen: "127.0.0.1:0".to_owned(),
+/// #     data: directory.path().join("data"),
+/// #     ..ServerConfig::default()
+/// # };
 /// # let server = Server::start(config).await?;
 /// let mut config = ClientConfig::new(&server.address().to_string());
 /// config.set("group.id", "billing")?;
 /// let client = Client::connect(config).await?;
-/// # let new_topic = klog::client::NewTopic { name: "orders".to_owned(), partitions: Some(1), ..Default::default() };
+/// # let new_topic = klog::client::NewTopic {
+/// #     name: "orders".to_owned(),
+/// #     partitions: Some(1),
+/// #     ..Default::default()
+/// # };
 /// # client.admin().create_topics(&[new_topic], false).await?.remove(0).1?;
 /// # client.wait_for_topic(&TopicName::new("orders")?, 1).await?;
 /// # let producer = klog::client::Producer::new(&client, |_| {});
 /// # let mut writer = producer.topic(&TopicName::new("orders")?).await?;
-/// # writer.send(&klog::client::NewRecord { value: Some("hello".as_bytes()), ..Default::default() }).await?;
+/// # let record =
+/// #     klog::client::NewRecord { value: Some("hello".as_bytes()), ..Default::default() };
+/// # writer.send(&record).await?;
 /// # producer.close().await?;
 /// let mut consumer = Consumer::new(&client);
 /// consumer.subscribe(&[TopicName::new("orders")?]).await?;
@@ -157,10 +167,12 @@ pub enum Event {
 ///     match consumer.poll(Duration::from_secs(60)).await?.ok_or("timed out")? {
 ///         Event::Records(fetched) => {
 ///             let _: ControlFlow<()> = fetched.for_each(|record| {
-///                 values.push(String::from_utf8_lossy(record.value.unwrap_or_default()).into_owned());
+///                 let value = record.value.unwrap_or_default();
+///                 values.push(String::from_utf8_lossy(value).into_owned());
 ///                 ControlFlow::Continue(())
 ///             })?;
-///             consumer.commit(&[(fetched.tp().clone(), CommittedOffset::at(fetched.next_offset()))]).await?;
+///             let offset = CommittedOffset::at(fetched.next_offset());
+///             consumer.commit(&[(fetched.tp().clone(), offset)]).await?;
 ///         }
 ///         Event::Failed { error, .. } => return Err(error.into()),
 ///         _ => {}
@@ -441,14 +453,14 @@ impl Consumer {
             if std::mem::take(&mut self.shared.state().has_resume_response) {
                 return Ok(None);
             }
+
             // `notify_one` stores a permit, so an event that arrives after the checks above is not
             // missed. A long wait is split up, so that a waiting caller does not exceed
             // `max.poll.interval.ms`.
             let wake_at = until.min(Instant::now() + self.shared.config.poll_interval_max / 2);
-            if tokio::time::timeout_at(wake_at.into(), self.shared.wake_caller.notified())
-                .await
-                .is_err()
-            {
+            let woken =
+                tokio::time::timeout_at(wake_at.into(), self.shared.wake_caller.notified()).await;
+            if woken.is_err() {
                 self.shared.on_poll();
                 if Instant::now() >= until {
                     return Ok(self.shared.next_event());
@@ -503,11 +515,12 @@ impl Consumer {
     /// Resumes fetching from a paused partition.
     pub fn resume(&mut self, tp: &TopicPartition) {
         let mut state = self.shared.state();
-        let was_paused = state
-            .partitions
-            .get_mut(tp)
-            .is_some_and(|assigned| std::mem::take(&mut assigned.paused));
-        state.has_resumed |= was_paused;
+        if let Some(assigned) = state.partitions.get_mut(tp)
+            && assigned.paused
+        {
+            assigned.paused = false;
+            state.has_resumed = true;
+        }
         drop(state);
         self.shared.wake_fetcher.notify_one();
     }
@@ -564,7 +577,11 @@ impl Consumer {
         &self,
         offsets: &[(TopicPartition, CommittedOffset)],
     ) -> Result<(), ClientError> {
-        self.commit_each(offsets).await?.into_iter().try_for_each(|(_, result)| result)
+        let results = self.commit_each(offsets).await?;
+        for (_, result) in results {
+            result?;
+        }
+        Ok(())
     }
 
     /// Like [`Consumer::commit`], but returns a result for each partition. The future does not

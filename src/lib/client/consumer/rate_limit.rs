@@ -24,7 +24,7 @@ impl RateLimiter {
         // If the caller skipped the last delay, that delay is not added to this one.
         let due = self.started.map(|started| started.min(now) + round_min).filter(|due| now < *due);
         self.fast_rounds = if due.is_some() { self.fast_rounds.saturating_add(1) } else { 0 };
-        let due = due.filter(|_| self.fast_rounds >= BURST_ROUNDS);
+        let due = if self.fast_rounds >= BURST_ROUNDS { due } else { None };
         self.started = due.or(Some(now));
         due
     }

@@ -31,7 +31,9 @@ pub(super) async fn resolve(
         .filter(|(_, _, position)| *position == Position::Committed)
         .map(|(tp, ..)| tp.clone())
         .collect();
-    if let (Some(group), false) = (&shared.config.group_id, from_group.is_empty()) {
+    if let Some(group) = &shared.config.group_id
+        && !from_group.is_empty()
+    {
         match client.stable_offsets(group, &from_group).await {
             Ok(offsets) => committed = offsets,
             Err(error) => {
@@ -42,6 +44,7 @@ pub(super) async fn resolve(
             }
         }
     }
+
     let mut tokens = BTreeMap::new();
     let mut request = Vec::new();
     for (tp, token, position) in seeks {
@@ -69,19 +72,16 @@ pub(super) async fn resolve(
         tokens.insert(tp.clone(), token);
         request.push((tp, spec));
     }
+
     let admin = Admin::new(client.clone(), timeout);
     let (by_time, others): (Vec<_>, Vec<_>) =
         request.into_iter().partition(|(_, spec)| matches!(spec, OffsetSpec::AtTime(_)));
-    for (tp, offset) in list_by_time(&admin, by_time)
-        .await
-        .into_iter()
-        .chain(list(&admin, shared.config.isolation, &others).await)
-    {
-        resolved.extend(
-            tokens
-                .remove(&tp)
-                .map(|token| (tp, token, offset.map(|offset| (offset.unwrap_or_default(), None)))),
-        );
+    let by_time = list_by_time(&admin, by_time).await;
+    let others = list(&admin, shared.config.isolation, &others).await;
+    for (tp, offset) in by_time.into_iter().chain(others) {
+        if let Some(token) = tokens.remove(&tp) {
+            resolved.push((tp, token, offset.map(|offset| (offset.unwrap_or_default(), None))));
+        }
     }
     resolved
 }
@@ -96,12 +96,8 @@ async fn list_by_time(admin: &Admin, mut request: Vec<(TopicPartition, OffsetSpe
     let mut listed = list(admin, Isolation::ReadUncommitted, &ends).await;
     // A leader that has timed out is not queried again.
     request.retain(|(tp, _)| listed.get(tp).is_some_and(Result::is_ok));
-    listed.extend(
-        list(admin, Isolation::ReadUncommitted, &request)
-            .await
-            .into_iter()
-            .filter(|(_, offset)| !matches!(offset, Ok(None))),
-    );
+    let found = list(admin, Isolation::ReadUncommitted, &request).await;
+    listed.extend(found.into_iter().filter(|(_, offset)| !matches!(offset, Ok(None))));
     listed
 }
 

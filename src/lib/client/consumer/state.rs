@@ -240,7 +240,10 @@ impl Shared {
     pub(super) fn next_event(&self) -> Option<Event> {
         let mut state = self.state();
         let was_full = self.is_full(&state);
-        let event = state.take_event().or_else(|| state.take_prefetched());
+        let mut event = state.take_event();
+        if event.is_none() {
+            event = state.take_prefetched();
+        }
         // The fetcher is woken only if it was waiting for space, because each wakeup scans all
         // partitions.
         let has_space = was_full && !self.is_full(&state);
@@ -351,9 +354,9 @@ impl State {
         topic: Option<TopicId>,
     ) {
         self.add(tp, position);
-        self.partitions
-            .entry(tp.clone())
-            .and_modify(|assigned| assigned.id_history = TopicIdHistory([topic, None]));
+        if let Some(assigned) = self.partitions.get_mut(tp) {
+            assigned.id_history = TopicIdHistory([topic, None]);
+        }
     }
 
     fn assign(

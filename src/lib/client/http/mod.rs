@@ -123,49 +123,7 @@ impl HttpClient {
     ) -> io::Result<HttpClient> {
         let mut servers = Vec::new();
         for endpoint in endpoints {
-            let config =
-                Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
-            let config =
-                config.timeout_connect(Some(CONNECT_TIMEOUT)).timeout_global(Some(policy.timeout));
-            let config = config.user_agent(concat!("klog/", env!("CARGO_PKG_VERSION")));
-            let tls = endpoint
-                .url
-                .starts_with("https:")
-                .then(|| tls_config(security, trust::provider()))
-                .transpose()?;
-            let route =
-                match (socks.cloned().map(SocksConnector), tls.map(Arc::new).map(TlsConnector)) {
-                    (Some(socks), Some(tls)) => Ok((
-                        Agent::with_parts(config.build(), socks.clone().chain(tls), socks),
-                        None,
-                    )),
-                    (Some(socks), None) => {
-                        Ok((Agent::with_parts(config.build(), socks.clone(), socks), None))
-                    }
-                    (None, Some(tls)) => {
-                        proxy::choose(&endpoint.url, &|name| std::env::var(name).ok()).map(
-                            |choice| {
-                                let config = config
-                                    .proxy(choice.as_ref().map(|choice| choice.proxy.clone()))
-                                    .build();
-                                let connector =
-                                    ().chain(ConnectProxyConnector::default())
-                                        .chain(TcpConnector::default())
-                                        .chain(tls);
-                                (
-                                    Agent::with_parts(
-                                        config,
-                                        connector,
-                                        DefaultResolver::default(),
-                                    ),
-                                    choice,
-                                )
-                            },
-                        )
-                    }
-                    (None, None) => Ok((config.build().new_agent(), None)),
-                };
-            servers.push(Server { endpoint, route });
+            servers.push(Server::new(endpoint, security, policy, socks)?);
         }
         Ok(HttpClient { servers, preferred: AtomicUsize::new(0), policy })
     }
@@ -245,6 +203,50 @@ impl HttpClient {
 }
 
 impl Server {
+    fn new(
+        endpoint: HttpEndpoint,
+        security: &SecurityConfig,
+        policy: HttpPolicy,
+        socks: Option<&SocksProxy>,
+    ) -> io::Result<Server> {
+        let config = Agent::config_builder()
+            .proxy(None)
+            .max_redirects(0)
+            .http_status_as_error(false)
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_global(Some(policy.timeout))
+            .user_agent(concat!("klog/", env!("CARGO_PKG_VERSION")));
+        let tls = if endpoint.url.starts_with("https:") {
+            let loaded = tls_config(security, trust::provider())?;
+            Some(TlsConnector(Arc::new(loaded)))
+        } else {
+            None
+        };
+
+        let route = match (socks.cloned().map(SocksConnector), tls) {
+            (Some(socks), Some(tls)) => {
+                Ok((Agent::with_parts(config.build(), socks.clone().chain(tls), socks), None))
+            }
+            (Some(socks), None) => {
+                Ok((Agent::with_parts(config.build(), socks.clone(), socks), None))
+            }
+            (None, Some(tls)) => {
+                let choice = proxy::choose(&endpoint.url, &|name| std::env::var(name).ok());
+                choice.map(|choice| {
+                    let proxy = choice.as_ref().map(|choice| choice.proxy.clone());
+                    let config = config.proxy(proxy).build();
+                    let connector =
+                        ().chain(ConnectProxyConnector::default())
+                            .chain(TcpConnector::default())
+                            .chain(tls);
+                    (Agent::with_parts(config, connector, DefaultResolver::default()), choice)
+                })
+            }
+            (None, None) => Ok((config.build().new_agent(), None)),
+        };
+        Ok(Server { endpoint, route })
+    }
+
     fn send(
         &self,
         HttpRequest { method, path, body, authorization }: HttpRequest<'_>,
@@ -259,16 +261,18 @@ impl Server {
                 request = request.header(*name, value.reveal());
             }
             if let Some(value) = authorization
-                .filter(|_| self.endpoint.headers.iter().all(|(name, _)| *name != "authorization"))
+                && self.endpoint.headers.iter().all(|(name, _)| *name != "authorization")
             {
                 request = request.header("authorization", value.reveal());
             }
+
             let mut response = match body {
                 Some(body) => {
                     agent.run(request.header("content-type", body.content_type).body(body.text)?)?
                 }
                 None => agent.run(request.body(())?)?,
             };
+
             let retry_after = response
                 .headers()
                 .get("retry-after")
@@ -276,6 +280,7 @@ impl Server {
             let body = response.body_mut().with_config().limit(bytes_max).read_to_vec()?;
             Ok(HttpResponse { status: response.status(), retry_after, body })
         };
+
         exchange().map_err(ureq::Error::into_io).map_err(|error| match proxy {
             Some(proxy) => io::Error::new(
                 error.kind(),

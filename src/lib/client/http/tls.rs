@@ -50,16 +50,17 @@ impl Transport for TlsTransport {
     fn transmit_output(&mut self, bytes_len: usize, timeout: NextTimeout) -> Result<(), Error> {
         let TlsTransport(stream, buffers) = self;
         stream.sock.set_timeout(timeout);
-        Ok(stream.write_all(&buffers.output()[..bytes_len]).and_then(|()| stream.flush())?)
+        stream.write_all(&buffers.output()[..bytes_len])?;
+        stream.flush()?;
+        Ok(())
     }
 
     fn await_input(&mut self, timeout: NextTimeout) -> Result<bool, Error> {
         let TlsTransport(stream, buffers) = self;
         stream.sock.set_timeout(timeout);
-        Ok(stream
-            .read(buffers.input_append_buf())
-            .inspect(|bytes_len| buffers.input_appended(*bytes_len))?
-            != 0)
+        let bytes_len = stream.read(buffers.input_append_buf())?;
+        buffers.input_appended(bytes_len);
+        Ok(bytes_len != 0)
     }
 
     fn is_open(&mut self) -> bool {

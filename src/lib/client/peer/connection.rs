@@ -402,7 +402,9 @@ struct CancelGuard<'a> {
 
 impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
-        self.shared.update(|open| drop(open.in_flight.remove(&self.correlation)));
+        self.shared.update(|open| {
+            open.in_flight.remove(&self.correlation);
+        });
     }
 }
 
@@ -434,6 +436,7 @@ async fn write_requests(
             gate.wait_out_delay(first.queued_at).await;
         }
         gate.pass().await;
+
         let mut frames = Vec::new();
         if delay.is_zero() {
             shared.take_unless_cancelled(first, &mut frames);
@@ -447,8 +450,10 @@ async fn write_requests(
             // cancelled.
             shared.take(first, &mut frames);
         }
+
         if let Err(error) = write_frames(&mut socket, &frames, &shared).await {
-            return shared.fail(error.kind());
+            shared.fail(error.kind());
+            return;
         }
     }
 }
@@ -474,9 +479,15 @@ async fn read_responses(mut socket: Incoming, mut gate: FaultGate, shared: Arc<S
     loop {
         let frame = match read_frame(&mut socket, &mut buffer, &mut gate, &shared).await {
             Ok(frame) => frame,
-            Err(error) => return shared.fail(error.kind()),
+            Err(error) => {
+                shared.fail(error.kind());
+                return;
+            }
         };
-        let Ok(correlation) = correlation_of(&frame) else { return shared.close() };
+        let Ok(correlation) = correlation_of(&frame) else {
+            shared.close();
+            return;
+        };
         shared.deliver(correlation, frame);
     }
 }
@@ -512,6 +523,7 @@ async fn read_frame(
                 4 + len - buffer.len()
             }
         };
+
         buffer.reserve(missing.clamp(READ_BYTES_MIN, READ_BYTES_TRUSTED.max(buffer.len())));
         match socket.read(buffer, gate).await {
             Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),

@@ -35,7 +35,11 @@ impl FaultGate {
     /// Waits while the link is blocked.
     pub async fn pass(&mut self) {
         let Some(fault) = &mut self.fault else { return };
-        if fault.borrow().blocked && fault.wait_for(|fault| !fault.blocked).await.is_err() {
+        if !fault.borrow().blocked {
+            return;
+        }
+        let is_closed = fault.wait_for(|fault| !fault.blocked).await.is_err();
+        if is_closed {
             // The sender is gone, so the node is shutting down.
             self.fault = None;
         }
@@ -47,7 +51,8 @@ impl FaultGate {
         let Some(mut fault) = self.fault.clone() else { return };
         loop {
             let due = queued_at + fault.borrow_and_update().delay;
-            if !matches!(timeout_at(due, fault.changed()).await, Ok(Ok(()))) {
+            let changed = timeout_at(due, fault.changed()).await;
+            if !matches!(changed, Ok(Ok(()))) {
                 return;
             }
         }

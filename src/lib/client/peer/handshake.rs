@@ -51,7 +51,13 @@ const ENCODING: Version = Version { number: 0, flexible: true };
 
 message! {
     Hello {
-        magic: String => 0.., version: i16 => 0.., from: i32 => 0.., to: i32 => 0.., cluster: Uuid => 0.., lane: i8 => 0.., nonce: Bytes => 0..,
+        magic: String => 0..,
+        version: i16 => 0..,
+        from: i32 => 0..,
+        to: i32 => 0..,
+        cluster: Uuid => 0..,
+        lane: i8 => 0..,
+        nonce: Bytes => 0..,
         address: Option<String> => 0..; tag 0; null 0..,
         version_max: i16 => 0..; tag 1,
     }
@@ -224,6 +230,7 @@ pub(crate) async fn initiate(
         address: config.address.clone(),
     });
     send(stream, &hello).await?;
+
     let challenge = receive(stream).await?;
     let listener: Challenge = decode(&challenge)?;
     if listener.nonce.len() != NONCE_LEN {
@@ -231,7 +238,9 @@ pub(crate) async fn initiate(
     }
     let proof = Proof { mac: config.secret.proof(DIALER, &hello, &challenge) };
     send(stream, &encode(&proof)).await?;
-    let verdict: Verdict = decode(&receive(stream).await?)?;
+
+    let verdict = receive(stream).await?;
+    let verdict: Verdict = decode(&verdict)?;
     if verdict.outcome == TLS_REQUIRED {
         return Err(tls_required());
     }
@@ -245,6 +254,7 @@ pub(crate) async fn initiate(
         return Err(HandshakeError::Node.into());
     }
     check_cluster(config.cluster, listener.cluster)?;
+
     let version = negotiate(listener.version_min, listener.version_max)?;
     let authorizer = (version >= 2).then_some(verdict.authorizer);
     let time = (listener.time_ms != 0).then_some(WallMs(listener.time_ms));
@@ -289,6 +299,7 @@ pub(crate) async fn accept(
     if dialer.magic != MAGIC || dialer.nonce.len() != NONCE_LEN {
         return Err(DecodeError::BadLength.into());
     }
+
     let challenge = encode(&Challenge {
         from: me.get(),
         cluster: config.cluster,
@@ -299,7 +310,9 @@ pub(crate) async fn accept(
         time_ms: WallMs::from(std::time::SystemTime::now()).0,
     });
     send(stream, &challenge).await?;
-    let proof: Proof = decode(&receive(stream).await?)?;
+
+    let proof = receive(stream).await?;
+    let proof: Proof = decode(&proof)?;
     let checked = config
         .secret
         .check(DIALER, &hello, &challenge, &proof.mac)
@@ -311,6 +324,7 @@ pub(crate) async fn accept(
     {
         hook(id, address);
     }
+
     let needs_tls = if BrokerId::new(dialer.from).is_some() {
         options.nodes_need_tls
     } else {
@@ -355,7 +369,7 @@ fn check_hello(
 /// A node without a cluster id may join any cluster whose secret it has.
 fn check_cluster(ours: Uuid, theirs: Uuid) -> Result<(), HandshakeError> {
     let fits = ours == theirs || ours == Uuid::ZERO || theirs == Uuid::ZERO;
-    fits.then_some(()).ok_or(HandshakeError::Cluster)
+    if fits { Ok(()) } else { Err(HandshakeError::Cluster) }
 }
 
 fn nonce() -> Bytes {

@@ -164,6 +164,7 @@ impl PeerError {
     /// Returns whether the connection was refused, which proves that no process listens at the
     /// address.
     pub fn is_connection_refused(&self) -> bool {
-        matches!(self, PeerError::Connect { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
+        let PeerError::Connect { source, .. } = self else { return false };
+        source.kind() == io::ErrorKind::ConnectionRefused
     }
 }

@@ -69,7 +69,8 @@ impl Progress {
     pub fn on_response(&mut self, correlation: i32) {
         let position =
             self.unanswered.iter().position(|request| request.correlation == correlation);
-        if let Some(request) = position.and_then(|position| self.unanswered.remove(position)) {
+        let Some(position) = position else { return };
+        if let Some(request) = self.unanswered.remove(position) {
             self.delivered_end = self.delivered_end.max(request.end);
         }
     }

@@ -42,9 +42,9 @@ impl OpenBatch {
     /// batch of at most 2 GiB.
     #[inline]
     fn push_tag(&mut self, tag: u64) {
-        match self.tags.last_mut().filter(|_| tag == self.next_tag) {
-            Some((_, count)) => *count += 1,
-            None => self.tags.push((tag, 1)),
+        match self.tags.last_mut() {
+            Some((_, count)) if tag == self.next_tag => *count += 1,
+            Some(_) | None => self.tags.push((tag, 1)),
         }
         self.next_tag = tag.wrapping_add(1);
     }
@@ -213,6 +213,7 @@ impl Topic {
         if available.is_empty() {
             available.extend(0..count);
         }
+
         partitions.id = info.id;
         if (partitions.count, &partitions.available) != (count, &available) {
             let numbers = (partitions.queues.len()..count)
@@ -261,11 +262,12 @@ impl Accumulator {
     /// its records wait.
     pub(super) fn update(&self, cluster: &Cluster) {
         let topics = lock(&self.topics);
-        let info =
-            topics.values().filter_map(|topic| Some((topic, cluster.topics.get(&topic.name)?)));
-        let has_all_leaders = info.fold(true, |has_all_leaders, (topic, info)| {
-            topic.update(info, cluster) && has_all_leaders
-        });
+        let mut has_all_leaders = true;
+        for topic in topics.values() {
+            let Some(info) = cluster.topics.get(&topic.name) else { continue };
+            let has_leaders = topic.update(info, cluster);
+            has_all_leaders &= has_leaders;
+        }
         self.leaderless.store(!has_all_leaders, Ordering::Release);
     }
 
@@ -296,7 +298,10 @@ impl Accumulator {
                     false,
                 )?;
             }
-            let timestamp = record.timestamp.map_or_else(|| writer.clock.read(), |at| at.0);
+            let timestamp = match record.timestamp {
+                Some(at) => at.0,
+                None => writer.clock.read(),
+            };
             if let Ok(nth) =
                 open.builder.append(timestamp, record.key, record.value, record.headers)
             {
@@ -330,11 +335,15 @@ impl Accumulator {
                 bytes_max: self.config.request_bytes_max,
             });
         }
+
         let mut charged = 0;
         self.charge(&mut charged, bytes_len, true)?;
         // Any amount of time may have passed since the last batch.
         writer.clock = CachedClock::default();
-        let timestamp = record.timestamp.map_or_else(|| writer.clock.read(), |at| at.0);
+        let timestamp = match record.timestamp {
+            Some(at) => at.0,
+            None => writer.clock.read(),
+        };
         let (buffer, mut tags) = self.allocate(state);
         tags.push((tag, 1));
         let mut options = self.options(writer.compression);
@@ -344,6 +353,7 @@ impl Accumulator {
             self.discharge(charged);
             return Err(PushError::TooLarge { bytes_len, bytes_max: i32::MAX as usize });
         }
+
         let waiters = waiter.map(|waiter| (0, waiter)).into_iter().collect();
         let opened = OpenBatch {
             builder,
@@ -354,14 +364,20 @@ impl Accumulator {
             charged,
             job: None,
         };
+
         self.outstanding.fetch_add(1, Ordering::AcqRel);
         if let Some(full) = state.open.replace(opened) {
             state.full.push_back(full);
         }
-        if !std::mem::replace(&mut state.announced, true) {
+        if !state.announced {
+            state.announced = true;
             lock(&self.announced).push(Arc::clone(queue));
         }
-        if state.full.is_empty() { &self.opened } else { &self.wake }.notify_one();
+        if state.full.is_empty() {
+            self.opened.notify_one();
+        } else {
+            self.wake.notify_one();
+        }
         Ok(())
     }
 
@@ -369,10 +385,10 @@ impl Accumulator {
     /// that they rarely have to grow. Each partition preallocates at most an equal share of
     /// `buffer.memory`.
     fn allocate(&self, state: &mut QueueState) -> (Vec<u8>, Vec<(u64, u32)>) {
-        let (bytes_len, runs_count) = *state.last_size.get_or_insert_with(|| {
+        if state.last_size.is_none() {
             self.queues_count.fetch_add(1, Ordering::Relaxed);
-            (0, 0)
-        });
+        }
+        let (bytes_len, runs_count) = *state.last_size.get_or_insert((0, 0));
         let share = self.config.buffer_bytes / self.queues_count.load(Ordering::Relaxed).max(1);
         let capacity = (bytes_len + bytes_len / 4).min(self.config.batch_bytes).min(share);
         let spare =
@@ -488,10 +504,13 @@ impl Accumulator {
         // All queues are locked, not only the announced ones, to wait for pushes that are in
         // progress.
         let topics: Vec<Arc<Topic>> = lock(&self.topics).values().cloned().collect();
-        let queues = topics.iter().flat_map(|topic| {
-            topic.partitions.read().unwrap_or_else(PoisonError::into_inner).queues.clone()
-        });
-        queues.for_each(|queue| drop(queue.take_older(None)));
+        for topic in &topics {
+            let queues =
+                topic.partitions.read().unwrap_or_else(PoisonError::into_inner).queues.clone();
+            for queue in queues {
+                queue.take_older(None);
+            }
+        }
         self.idle.notify_waiters();
     }
 
@@ -557,6 +576,7 @@ impl PartitionQueue {
             }
             state.full.extend(state.open.take());
         }
+
         for batch in state.full.iter_mut().filter(|batch| batch.is_for_pool()) {
             batch.job = Some(CompressionJob::start(&mut batch.builder, accumulator));
         }
@@ -583,8 +603,8 @@ impl PartitionQueue {
         let mut state = lock(&self.state);
         let old = |batch: &OpenBatch| before.is_none_or(|before| batch.opened <= before);
         let mut taken = Vec::new();
-        while state.full.front().is_some_and(old) {
-            taken.extend(state.full.pop_front().map(OpenBatch::reclaimed));
+        while let Some(batch) = state.full.pop_front_if(|batch| old(batch)) {
+            taken.push(batch.reclaimed());
         }
         if state.full.is_empty() && state.open.as_ref().is_some_and(old) {
             taken.extend(state.open.take());
@@ -716,7 +736,10 @@ mod tests {
             match queue.head(&accumulator, Instant::now(), |opened| opened) {
                 Head::Ready(open) => batches.push(open),
                 _ => {
-                    tokio::select! { () = accumulator.wake.notified() => (), () = accumulator.opened.notified() => () }
+                    tokio::select! {
+                        () = accumulator.wake.notified() => (),
+                        () = accumulator.opened.notified() => (),
+                    }
                 }
             }
         }

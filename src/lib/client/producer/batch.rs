@@ -113,6 +113,7 @@ impl Batch {
             job: None,
         };
         let mut opens = [empty(), empty()];
+
         let mut waiters = self.waiters.into_iter().peekable();
         let tags: Vec<u64> = each_tag(&self.tags).collect();
         visit(&self.bytes, |nth, timestamp, record| {
@@ -127,6 +128,7 @@ impl Batch {
                 open.waiters.push((at, waiter));
             }
         });
+
         let mut charged = self.charged;
         let mut sequence = self.sequence;
         let mut parts = Vec::new();
@@ -159,6 +161,7 @@ impl Batch {
             // The caller may have stopped waiting.
             drop(waiter.send(result));
         }
+
         let failed = if outcome.is_err() { self.bytes.clone() } else { Bytes::new() };
         on_delivery(&DeliveryReport {
             tp: tp.clone(),

@@ -27,7 +27,9 @@ static POOL: LazyLock<mpsc::Sender<(Arc<CompressionJob>, Arc<Accumulator>)>> =
             // If no thread starts, the queue is closed and senders compress their own batches.
             let _ = thread::Builder::new().name("klog-compress".to_owned()).spawn(move || {
                 while let Ok((job, accumulator)) = next_job() {
-                    lock(&job.builder).iter_mut().for_each(BatchBuilder::compress);
+                    if let Some(builder) = lock(&job.builder).as_mut() {
+                        builder.compress();
+                    }
                     job.finish(&accumulator);
                 }
             });
@@ -54,7 +56,8 @@ impl CompressionJob {
             is_done: AtomicBool::new(false),
         });
         accumulator.compressing.fetch_add(1, Ordering::AcqRel);
-        if POOL.send((Arc::clone(&job), Arc::clone(accumulator))).is_err() {
+        let queued = POOL.send((Arc::clone(&job), Arc::clone(accumulator)));
+        if queued.is_err() {
             job.finish(accumulator);
         }
         job
@@ -75,6 +78,10 @@ impl CompressionJob {
         // With many partitions, an urgent scan after each batch would cost more than compressing
         // it.
         let is_last = accumulator.compressing.fetch_sub(1, Ordering::AcqRel) == 1;
-        if is_last { &accumulator.wake } else { &accumulator.opened }.notify_one();
+        if is_last {
+            accumulator.wake.notify_one();
+        } else {
+            accumulator.opened.notify_one();
+        }
     }
 }

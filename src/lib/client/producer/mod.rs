@@ -155,10 +155,18 @@ impl RetryStatus {
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let directory = tempfile::tempdir()?;
-/// # let config = ServerConfig { listen: "127.0.0.1:0".to_owned(), data: directory.path().join("data"), ..ServerConfig::default() };
+/// # let config = ServerConfig {
+/// #     listen: "127.0.0.1:0".to_owned(),
+/// #     data: directory.path().join("data"),
+/// #     ..ServerConfig::default()
+/// # };
 /// # let server = Server::start(config).await?;
 /// let client = Client::connect(ClientConfig::new(&server.address().to_string())).await?;
-/// # let new_topic = klog::client::NewTopic { name: "orders".to_owned(), partitions: Some(1), ..Default::default() };
+/// # let new_topic = klog::client::NewTopic {
+/// #     name: "orders".to_owned(),
+/// #     partitions: Some(1),
+/// #     ..Default::default()
+/// # };
 /// # client.admin().create_topics(&[new_topic], false).await?.remove(0).1?;
 /// # client.wait_for_topic(&TopicName::new("orders")?, 1).await?;
 /// let producer = Producer::new(&client, |report| {
@@ -171,7 +179,8 @@ impl RetryStatus {
 /// // `push` only buffers the record. Its result goes to the callback.
 /// writer.push(&NewRecord { value: Some("first".as_bytes()), ..NewRecord::default() }, 1)?;
 /// // `send` waits for the acknowledgement.
-/// let (_partition, stored) = writer.send(&NewRecord { value: Some("second".as_bytes()), ..NewRecord::default() }).await?;
+/// let record = NewRecord { value: Some("second".as_bytes()), ..NewRecord::default() };
+/// let (_partition, stored) = writer.send(&record).await?;
 /// assert_eq!(stored.base_offset, Offset::new(1));
 ///
 /// producer.close().await?;
@@ -286,6 +295,7 @@ impl Producer {
         let needs_limit = self.accumulator.config.acks == Acks::None
             && !lock(&self.accumulator.topics).contains_key(topic);
         let limit = if needs_limit { Some(self.topic_batch_bytes(topic).await) } else { None };
+
         let cluster = self.client.cluster();
         let mut topics = lock(&self.accumulator.topics);
         let shared =
@@ -295,6 +305,7 @@ impl Producer {
         }
         let has_all_leaders = shared.update(&info, &cluster);
         self.accumulator.leaderless.fetch_or(!has_all_leaders, Ordering::AcqRel);
+
         let config = &self.accumulator.config;
         let version = shared.version.load(Ordering::Acquire);
         let (queues, available) = shared.partitions();
@@ -573,7 +584,9 @@ impl TopicWriter {
     /// sees the new id. Pinning a different id restarts partitions that [`Producer::gapless`] has
     /// stopped; the topic must have no pending records at that time.
     pub fn pin(&mut self, id: Option<TopicId>) {
-        self.queues.iter().for_each(|queue| *lock(&queue.pinned) = id);
+        for queue in &self.queues {
+            *lock(&queue.pinned) = id;
+        }
     }
 
     /// Sets the codec for this writer's new batches, unless `compression.type` sets one. Use it to
@@ -604,17 +617,16 @@ impl TopicWriter {
             (self.queues, self.available) = self.topic.partitions();
             self.writer.batch_bytes_max = self.topic.batch_bytes_max();
         }
+
         let number = match record.partition {
             Some(partition) => partition.get() as usize,
             None => {
                 let bytes_len =
                     record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
                 let config = &self.accumulator.config;
-                let backlog = |number: usize| {
-                    self.queues
-                        .get(number)
-                        .filter(|_| config.adaptive)
-                        .map_or(0, |queue| queue.backlog(config.linger))
+                let backlog = |number: usize| match self.queues.get(number) {
+                    Some(queue) if config.adaptive => queue.backlog(config.linger),
+                    Some(_) | None => 0,
                 };
                 self.selector.choose(
                     record.key,
@@ -632,6 +644,7 @@ impl TopicWriter {
             let tp = TopicPartition { topic: self.topic.name.clone(), partition };
             return Err(PushError::NoPartition { tp, partitions_count: self.queues.len() });
         };
+
         // A batch that lingers long may fill slowly, so a cached time would be too old.
         if self.lingers {
             self.writer.clock.invalidate();

@@ -75,11 +75,10 @@ impl PartitionSelector {
                 | Partitioner::Sticky,
                 _,
             ) => {
-                available[self.choose_sticky(
-                    bytes_len + RECORD_BYTES_MIN,
-                    available.len(),
-                    |nth| backlog(available[nth]),
-                )]
+                let bytes_len = bytes_len + RECORD_BYTES_MIN;
+                let nth =
+                    self.choose_sticky(bytes_len, available.len(), |nth| backlog(available[nth]));
+                available[nth]
             }
         }
     }
@@ -92,11 +91,15 @@ impl PartitionSelector {
     ) -> usize {
         self.sticky_bytes += bytes_len;
         // The clock is read only once per step.
-        let is_slow = self.sticky_bytes % STEP_BYTES < bytes_len
-            && std::mem::replace(&mut self.step_started, Instant::now()).elapsed() > SLOW;
+        let mut is_slow = false;
+        if self.sticky_bytes % STEP_BYTES < bytes_len {
+            let step_started = std::mem::replace(&mut self.step_started, Instant::now());
+            is_slow = step_started.elapsed() > SLOW;
+        }
         if self.sticky_index >= count || self.sticky_bytes > self.batch_bytes || is_slow {
             self.sticky_index = self.switch_partition(count, backlog);
-            (self.sticky_bytes, self.step_started) = (bytes_len, Instant::now());
+            self.sticky_bytes = bytes_len;
+            self.step_started = Instant::now();
         }
         self.sticky_index
     }

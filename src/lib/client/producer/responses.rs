@@ -22,8 +22,12 @@ impl Sender {
     ) {
         let response = match result {
             Ok(response) => response,
-            Err(failure) => return self.on_request_failed(&failure, batches),
+            Err(failure) => {
+                self.on_request_failed(&failure, batches);
+                return;
+            }
         };
+
         let mut partitions = BTreeMap::new();
         let mut endpoints = Vec::new();
         let has_response = response.is_some();
@@ -39,6 +43,7 @@ impl Sender {
                 }
             }
         }
+
         for (tp, batch) in batches {
             let partition = partitions.remove(&(tp.topic.as_str().to_owned(), tp.partition.get()));
             self.send_state(&tp).on_returned(batch.sequence);
@@ -150,8 +155,9 @@ impl Sender {
             }
             code if is_retriable(code) => {
                 let leader = &partition.current_leader;
-                if !self.client.update_leader(tp, leader.leader_id, leader.leader_epoch, endpoints)
-                {
+                let is_updated =
+                    self.client.update_leader(tp, leader.leader_id, leader.leader_epoch, endpoints);
+                if !is_updated {
                     self.request_refresh();
                 }
                 // This failure does not settle an earlier attempt whose response was lost.
@@ -179,7 +185,9 @@ impl Sender {
         if batch.is_part_of_in_doubt {
             send_state.clear_doubts();
         }
-        self.transactions.iter().for_each(|transactions| transactions.on_acknowledged(tp));
+        if let Some(transactions) = &self.transactions {
+            transactions.on_acknowledged(tp);
+        }
         *lock(&self.accumulator.retry_status.last_error) = None;
         batch.finish(tp, Ok(stored), &self.accumulator, &mut *self.on_delivery);
     }
@@ -196,7 +204,8 @@ impl Sender {
         batch.may_be_stored |= in_doubt;
         batch.in_doubt = in_doubt && self.identity != IdentityState::None;
         if batch.attempts > self.accumulator.config.retries {
-            return self.fail(tp, batch, failure);
+            self.fail(tp, batch, failure);
+            return;
         }
         *lock(&self.accumulator.retry_status.last_error) = Some(failure.duplicate());
         batch.failure = Some(failure.duplicate());
@@ -247,13 +256,16 @@ impl Sender {
             .collect_map();
         let message =
             rejected.values().flatten().next().cloned().or_else(|| partition.error_message.clone());
+
         let from = batch.sequence;
         let mut parts = batch
             .split(&self.accumulator, self.current_identity(), |nth| !rejected.contains_key(&nth));
-        let (Some(kept), Some(invalid)) = (parts.pop(), parts.pop()) else { return };
+        let Some(kept) = parts.pop() else { return };
+        let Some(invalid) = parts.pop() else { return };
         let send_state = self.send_state(tp);
         send_state.record_gap(from);
         send_state.requeue(kept);
+
         let failure =
             ClientError::broker(tp.to_string(), ErrorCode::from(partition.error_code), message);
         self.on_failure(tp, &failure);

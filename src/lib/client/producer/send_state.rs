@@ -130,9 +130,10 @@ impl PartitionSendState {
         self.last_acknowledged = Some(Instant::now());
         self.failing_since = None;
         self.last_error = None;
-        self.accepted_id = identity
-            .map(|identity| identity.id)
-            .filter(|_| self.is_in_flight() || self.has_batches());
+        self.accepted_id = match identity {
+            Some(identity) if self.is_in_flight() || self.has_batches() => Some(identity.id),
+            Some(_) | None => None,
+        };
         if self.acknowledged_end.is_none_or(|known| known.is_before(end)) {
             self.acknowledged_end = Some(end);
         }
@@ -286,7 +287,9 @@ impl PartitionSendState {
         let (old, kept) = std::mem::take(&mut self.retries).into_iter().partition(is_old);
         self.retries = kept;
         self.accepted_id = None;
-        self.failing_since.take_if(|_| self.retries.is_empty());
+        if self.retries.is_empty() {
+            self.failing_since = None;
+        }
         Vec::from(old)
     }
 }

@@ -152,7 +152,9 @@ pub(super) enum TaskResult {
 impl Drop for Sender {
     fn drop(&mut self) {
         self.accumulator.on_sender_stopped();
-        self.transactions.iter().for_each(|transactions| transactions.finish_adding_partitions());
+        if let Some(transactions) = &self.transactions {
+            transactions.finish_adding_partitions();
+        }
     }
 }
 
@@ -163,12 +165,15 @@ impl Sender {
         on_delivery: DeliveryCallback,
         transactions: Option<Arc<Transactions>>,
     ) -> Sender {
-        let identity =
-            match transactions.as_ref().and_then(|transactions| transactions.take_new_identity()) {
-                Some(identity) => IdentityState::Valid(identity),
-                None if accumulator.config.is_idempotent() => IdentityState::Needed,
-                None => IdentityState::None,
-            };
+        let new_identity = match &transactions {
+            Some(transactions) => transactions.take_new_identity(),
+            None => None,
+        };
+        let identity = match new_identity {
+            Some(identity) => IdentityState::Valid(identity),
+            None if accumulator.config.is_idempotent() => IdentityState::Needed,
+            None => IdentityState::None,
+        };
         Sender {
             client,
             accumulator,
@@ -204,8 +209,10 @@ impl Sender {
             }
             if is_closed {
                 self.fail_all(&ClientError::Closed("producer"));
-                return abort_open_transaction(self.transactions.take()).await;
+                abort_open_transaction(self.transactions.take()).await;
+                return;
             }
+
             let now = Instant::now();
             let age_max = self.client.config().metadata_age_max;
             let age_max = if accumulator.leaderless.load(Ordering::Acquire) {
@@ -217,15 +224,23 @@ impl Sender {
                 self.needs_refresh = true;
                 refreshed = now;
             }
+
             self.update_identity();
             let wake_at = self.dispatch(now).await.min(refreshed + age_max);
             self.refresh();
+
             let next_scan = self.next_scan;
+            let batch_opened = async {
+                wait_until(next_scan).await;
+                accumulator.opened.notified().await;
+            };
             tokio::select! {
-                () = async { wait_until(next_scan).await; accumulator.opened.notified().await } => (),
+                () = batch_opened => (),
                 () = accumulator.wake.notified() => self.is_urgent = true,
                 Some(result) = self.tasks.join_next() => {
-                    if let Ok(result) = result { self.on_task_result(result) }
+                    if let Ok(result) = result {
+                        self.on_task_result(result);
+                    }
                     while let Some(Ok(result)) = self.tasks.try_join_next() {
                         self.on_task_result(result);
                     }
@@ -256,9 +271,10 @@ impl Sender {
     /// Requests or adopts a new producer id if one is due.
     fn update_identity(&mut self) {
         if let Some(transactions) = &self.transactions {
-            if let Some(identity) =
-                self.is_settled().then(|| transactions.take_new_identity()).flatten()
-            {
+            if !self.is_settled() {
+                return;
+            }
+            if let Some(identity) = transactions.take_new_identity() {
                 self.adopt_identity(identity);
             }
             return;
@@ -266,6 +282,7 @@ impl Sender {
         if !self.needs_identity() {
             return;
         }
+
         self.identity = IdentityState::Requested;
         let client = self.client.clone();
         self.spawn(async move {
@@ -277,7 +294,8 @@ impl Sender {
                 .request(Target::Any, &request)
                 .class(ConnectionClass::Produce)
                 .retry(|response| response.error_code);
-            TaskResult::ProducerId(call.send().await.and_then(|response| {
+            let result = call.send().await;
+            TaskResult::ProducerId(result.and_then(|response| {
                 ClientError::check(|| "InitProducerId".to_owned(), response.error_code, None)?;
                 Ok(Identity {
                     id: response.producer_id,
@@ -291,9 +309,11 @@ impl Sender {
     /// Sends the ready batches, and returns when to call this again.
     async fn dispatch(&mut self, now: Instant) -> Instant {
         let forced = self.accumulator.flushing.load(Ordering::Acquire) > 0;
-        if self.accumulator.send_requested.swap(false, Ordering::AcqRel) {
+        let is_send_requested = self.accumulator.send_requested.swap(false, Ordering::AcqRel);
+        if is_send_requested {
             self.send_requested = Some(Instant::now());
         }
+
         let mut wake_at = now + Duration::from_secs(1);
         let mut ready: BTreeMap<BrokerId, (usize, Vec<(TopicPartition, Batch)>)> = BTreeMap::new();
         let mut to_add = BTreeSet::new();
@@ -307,23 +327,24 @@ impl Sender {
                 in_flight + ready.get(&broker).map_or(0, |(len, _)| len / REQUEST_BYTES)
                     < in_flight_max
             };
-            let mut open = self
-                .brokers
-                .iter_mut()
-                .filter(|(broker, node)| has_capacity(**broker, node.in_flight));
-            let Some(tp) =
-                scan.next().or_else(|| open.find_map(|(_, node)| node.deferred.pop_front()))
-            else {
-                break;
-            };
+            let mut next_tp = scan.next();
+            if next_tp.is_none() {
+                next_tp = self.take_deferred(has_capacity);
+            }
+            let Some(tp) = next_tp else { break };
+
             self.expire(&tp, now);
             // Race: the partition is empty here, and then the caller ends its transaction, begins
             // the next and pushes a record. That batch was not admitted and would be sent with the
             // old epoch, so it must wait for the next round.
             let has_batches = self.partitions.get(&tp).is_some_and(PartitionSendState::has_batches);
-            if has_batches && !self.admit(&tp, &mut to_add) {
-                continue;
+            if has_batches {
+                let is_admitted = self.admit(&tp, &mut to_add);
+                if !is_admitted {
+                    continue;
+                }
             }
+
             let Some(leader) = self.leader_of(&tp, now) else {
                 stall_cause = stall_cause.or_else(|| self.stall_cause(&tp, None, now));
                 if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) {
@@ -342,12 +363,13 @@ impl Sender {
                 self.brokers.entry(leader).or_default().deferred.push_back(tp);
                 continue;
             }
-            let next = match has_batches {
-                true => self.next_batch(&tp, leader, now, forced),
-                false if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) => {
-                    Next::Nothing
-                }
-                false => Next::Later,
+
+            let next = if has_batches {
+                self.next_batch(&tp, leader, now, forced)
+            } else if self.partitions.get(&tp).is_none_or(PartitionSendState::is_idle) {
+                Next::Nothing
+            } else {
+                Next::Later
             };
             if matches!(next, Next::Send(_) | Next::Later) && !self.is_urgent {
                 self.is_urgent = self
@@ -366,9 +388,12 @@ impl Sender {
                     stall_cause = stall_cause.or_else(|| self.stall_cause(&tp, Some(leader), now));
                 }
                 Next::Later => (),
-                Next::Nothing => drop(self.active.remove(&tp)),
+                Next::Nothing => {
+                    self.active.remove(&tp);
+                }
             }
         }
+
         if resumes {
             wake_at = if self.should_scan(now) { now } else { self.next_scan };
         } else {
@@ -376,6 +401,7 @@ impl Sender {
             *lock(&self.accumulator.retry_status.missing_topics) = self.missing_topics(now);
         }
         self.add_partitions(to_add);
+
         // A partition that sent a batch may have more, so the next round starts immediately.
         if !ready.is_empty() {
             wake_at = now;
@@ -384,6 +410,20 @@ impl Sender {
             self.send(broker, batches).await;
         }
         wake_at
+    }
+
+    /// Takes the longest waiting deferred partition of the first broker that has one and can take
+    /// another batch. `has_capacity` receives a broker and its number of requests in flight.
+    fn take_deferred(
+        &mut self,
+        has_capacity: impl Fn(BrokerId, usize) -> bool,
+    ) -> Option<TopicPartition> {
+        for (broker, node) in &mut self.brokers {
+            if has_capacity(*broker, node.in_flight) && !node.deferred.is_empty() {
+                return node.deferred.pop_front();
+            }
+        }
+        None
     }
 
     fn in_flight_max(&self) -> usize {
@@ -408,7 +448,9 @@ impl Sender {
     fn start_scan(&mut self, now: Instant) -> Vec<TopicPartition> {
         self.next_scan = now + self.scan_interval();
         self.is_urgent = false;
-        self.brokers.values_mut().for_each(|node| node.deferred.clear());
+        for node in self.brokers.values_mut() {
+            node.deferred.clear();
+        }
         let mut active: Vec<TopicPartition> = self.active.iter().cloned().collect();
         active.sort_by_cached_key(|tp| {
             self.partitions.get(tp).and_then(|send_state| send_state.last_sent)
@@ -438,7 +480,9 @@ impl Sender {
         match admission {
             Admission::Allowed => return true,
             Admission::Later => (),
-            Admission::NeedsAdding => drop(to_add.insert(tp.clone())),
+            Admission::NeedsAdding => {
+                to_add.insert(tp.clone());
+            }
             Admission::Rejected(error) if !send_state.is_in_flight() => {
                 self.fail_partition(tp, None, &error)
             }
@@ -448,11 +492,12 @@ impl Sender {
     }
 
     fn add_partitions(&mut self, partitions: BTreeSet<TopicPartition>) {
-        let Some(transactions) = self.transactions.clone().filter(|_| !partitions.is_empty())
-        else {
+        if partitions.is_empty() {
             return;
-        };
-        if !transactions.start_adding_partitions() {
+        }
+        let Some(transactions) = self.transactions.clone() else { return };
+        let has_started = transactions.start_adding_partitions();
+        if !has_started {
             return;
         }
         self.spawn(async move {
@@ -488,6 +533,7 @@ impl Sender {
         if let Some(at) = send_state.backoff_until.filter(|at| now < *at) {
             return Next::At(at);
         }
+
         send_state.unblock(identity);
         if send_state.has_retries_pending() || only_in_doubt {
             let is_blocked = send_state.is_blocked() || only_in_doubt;
@@ -502,6 +548,7 @@ impl Sender {
                 None => Next::Later,
             };
         }
+
         let last_sent = send_state.last_sent;
         let send_requested = self.send_requested;
         let due_at = |opened: Instant| match (linger, last_sent) {
@@ -524,123 +571,6 @@ impl Sender {
                 Next::Send(batch)
             }
         }
-    }
-
-    /// Sends batches to a broker, in requests of at most [`REQUEST_BYTES`] and `max.request.size`.
-    async fn send(&mut self, broker: BrokerId, batches: Vec<(TopicPartition, Batch)>) {
-        let mut request = Vec::new();
-        let mut bytes_len = 0;
-        for (tp, batch) in batches {
-            let is_full = bytes_len + batch.bytes.len()
-                > REQUEST_BYTES.min(self.accumulator.config.request_bytes_max);
-            if is_full && !request.is_empty() {
-                self.send_request(broker, std::mem::take(&mut request)).await;
-                bytes_len = 0;
-            }
-            bytes_len += batch.bytes.len();
-            request.push((tp, batch));
-        }
-        self.send_request(broker, request).await;
-    }
-
-    async fn send_request(&mut self, broker: BrokerId, batches: Vec<(TopicPartition, Batch)>) {
-        let acks = self.accumulator.config.acks;
-        let cluster = self.client.cluster();
-        let mut topics: BTreeMap<&TopicName, RequestTopicData> = BTreeMap::new();
-        let mut slots = Vec::with_capacity(batches.len());
-        let mut all_ids = true;
-        for (slot, (tp, batch)) in (0..).zip(&batches) {
-            let topic = topics.entry(&tp.topic).or_insert_with(|| {
-                let topic_id = self
-                    .partitions
-                    .get(tp)
-                    .and_then(PartitionSendState::pinned)
-                    .or_else(|| cluster.topic_id(&tp.topic))
-                    .unwrap_or(Uuid::ZERO);
-                RequestTopicData {
-                    name: tp.topic.as_str().to_owned(),
-                    topic_id,
-                    partition_data: Vec::new(),
-                }
-            });
-            all_ids &= topic.topic_id != Uuid::ZERO;
-            let records = Records::Elsewhere { slot, bytes_len: batch.bytes.len() };
-            topic.partition_data.push(RequestPartitionData { index: tp.partition.get(), records });
-            slots.push(batch.bytes.clone());
-        }
-        let request_timeout = self.client.config().request_timeout;
-        let request = ProduceRequest {
-            transactional_id: self
-                .transactions
-                .as_ref()
-                .map(|transactions| transactions.id().to_owned()),
-            acks: acks.wire(),
-            timeout_ms: i32::try_from(request_timeout.as_millis()).unwrap_or(i32::MAX),
-            topic_data: topics.into_values().collect(),
-        };
-        // Produce v13 identifies topics only by id.
-        let max_version = if all_ids { i16::MAX } else { 12 };
-        let max_version = self.transactions.as_ref().map_or(max_version, |transactions| {
-            max_version.min(transactions.produce_max_version())
-        });
-        let node = self.brokers.entry(broker).or_default();
-        node.in_flight += 1;
-        self.requests_in_flight += 1;
-        let number = node.next_sent;
-        node.next_sent += 1;
-        let connection = node.connection.clone().ok_or(ClientError::Closed("connection"));
-        let connection = match connection
-            .and_then(|connection| self.check_codec(&connection).map(|()| connection))
-        {
-            Ok(connection) => connection,
-            Err(error) => {
-                return self.on_task_result(TaskResult::Produced(
-                    broker,
-                    number,
-                    ProduceResult { result: Err(error), batches },
-                ));
-            }
-        };
-        if acks == Acks::None {
-            self.accumulator.unacknowledged.record(broker, &connection);
-            // A separate task sends it, so that a broker that stops reading does not delay the
-            // others.
-            self.spawn(async move {
-                let sent = connection.send_without_response(max_version, &request, slots).await;
-                TaskResult::Produced(
-                    broker,
-                    number,
-                    ProduceResult { result: sent.map(|()| None), batches },
-                )
-            });
-            return;
-        }
-        match connection.submit(max_version, &request, slots).await {
-            Err(error) => self.on_task_result(TaskResult::Produced(
-                broker,
-                number,
-                ProduceResult { result: Err(error), batches },
-            )),
-            Ok(pending) => {
-                self.spawn(async move {
-                    let result = connection
-                        .receive(pending)
-                        .await
-                        .map(|response| Some(with_topic_names(response, &request)));
-                    TaskResult::Produced(broker, number, ProduceResult { result, batches })
-                });
-            }
-        }
-    }
-
-    /// Checks for zstd support (KIP-110), because an older broker has no error code that would
-    /// explain the rejection.
-    fn check_codec(&self, connection: &Connection) -> Result<(), ClientError> {
-        let is_zstd = matches!(self.accumulator.config.compression, Codec::Zstd(_));
-        if is_zstd && connection.version::<ProduceRequest>(i16::MAX)? < ZSTD_VERSION {
-            return Err(connection.unsupported("zstd (requires Kafka 2.1 or later)".to_owned()));
-        }
-        Ok(())
     }
 
     /// Returns the partition's leader, if known. Fails its batches if the topic was recreated or
@@ -667,6 +597,7 @@ impl Sender {
             send_state.missing_since = None;
             return leader;
         }
+
         // Later batches wait as long as the first did, because the topic may reappear.
         let missing_since = *send_state.missing_since.get_or_insert(now);
         let waits_since = send_state.oldest().map(|oldest| oldest.max(missing_since));
@@ -709,27 +640,17 @@ impl Sender {
         if now < since + STALL_THRESHOLD {
             return None;
         }
-        match leader {
-            None => Some(ClientError::NoLeader { tp: tp.clone() }),
-            Some(leader) => {
-                self.brokers.get(&leader)?.failure.as_ref().map(ClientError::duplicate).or_else(
-                    || {
-                        let cause = "brokers need a controller to allocate one; set \
-                     enable.idempotence=false to produce without it"
-                            .to_owned();
-                        let is_missing = self.transactions.is_none()
-                            && matches!(self.identity, IdentityState::Requested);
-                        is_missing.then(|| {
-                            ClientError::broker(
-                                "cannot get a producer id",
-                                ErrorCode::RequestTimedOut,
-                                Some(cause),
-                            )
-                        })
-                    },
-                )
-            }
+        let Some(leader) = leader else { return Some(ClientError::NoLeader { tp: tp.clone() }) };
+        if let Some(failure) = &self.brokers.get(&leader)?.failure {
+            return Some(failure.duplicate());
         }
+        if self.transactions.is_some() || self.identity != IdentityState::Requested {
+            return None;
+        }
+        let cause = "brokers need a controller to allocate one; set enable.idempotence=false to \
+                     produce without it";
+        let code = ErrorCode::RequestTimedOut;
+        Some(ClientError::broker("cannot get a producer id", code, Some(cause.to_owned())))
     }
 
     /// Returns the number of requests in flight to a broker. If there is no connection, starts
@@ -741,8 +662,12 @@ impl Sender {
         }
         // With `acks=0`, closing the connection is the broker's only way to reject records, so the
         // leader may have changed.
-        self.needs_refresh |= node.connection.take().is_some();
-        if !std::mem::replace(&mut node.connecting, true) {
+        if node.connection.is_some() {
+            node.connection = None;
+            self.needs_refresh = true;
+        }
+        if !node.connecting {
+            node.connecting = true;
             let client = self.client.clone();
             self.spawn(async move {
                 let connected = client.connection_to(broker, ConnectionClass::Produce).await;
@@ -763,8 +688,9 @@ impl Sender {
         let wait = client.config().retry_delay();
         self.spawn(async move {
             let names: Vec<TopicName> = lock(&accumulator.topics).keys().cloned().collect();
+            let has_failed = client.refresh_metadata(Topics::Named(&names), false).await.is_err();
             // The delays keep a persistent failure from causing a tight loop.
-            if client.refresh_metadata(Topics::Named(&names), false).await.is_err() {
+            if has_failed {
                 tokio::time::sleep(wait).await;
             }
             accumulator.update(&client.cluster());
@@ -784,12 +710,14 @@ impl Sender {
         {
             return;
         }
+
         let leader = self.client.cluster().partition(tp).and_then(|partition| partition.leader);
         // After a failure, only the partition's own progress counts, and the full timeout starts at
         // that failure.
-        let node = leader
-            .filter(|_| send_state.retries().next().is_none())
-            .and_then(|leader| self.brokers.get(&leader));
+        let node = match leader {
+            Some(leader) if send_state.retries().next().is_none() => self.brokers.get(&leader),
+            Some(_) | None => None,
+        };
         let progress = send_state
             .last_acknowledged
             .max(send_state.failing_since)
@@ -797,6 +725,7 @@ impl Sender {
         if progress.is_some_and(|at| now < at + limit) {
             return;
         }
+
         let cause = self
             .stall_cause(tp, leader, now)
             .or_else(|| send_state.last_error.as_ref().map(ClientError::duplicate));
@@ -830,6 +759,7 @@ impl Sender {
             .into_iter()
             .map(|open| Batch::seal(open, None, Sequence::ZERO));
         expired.extend(unsent);
+
         for mut batch in expired {
             // The batch's last error explains more than the timeout.
             let batch_error = batch.failure.take().unwrap_or_else(|| error.duplicate());
@@ -851,8 +781,8 @@ impl Sender {
     /// Makes the open transaction abort-only after a failed record, and stops the partition of a
     /// gapless producer.
     pub(super) fn on_failure(&mut self, tp: &TopicPartition, error: &ClientError) {
-        if let (AfterFailure::Stop, Some(send_state)) =
-            (self.after_failure, self.partitions.get_mut(tp))
+        if self.after_failure == AfterFailure::Stop
+            && let Some(send_state) = self.partitions.get_mut(tp)
         {
             send_state.stop(error);
         }
@@ -939,19 +869,6 @@ async fn wait_until(deadline: Instant) {
     }
 }
 
-/// Fills in the topic names, which v13 responses omit. They come from the request, because the
-/// metadata may have changed since.
-fn with_topic_names(mut response: ProduceResponse, request: &ProduceRequest) -> ProduceResponse {
-    for topic in response.responses.iter_mut().filter(|topic| topic.name.is_empty()) {
-        if let Some(requested) =
-            request.topic_data.iter().find(|requested| requested.topic_id == topic.topic_id)
-        {
-            topic.name.clone_from(&requested.name);
-        }
-    }
-    response
-}
-
 /// Aborts the open transaction of a dropped producer, so that consumers need not wait for its
 /// timeout.
 async fn abort_open_transaction(transactions: Option<Arc<Transactions>>) {
@@ -972,6 +889,7 @@ enum Next {
     Nothing,
 }
 
+mod requests;
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]

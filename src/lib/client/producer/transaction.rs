@@ -116,6 +116,7 @@ impl Transactions {
             changed: Notify::new(),
         };
         transactions.init_producer_id().await?;
+
         let coordinator = client.coordinator_of(&transactions.coordinator_key()).await?;
         let connection = client.connection_to(coordinator, ConnectionClass::General).await?;
         let supports = |key: ApiKey, version| {
@@ -230,12 +231,15 @@ impl Transactions {
             v3_and_below_topics: by_topic(&items).into_iter().map(topic).collect(),
             ..AddPartitionsToTxnRequest::default()
         };
+
         self.state().is_registered = true;
+        let adding = self.send(ADD_PARTITIONS_OF_CLIENTS_MAX, &request, add_partitions_error);
         let added = tokio::select! {
             biased;
             () = self.wait_until(|state| state.abort_error.is_some()) => None,
-            added = self.send(ADD_PARTITIONS_OF_CLIENTS_MAX, &request, add_partitions_error) => Some(added),
+            added = adding => Some(added),
         };
+
         let mut state = self.state();
         match added {
             Some(Ok(_)) => state.partitions.extend(partitions),
@@ -267,7 +271,8 @@ impl Transactions {
     /// earlier records, because the brokers would commit only the later ones.
     pub(super) fn on_acknowledged(&self, tp: &TopicPartition) {
         let Some(id) = self.client.cluster().topic_id(&tp.topic) else { return };
-        if *self.state().topics.entry(tp.topic.clone()).or_insert(id) != id {
+        let first_id = *self.state().topics.entry(tp.topic.clone()).or_insert(id);
+        if first_id != id {
             let message =
                 "the topic was deleted and recreated after this transaction wrote to it".to_owned();
             self.fail(&ClientError::broker(
@@ -329,6 +334,7 @@ impl Transactions {
             state.needs_new_epoch = !committed;
             (state.identity, state.is_implicit)
         };
+
         let request = EndTxnRequest {
             transactional_id: self.id.clone(),
             producer_id: identity.id,
@@ -346,8 +352,11 @@ impl Transactions {
             .retry_codes(is_retriable)
             .send_tracked()
             .await;
-        let ended = result
-            .and_then(|response| self.check_code(&key, response.error_code).map(|()| response));
+        let ended = match result {
+            Ok(response) => self.check_code(&key, response.error_code).map(|()| response),
+            Err(error) => Err(error),
+        };
+
         let mut state = self.state();
         match ended {
             Ok(response) => {
@@ -419,6 +428,7 @@ impl Transactions {
         if offsets.is_empty() {
             return Ok(());
         }
+
         let (identity, is_implicit, ended_count) = {
             let mut state = self.state();
             state.is_registered = true;
@@ -426,6 +436,7 @@ impl Transactions {
             (state.identity, state.is_implicit, state.ended_count)
         };
         let _sending = SendingOffsets(self);
+
         let result = async {
             if !is_implicit {
                 let request = AddOffsetsToTxnRequest {
@@ -444,9 +455,12 @@ impl Transactions {
             let response = call.retry(offsets_error).retry_codes(is_retriable).send().await?;
             self.check_code(&key, offsets_error(&response))
         };
+
         let result = tokio::select! {
             biased;
-            () = self.wait_until(|state| state.ended_count != ended_count) => return Err(ClientError::Closed("transaction")),
+            () = self.wait_until(|state| state.ended_count != ended_count) => {
+                return Err(ClientError::Closed("transaction"));
+            }
             result = result => result,
         };
         if let Err(error) = &result {

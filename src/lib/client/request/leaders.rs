@@ -67,16 +67,12 @@ impl Client {
                 let client = self.clone();
                 let timeout = routing.time_left();
                 requests.spawn(async move {
-                    (
-                        partitions,
-                        client
-                            .request(Target::Broker(leader), &request)
-                            .total_timeout(timeout)
-                            .send()
-                            .await,
-                    )
+                    let call = client.request(Target::Broker(leader), &request);
+                    let response = call.total_timeout(timeout).send().await;
+                    (partitions, response)
                 });
             }
+
             while let Some(joined) = requests.join_next().await {
                 // The partitions of a task that panicked stay pending.
                 let Ok((partitions, response)) = joined else { continue };
@@ -86,7 +82,7 @@ impl Client {
                         // This includes a topic that was just deleted: the next metadata decides
                         // whether it exists.
                         Err(error) if error.is_retriable() => {
-                            drop(routing.last_errors.insert(tp, error))
+                            routing.last_errors.insert(tp, error);
                         }
                         result => {
                             routing.pending.remove(&tp);
@@ -95,19 +91,27 @@ impl Client {
                     }
                 }
             }
-            if !routing.back_off().await {
+
+            let should_retry = routing.back_off().await;
+            if !should_retry {
                 break;
             }
         }
+
         results.extend(routing.into_errors().into_iter().map(|(tp, error)| (tp, Err(error))));
         let omitted = |tp: &TopicPartition| {
             Err(ClientError::broker(tp.to_string(), ErrorCode::UnknownServerError, None))
         };
         let mut seen = BTreeSet::new();
-        let distinct = items.iter().map(|(tp, _)| tp).filter(|tp| seen.insert(*tp));
-        Ok(distinct
-            .map(|tp| (tp.clone(), results.remove(tp).unwrap_or_else(|| omitted(tp))))
-            .collect())
+        let mut ordered = Vec::new();
+        for (tp, _) in items {
+            let is_first = seen.insert(tp);
+            if is_first {
+                let result = results.remove(tp).unwrap_or_else(|| omitted(tp));
+                ordered.push((tp.clone(), result));
+            }
+        }
+        Ok(ordered)
     }
 }
 
@@ -163,24 +167,25 @@ impl Routing<'_> {
         if self.effect == Effect::Write {
             self.fail_recreated(&cluster);
         }
+
         let mut leaders: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
-        self.pending.retain(|tp| {
+        let missing_before = self.missing.len();
+        for tp in &self.pending {
             match cluster.partition(tp).map(|partition| partition.leader) {
                 Some(Some(leader)) => leaders.entry(leader).or_default().push(tp.clone()),
-                Some(None) => drop(
-                    self.last_errors.insert(tp.clone(), ClientError::NoLeader { tp: tp.clone() }),
-                ),
+                Some(None) => {
+                    self.last_errors.insert(tp.clone(), ClientError::NoLeader { tp: tp.clone() });
+                }
                 // Cached metadata may be older than the partition.
                 None if !is_fresh => {
-                    drop(self.last_errors.insert(tp.clone(), missing_error(&cluster, tp)))
+                    self.last_errors.insert(tp.clone(), missing_error(&cluster, tp));
                 }
-                None => {
-                    self.missing.push((tp.clone(), missing_error(&cluster, tp)));
-                    return false;
-                }
+                None => self.missing.push((tp.clone(), missing_error(&cluster, tp))),
             }
-            true
-        });
+        }
+        for (tp, _) in &self.missing[missing_before..] {
+            self.pending.remove(tp);
+        }
         Ok(leaders)
     }
 

@@ -61,18 +61,19 @@ impl SecretCache {
     pub async fn get(self: &Arc<Self>, source: &str, fetch: Fetch) -> Result<Secret, ClientError> {
         let now = Instant::now();
         let cached = self.0.borrow().usable(now).cloned();
-        if self.0.send_if_modified(|state| state.start_refresh(now)) {
+        let has_started = self.0.send_if_modified(|state| state.start_refresh(now));
+        if has_started {
             let cache = Arc::clone(self);
             let panicked = no_token(source, "internal error");
             let refresh = move || {
-                cache.finish_refresh(
-                    catch_unwind(AssertUnwindSafe(fetch)).unwrap_or_else(|_| Err(panicked.into())),
-                )
+                let fetched = catch_unwind(AssertUnwindSafe(fetch));
+                cache.finish_refresh(fetched.unwrap_or_else(|_| Err(panicked.into())));
             };
             if let Err(error) = spawn_detached("credentials", Box::new(refresh)) {
                 self.finish_refresh(Err(no_token(source, error).into()));
             }
         }
+
         if let Some(text) = cached {
             return Ok(Secret { text, cached_in: Some(Arc::clone(self)) });
         }
@@ -104,7 +105,9 @@ impl Secret {
     /// A cached secret may have been rotated, or have expired while the machine slept.
     pub fn invalidate(&self) -> bool {
         let Some(cache) = &self.cached_in else { return false };
-        cache.0.send_modify(|state| drop(state.issued.take_if(|issued| issued.text == self.text)));
+        cache.0.send_modify(|state| {
+            state.issued.take_if(|issued| issued.text == self.text);
+        });
         true
     }
 }
@@ -134,7 +137,10 @@ impl CacheState {
     fn finish_refresh(&mut self, now: Instant, result: Result<Issued, FetchError>) {
         self.is_refreshing = false;
         match result {
-            Ok(issued) => (self.issued, self.failure) = (Some(issued), None),
+            Ok(issued) => {
+                self.issued = Some(issued);
+                self.failure = None;
+            }
             Err(failure) => {
                 self.failure = Some((
                     now + FAILURE_BACKOFF.max(failure.retry_after.unwrap_or_default()),

@@ -65,7 +65,8 @@ impl SecretCommand {
         let source = self.to_string();
         let fetch = move || {
             let requested_at = Instant::now();
-            match command.run(timeout).and_then(|stdout| parse(&stdout).map_err(str::to_owned)) {
+            let stdout = command.run(timeout);
+            match stdout.and_then(|stdout| parse(&stdout).map_err(str::to_owned)) {
                 Ok((text, lifetime)) => Ok(Issued { text, requested_at, lifetime }),
                 Err(reason) => Err(FetchError {
                     retry_after: Some(FAILURE_BACKOFF),
@@ -73,10 +74,11 @@ impl SecretCommand {
                 }),
             }
         };
-        self.cache
-            .get(&source, Box::new(fetch))
-            .await
-            .inspect_err(|_| diagnostics.record_auth(&source, Some(failure)))
+        let secret = self.cache.get(&source, Box::new(fetch)).await;
+        if secret.is_err() {
+            diagnostics.record_auth(&source, Some(failure));
+        }
+        secret
     }
 
     /// Returns stdout, or why the program failed. Blocks.
@@ -84,13 +86,19 @@ impl SecretCommand {
         let mut child = self.spawn().map_err(|error| format!("cannot run it: {error}"))?;
         let mut stdout = Vec::new();
         let mut stderr = Vec::new();
-        let status = wait(&mut child, timeout, [&mut stdout, &mut stderr]).map_err(|error| {
-            let _ = child.kill().and_then(|()| child.wait());
-            error.to_string()
-        })?;
+        let status = match wait(&mut child, timeout, [&mut stdout, &mut stderr]) {
+            Ok(status) => status,
+            Err(error) => {
+                if child.kill().is_ok() {
+                    let _ = child.wait();
+                }
+                return Err(error.to_string());
+            }
+        };
         if status.success() {
             return String::from_utf8(stdout).map_err(|_| "its output is not UTF-8".to_owned());
         }
+
         // A script that traces its commands repeats its output on stderr.
         let stdout = String::from_utf8_lossy(&stdout);
         let secrets = stdout.lines().map(str::trim).filter(|line| !line.is_empty());

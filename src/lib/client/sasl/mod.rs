@@ -131,26 +131,27 @@ impl Credentials {
         provider: &'a CredentialProvider,
     ) -> Boxed<'a, Credentials> {
         Box::pin(async move {
-            Ok(match (config.mechanism, config.username.is_empty()) {
-                _ if provider.options.uses_iam(config) => {
-                    Credentials::Iam(IamSigner::new(address, &provider.options).await?)
+            if provider.options.uses_iam(config) {
+                let signer = IamSigner::new(address, &provider.options).await?;
+                return Ok(Credentials::Iam(signer));
+            }
+            match config.mechanism {
+                Some(LoginMechanism::OAuthBearer) => {
+                    let token = provider.token(config).await?;
+                    Ok(Credentials::Token(token))
                 }
-                (Some(LoginMechanism::OAuthBearer), _) => {
-                    Credentials::Token(provider.token(config).await?)
+                Some(LoginMechanism::Password(mechanism)) if !config.username.is_empty() => {
+                    let password = provider.password(config).await?;
+                    Ok(match mechanism {
+                        SaslMechanism::Plain => Credentials::Plain(password),
+                        SaslMechanism::Scram(mechanism) => Credentials::Scram(mechanism, password),
+                    })
                 }
-                (Some(LoginMechanism::Password(SaslMechanism::Plain)), false) => {
-                    Credentials::Plain(provider.password(config).await?)
+                Some(LoginMechanism::Password(_)) | None => {
+                    let has_command = provider.options.command.is_some();
+                    Err(ClientError::Usage(missing_properties(config, has_command)))
                 }
-                (Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism))), false) => {
-                    Credentials::Scram(mechanism, provider.password(config).await?)
-                }
-                (Some(LoginMechanism::Password(_)), true) | (None, _) => {
-                    return Err(ClientError::Usage(missing_properties(
-                        config,
-                        provider.options.command.is_some(),
-                    )));
-                }
-            })
+            }
         })
     }
 
@@ -161,7 +162,8 @@ impl Credentials {
             | Credentials::Scram(_, secret)
             | Credentials::Token(secret) => secret.invalidate(),
             Credentials::Iam(signer) => {
-                signer.credentials.output.as_ref().is_some_and(Secret::invalidate)
+                let Some(output) = &signer.credentials.output else { return false };
+                output.invalidate()
             }
         }
     }
@@ -211,14 +213,20 @@ async fn authenticate(
         Credentials::Token(token) => exchange.oauth_bearer(token.text.reveal().trim()).await,
         Credentials::Iam(signer) => exchange.iam(signer).await,
     };
+
     match result {
-        // The error is retriable, and the next connection gets new credentials.
-        Err(ClientError::Login { address, reason, .. }) if credentials.invalidate() => {
+        Err(ClientError::Login { address, user, reason }) => {
+            let may_get_newer = credentials.invalidate();
+            if !may_get_newer {
+                return Err(ClientError::Login { address, user, reason });
+            }
+            // The error is retriable, and the next connection gets new credentials.
             connection.diagnostics().record_connect(&address, None);
             return Err(ClientError::Disconnected { address, api: "SaslAuthenticate", reason });
         }
         result => result?,
     }
+
     // The last quarter is a margin for queued requests, because the broker checks the session when
     // it reads them.
     let due = exchange.lifetime.and_then(|lifetime| started.checked_add(lifetime / 4 * 3));
@@ -313,6 +321,7 @@ impl SaslExchange<'_> {
         if code == ErrorCode::None {
             return Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned());
         }
+
         let reason = response
             .error_message
             .filter(|text| !text.is_empty())
@@ -388,8 +397,12 @@ mod tests {
         })
         .await;
         tokio::select! {
-            errors = futures_util::future::join_all([&connection; 4].map(call_until_error)) => panic!("{errors:?}"),
-            () = broker.wait_for(ApiKey::SaslAuthenticate, 3) => assert!(started.elapsed() >= REAUTH_INTERVAL_MIN * 2),
+            errors = futures_util::future::join_all([&connection; 4].map(call_until_error)) => {
+                panic!("{errors:?}")
+            }
+            () = broker.wait_for(ApiKey::SaslAuthenticate, 3) => {
+                assert!(started.elapsed() >= REAUTH_INTERVAL_MIN * 2)
+            }
         }
         // There was time for thousands of requests, but none may be sent in an expired session.
         assert!(broker.received(ApiKey::Metadata) < 100);

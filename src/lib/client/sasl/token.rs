@@ -54,8 +54,8 @@ impl CredentialProvider {
     pub async fn token(&self, config: &SecurityConfig) -> Result<Secret, ClientError> {
         let Some(url) = &config.oauth.endpoint else { return self.password_as_token(config).await };
         if let Some(path) = url.strip_prefix("file:") {
-            return validate(&text::read(path).map_err(|error| no_token(url, error))?, url)
-                .map(Secret::new);
+            let token = text::read(path).map_err(|error| no_token(url, error))?;
+            return validate(&token, url).map(Secret::new);
         }
         let oauth = config.oauth.clone();
         let endpoint = url.clone();
@@ -78,10 +78,11 @@ impl CredentialProvider {
         };
         let token = self.password(config).await?;
         let source = command.to_string();
-        validate(token.text.reveal(), &source).inspect_err(|_| {
+        if let Err(error) = validate(token.text.reveal(), &source) {
             token.invalidate();
             self.options.diagnostics.record_auth(&source, Some(AuthFailure::Command));
-        })?;
+            return Err(error);
+        }
         Ok(token)
     }
 }
@@ -116,6 +117,7 @@ fn request_token(
     if id.is_empty() || secret.is_empty() {
         return Err(ClientError::Usage(NO_CLIENT_CREDENTIALS).into());
     }
+
     let encoded =
         |text: &str| if oauth.is_url_encoded { form_encoded(text) } else { text.to_owned() };
     let authorization =
@@ -130,13 +132,17 @@ fn request_token(
         ("accept", Password::new("application/json")),
         ("authorization", Password::new(authorization)),
     ];
+
     let security = SecurityConfig { trusted: oauth.trusted.clone(), ..SecurityConfig::default() };
     let endpoints = vec![HttpEndpoint { url: url.to_owned(), headers }];
-    let http = HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref())
-        .map_err(|error| {
-            diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
-            no_token(url, error)
-        })?;
+    let http =
+        match HttpClient::with_proxy(endpoints, &security, HTTP_POLICY, options.proxy.as_ref()) {
+            Ok(http) => http,
+            Err(error) => {
+                diagnostics.record_connect(url, Some(ConnectFailure::TrustStore));
+                return Err(no_token(url, error).into());
+            }
+        };
     let response = http.send(
         &Method::POST,
         "",
@@ -144,6 +150,7 @@ fn request_token(
     );
     diagnostics.record_connect(url, response.as_ref().err().and_then(ConnectFailure::from_io));
     let response = response.map_err(|error| no_token(url, error))?;
+
     let status = response.status;
     let body = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
     if !status.is_success() {
@@ -153,15 +160,17 @@ fn request_token(
         });
         // Only these statuses reject the credentials (RFC 6749, section 5.2). Any other may come
         // from a proxy during an outage.
-        let error = match status.as_u16() {
-            400 | 401 if !client_secret.invalidate() => {
-                diagnostics.record_auth(url, Some(AuthFailure::TokenEndpoint));
-                ClientError::Login { address: url.to_owned(), user: id.to_owned(), reason }
-            }
-            _ => no_token(url, reason),
+        let is_rejected = matches!(status.as_u16(), 400 | 401);
+        let may_retry = if is_rejected { client_secret.invalidate() } else { true };
+        let error = if may_retry {
+            no_token(url, reason)
+        } else {
+            diagnostics.record_auth(url, Some(AuthFailure::TokenEndpoint));
+            ClientError::Login { address: url.to_owned(), user: id.to_owned(), reason }
         };
         return Err(FetchError { error: Box::new(error), retry_after: response.retry_after });
     }
+
     let text = validate(
         body["access_token"]
             .as_str()

@@ -39,12 +39,14 @@ pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
     if unsupported_identity_option(jaas).is_some() {
         return None;
     }
+
     let mut properties: BTreeMap<&str, String> = OAUTH_OPTIONS
         .iter()
         .filter_map(|(key, names)| {
             Some((*key, names.iter().find_map(|name| options.get(name))?.clone()))
         })
         .collect_map();
+
     // A module that sets any part of the identity replaces all of it.
     let identity = [
         "sasl.oauthbearer.client.id",
@@ -53,11 +55,14 @@ pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
         "sasl.username",
     ];
     if identity.iter().any(|key| properties.contains_key(key)) {
-        let provider = properties
-            .contains_key("sasl.password")
-            .then_some("sasl.oauthbearer.token.endpoint.url");
-        identity.into_iter().chain(provider).for_each(|key| _ = properties.entry(key).or_default());
+        if properties.contains_key("sasl.password") {
+            properties.entry("sasl.oauthbearer.token.endpoint.url").or_default();
+        }
+        for key in identity {
+            properties.entry(key).or_default();
+        }
     }
+
     // As in Strimzi, a token file takes precedence over a token and over the token endpoint.
     if let Some(path) = options.get(TOKEN_FILE_OPTION).filter(|path| !path.is_empty()) {
         properties.insert(
@@ -65,6 +70,7 @@ pub fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
             format!("file:{}", std::path::absolute(path).ok()?.display()),
         );
     }
+
     let extension =
         |(name, value): (&&str, &String)| Some(format!("{}={value}", extension_name(name)?));
     let extensions: Vec<String> = options.iter().filter_map(extension).collect();
@@ -112,9 +118,9 @@ impl SecurityConfig {
         self.password = Password::new(options.remove("password")?);
         self.is_delegated =
             options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        self.mechanism.take_if(|mechanism| {
-            *mechanism == LoginMechanism::OAuthBearer && !text.contains("OAuth")
-        });
+        if self.mechanism == Some(LoginMechanism::OAuthBearer) && !text.contains("OAuth") {
+            self.mechanism = None;
+        }
         if text.contains("PlainLoginModule") {
             self.mechanism.get_or_insert(LoginMechanism::Password(SaslMechanism::Plain));
         }

@@ -59,7 +59,8 @@ pub fn entries(file: &[u8]) -> Option<Vec<Entry<'_>>> {
             certificates,
         });
     }
-    input.take(DIGEST_BYTES).map(|_| entries)
+    input.take(DIGEST_BYTES)?;
+    Some(entries)
 }
 
 /// Returns whether the file is intact and was written with `password`.
@@ -86,8 +87,12 @@ pub fn decrypt_key(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
 
 fn digest(password: &str, parts: &[&[u8]]) -> [u8; DIGEST_BYTES] {
     let mut digest = Sha1::new();
-    password.encode_utf16().for_each(|unit| digest.update(unit.to_be_bytes()));
-    parts.iter().for_each(|part| digest.update(part));
+    for unit in password.encode_utf16() {
+        digest.update(unit.to_be_bytes());
+    }
+    for part in parts {
+        digest.update(part);
+    }
     digest.finalize().into()
 }
 

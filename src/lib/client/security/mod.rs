@@ -102,7 +102,11 @@ impl OAuthConfig {
         let is_http = ["https://", "http://"].iter().any(|scheme| url.starts_with(scheme));
         let has_credentials = url.split('/').nth(2).is_some_and(|host| host.contains('@'));
         let is_valid = url.is_empty() || url.starts_with("file:/") || (is_http && !has_credentials);
-        is_valid.then(|| self.endpoint = (!url.is_empty()).then(|| url.to_owned()))
+        if !is_valid {
+            return None;
+        }
+        self.endpoint = (!url.is_empty()).then(|| url.to_owned());
+        Some(())
     }
 
     /// Sets the SASL extensions. Returns `None` if an item is `None`, or has a key or value that

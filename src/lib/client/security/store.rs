@@ -143,10 +143,12 @@ impl KeyStore {
             Content::Pem(pem) => (pem_certificates(&pem).map_err(failed)?, pem_key()?),
             Content::Certificate(der) => (vec![der.into()], pem_key()?),
         };
+
         let key = trust::provider()
             .key_provider
             .load_private_key(key)
             .map_err(|_| failed(UNSUPPORTED_KEY.to_owned()))?;
+
         // rustls does not make this check for an X.509 v1 certificate.
         let own = certificates
             .first()
@@ -202,6 +204,7 @@ impl KeyStore {
         if let Ok(key) = PrivateKeyDer::from_pem_slice(pem.as_bytes()) {
             return Ok(key);
         }
+
         // The PEM parser skips labels that it does not know.
         let encrypted = PrivatePkcs8KeyDer::from_pem_slice(
             pem.replace(ENCRYPTED, "PRIVATE KEY-----").as_bytes(),
@@ -263,6 +266,7 @@ impl StoreSource {
                 ));
             }
         };
+
         if bytes.starts_with(&jks::MAGIC) {
             return Ok(Content::Jks(bytes));
         }
@@ -274,6 +278,7 @@ impl StoreSource {
             Some(Tag::Sequence) => return Ok(Content::Certificate(bytes)),
             _ => (),
         }
+
         let text = match text::decode(&bytes) {
             Ok(text) => text,
             // Text outside the PEM blocks may have any encoding (RFC 7468, section 2).

@@ -41,7 +41,8 @@ pub async fn connect_tls_with(
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     let name = ServerName::try_from(host).map_err(|error| invalid_input(error, address))?;
-    TlsConnector::from(Arc::new(tls_config(config, provider)?)).connect(name, stream).await
+    let tls = tls_config(config, provider)?;
+    TlsConnector::from(Arc::new(tls)).connect(name, stream).await
 }
 
 /// Loads the truststore and the keystore.
@@ -68,10 +69,8 @@ struct ServerVerifier {
 
 impl ServerVerifier {
     fn new(config: &SecurityConfig) -> io::Result<ServerVerifier> {
-        Ok(ServerVerifier {
-            trusted: (!config.any_certificate).then(|| config.trusted.read()).transpose()?,
-            any_name: config.any_name,
-        })
+        let trusted = if config.any_certificate { None } else { Some(config.trusted.read()?) };
+        Ok(ServerVerifier { trusted, any_name: config.any_name })
     }
 }
 
@@ -185,9 +184,11 @@ fn verify_name(
     let Some(certificate) = trust::parsed(end_entity).filter(names_no_host) else {
         return verify_server_name(&ParsedCertificate::try_from(end_entity)?, host);
     };
-    let presented =
-        certificate.subject().iter_common_name().last().filter(|_| allows_common_name());
-    let presented = presented.and_then(|name| str::from_utf8(name.as_slice()).ok());
+
+    let presented = match certificate.subject().iter_common_name().last() {
+        Some(name) if allows_common_name() => str::from_utf8(name.as_slice()).ok(),
+        Some(_) | None => None,
+    };
     match (presented, host) {
         (Some(name), ServerName::DnsName(host)) if matches_host(name, host.as_ref()) => Ok(()),
         _ => {

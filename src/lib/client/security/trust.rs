@@ -128,9 +128,10 @@ impl TrustedCertificates {
                 && may_sign
                 && verify_signature(&authority, algorithms().all, message, signature)
         };
-        match self.all().any(has_signed) {
-            true => verify_dates(&certificate, now),
-            false => Err(CertificateError::UnknownIssuer.into()),
+        if self.all().any(has_signed) {
+            verify_dates(&certificate, now)
+        } else {
+            Err(CertificateError::UnknownIssuer.into())
         }
     }
 }
@@ -149,9 +150,10 @@ pub fn verify_tls12(
         .iter()
         .find(|(scheme, _)| *scheme == signed.scheme)
         .map_or(&[][..], |(_, algorithms)| algorithms);
-    match verify_signature(&certificate, of_scheme, message, signed.signature()) {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    if verify_signature(&certificate, of_scheme, message, signed.signature()) {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
     }
 }
 

@@ -414,9 +414,9 @@ fn follower_error_falls_back_to_the_leader() {
         fetches.values_mut().for_each(|fetch| fetch.is_follower = true);
         fetcher.on_fetched(broker, fetches, result);
         assert!(fetcher.shared.next_event().is_none());
-        assert!(
-            fetcher.shared.state().partitions.values().all(|assigned| assigned.pending_seek.is_none() && assigned.fetch_failure.is_none())
-        );
+        assert!(fetcher.shared.state().partitions.values().all(|assigned| {
+            assigned.pending_seek.is_none() && assigned.fetch_failure.is_none()
+        }));
         assert_eq!(fetcher.replicas.rack("r", Instant::now()), "");
     }
 }

@@ -165,9 +165,12 @@ fn claims(
         let (owned, generation) = previous(member);
         for tp in owned {
             match best.get_mut(&tp) {
-                None => drop(best.insert(tp, (generation, Some(member.id.clone())))),
+                None => {
+                    best.insert(tp, (generation, Some(member.id.clone())));
+                }
                 Some((newest, owner)) if *newest < generation => {
-                    (*newest, *owner) = (generation, Some(member.id.clone()))
+                    *newest = generation;
+                    *owner = Some(member.id.clone());
                 }
                 Some((newest, owner)) if *newest == generation => *owner = None,
                 Some(_) => (),
@@ -197,6 +200,7 @@ fn sticky(
             )
         })
         .collect_map();
+
     let mut unassigned: Vec<TopicPartition> = Vec::new();
     for (topic, count) in topics {
         let Some(subscribers) =
@@ -206,11 +210,14 @@ fn sticky(
         };
         for tp in partitions(topic, *count) {
             match claims.get(&tp).filter(|owner| subscribers.contains(&owner.as_str())) {
-                Some(owner) => drop(assignment.entry(owner.clone()).or_default().insert(tp)),
+                Some(owner) => {
+                    assignment.entry(owner.clone()).or_default().insert(tp);
+                }
                 None => unassigned.push(tp),
             }
         }
     }
+
     // Partitions with the fewest subscribers are assigned first.
     unassigned.order_by_key(|tp| subscribers.get(&tp.topic).map_or(0, Vec::len));
     for tp in unassigned {
@@ -235,23 +242,35 @@ fn balance(subscribers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assig
         by_load.order_by_key(|member| {
             std::cmp::Reverse(assignment.get(member).map_or(0, BTreeSet::len))
         });
-        let step = by_load.iter().find_map(|from| {
-            let owned = assignment.get(from)?;
-            // The last partitions move first, so that a member keeps its lowest ones, as with the
-            // other assignors.
-            let mut topic = None;
-            owned.iter().rev().filter(|tp| topic.replace(&tp.topic) != Some(&tp.topic)).find_map(
-                |tp| {
-                    let to = least_loaded(subscribers.get(&tp.topic), assignment)?;
-                    let gain = assignment.get(&to).map_or(0, BTreeSet::len) + 1 < owned.len();
-                    gain.then(|| (from.clone(), to, tp.clone()))
-                },
-            )
-        });
-        let Some((from, to, tp)) = step else { return };
-        assignment.entry(from).or_default().remove(&tp);
+        let step =
+            by_load.iter().find_map(|from| Some((from, next_move(from, subscribers, assignment)?)));
+        let Some((from, (to, tp))) = step else { return };
+        assignment.entry(from.clone()).or_default().remove(&tp);
         assignment.entry(to).or_default().insert(tp);
     }
+}
+
+/// Returns a member with at least two partitions fewer than `from`, and a partition to give it.
+fn next_move(
+    from: &str,
+    subscribers: &BTreeMap<&TopicName, Vec<&str>>,
+    assignment: &Assignment,
+) -> Option<(String, TopicPartition)> {
+    let owned = assignment.get(from)?;
+    let mut last_topic = None;
+    // The last partitions move first, so that a member keeps its lowest ones, as with the other
+    // assignors.
+    for tp in owned.iter().rev() {
+        if last_topic == Some(&tp.topic) {
+            continue;
+        }
+        last_topic = Some(&tp.topic);
+        let Some(to) = least_loaded(subscribers.get(&tp.topic), assignment) else { continue };
+        if assignment.get(&to).map_or(0, BTreeSet::len) + 1 < owned.len() {
+            return Some((to, tp.clone()));
+        }
+    }
+    None
 }
 
 /// Withholds the partitions that another member must revoke first. They are assigned in the next

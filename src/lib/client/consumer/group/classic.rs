@@ -82,6 +82,7 @@ impl Protocol for ClassicProtocol {
     async fn heartbeat(&mut self) -> Result<Duration, Interrupt> {
         self.member.check_poll_interval().await?;
         let result = self.send_heartbeat().await;
+
         let member = &mut self.member;
         let heartbeats = &mut self.heartbeats;
         let interval = member.shared.config.heartbeat_interval;
@@ -104,15 +105,17 @@ impl Protocol for ClassicProtocol {
             }
             Err(interrupt) => return Err(interrupt),
         }
+
         if heartbeats.last_topic_check.elapsed() >= member.client.config().metadata_age_max {
             heartbeats.last_topic_check = Instant::now();
             // The check must be short, because it delays the next heartbeat.
-            if tokio::time::timeout(session_timeout / 3, self.have_topics_changed()).await
-                == Ok(true)
-            {
+            let has_changed =
+                tokio::time::timeout(session_timeout / 3, self.have_topics_changed()).await;
+            if has_changed == Ok(true) {
                 return Err(Interrupt::Rebalance);
             }
         }
+
         // The first failure may have used up most of the session, so its retry comes early.
         Ok(if self.heartbeats.failures == 1 {
             interval.min(self.member.client.config().retry_delay())
@@ -132,13 +135,11 @@ impl Protocol for ClassicProtocol {
 
 impl ClassicProtocol {
     pub fn new(member: Member) -> ClassicProtocol {
-        let previous = BTreeSet::new();
-        let topics = BTreeSet::new();
         ClassicProtocol {
             member,
-            previous,
+            previous: BTreeSet::new(),
             leader_topics: None,
-            topics,
+            topics: BTreeSet::new(),
             join_connection: ConnectionSlot::default(),
             heartbeats: Heartbeats::new(),
         }
@@ -159,11 +160,13 @@ impl ClassicProtocol {
             self.revoke(self.member.owned.clone()).await?;
         }
         self.topics = self.subscribed_topics().await.map_err(Interrupt::Retriable)?;
+
         let may_be_restart = self.member.id.is_empty() && self.member.instance_id().is_some();
         let joined = self.join_group().await?;
         self.member.id = joined.member_id.clone();
         self.member.epoch = Some(joined.generation_id);
         self.member.publish();
+
         let protocol = joined.protocol_name.clone().unwrap_or_default();
         // The assignor that the group chose decides this. It can be eager although this member
         // prefers a cooperative one, or vice versa.
@@ -175,6 +178,7 @@ impl ClassicProtocol {
             Vec::new()
         };
         let may_be_stale = may_be_restart && assignments.is_empty();
+
         let request = SyncGroupRequest {
             group_id: self.member.group.clone(),
             generation_id: joined.generation_id,
@@ -193,6 +197,7 @@ impl ClassicProtocol {
                 source,
             })
         })?;
+
         if may_be_stale && !self.is_current(&assigned).await {
             // Rejoining causes a rebalance even on a follower, because its subscription now
             // includes a generation and so has changed.
@@ -209,6 +214,7 @@ impl ClassicProtocol {
         if !assigned.iter().all(|tp| self.topics.contains(&tp.topic)) {
             return false;
         }
+
         let admin = self.member.client.admin();
         // The leader checks the topics of all members.
         let topics = self
@@ -230,12 +236,11 @@ impl ClassicProtocol {
         else {
             return true;
         };
+
         let mut owned_counts: BTreeMap<&TopicName, usize> = BTreeMap::new();
-        group
-            .members
-            .iter()
-            .flat_map(|member| &member.assigned)
-            .for_each(|tp| *owned_counts.entry(&tp.topic).or_default() += 1);
+        for tp in group.members.iter().flat_map(|member| &member.assigned) {
+            *owned_counts.entry(&tp.topic).or_default() += 1;
+        }
         counts.iter().all(|(topic, count)| owned_counts.get(topic).unwrap_or(&0) >= count)
     }
 
@@ -270,6 +275,7 @@ impl ClassicProtocol {
                 protocols: config.assignors.iter().map(protocol).collect(),
                 reason: None,
             };
+
             let response = self.send_delayed(&request).await?;
             if ErrorCode::from(response.error_code) != ErrorCode::MemberIdRequired {
                 return self.check(response.error_code).map(|()| response);
@@ -290,9 +296,8 @@ impl ClassicProtocol {
         let connection = client.dedicated_connection(&self.join_connection, coordinator).await?;
         let timeout = shared.config.poll_interval_max + client.config().request_timeout;
         let response = async {
-            connection
-                .receive(connection.submit(i16::MAX, request, Vec::new()).await?.timeout(timeout))
-                .await
+            let pending = connection.submit(i16::MAX, request, Vec::new()).await?;
+            connection.receive(pending.timeout(timeout)).await
         };
         tokio::select! {
             response = response => response,
@@ -390,6 +395,7 @@ impl ClassicProtocol {
             .filter_map(|name| TopicName::new(name).ok())
             .collect();
         let counts = self.partition_counts(topics).await?;
+
         let assignor = Assignor::parse(protocol).unwrap_or(Assignor::Range);
         let assignment = if joined.skip_assignment {
             BTreeMap::new()
@@ -438,12 +444,11 @@ impl ClassicProtocol {
     /// Returns whether the subscribed topics have changed or, on the leader, the partition count of
     /// any member's topic.
     async fn have_topics_changed(&self) -> bool {
-        let has_changed = self.subscribed_topics().await.is_ok_and(|topics| topics != self.topics);
+        let topics = self.subscribed_topics().await;
+        let has_changed = topics.is_ok_and(|topics| topics != self.topics);
         let Some(before) = &self.leader_topics else { return has_changed };
-        self.partition_counts(before.keys().cloned().collect())
-            .await
-            .is_ok_and(|counts| counts != *before)
-            || has_changed
+        let counts = self.partition_counts(before.keys().cloned().collect()).await;
+        has_changed || counts.is_ok_and(|counts| counts != *before)
     }
 
     /// Revokes and adds partitions. Unless the assignment `is_complete`, more may follow once other
@@ -466,6 +471,7 @@ impl ClassicProtocol {
                 .await
                 .map_err(Interrupt::Retriable)?;
         }
+
         let must_rejoin = !revoked.is_empty();
         self.revoke(revoked).await?;
         self.previous.clone_from(&assigned);
@@ -484,11 +490,8 @@ impl ClassicProtocol {
             return Ok(());
         }
         let deadline = self.member.begin_revocation(revoked.clone());
-        while self
-            .member
-            .needs_heartbeat(self.member.shared.config.heartbeat_interval, deadline)
-            .await?
-        {
+        let interval = self.member.shared.config.heartbeat_interval;
+        while self.member.needs_heartbeat(interval, deadline).await? {
             if let Err(Interrupt::Retriable(_)) = self.send_heartbeat().await {
                 self.member.client.forget_coordinator(&self.member.group);
             }
@@ -590,9 +593,10 @@ mod tests {
         let mut protocol = protocol(client);
         let tp = protocol.member.shared.add_missing_partition();
         assert!(protocol.heartbeat().await.is_ok());
-        assert!(
-            matches!(protocol.member.shared.next_event(), Some(Event::Assigned(tps)) if tps.contains(&tp))
-        );
+        assert!(matches!(
+            protocol.member.shared.next_event(),
+            Some(Event::Assigned(tps)) if tps.contains(&tp)
+        ));
     }
 
     #[tokio::test]
@@ -625,7 +629,9 @@ mod tests {
         shared.state().coordinator_failure = Some((Instant::now(), ClientError::Usage("obsolete")));
         tokio::select! {
             _ = protocol.join_group() => panic!("the join is delayed"),
-            () = broker.wait_for(ApiKey::Metadata, 4) => assert!(shared.state().coordinator_failure.is_none()),
+            () = broker.wait_for(ApiKey::Metadata, 4) => {
+                assert!(shared.state().coordinator_failure.is_none())
+            }
         }
     }
 

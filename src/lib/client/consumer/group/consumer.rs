@@ -70,13 +70,15 @@ impl Protocol for ConsumerProtocol {
         if let Some(target) = self.target.take() {
             return self.reconcile(target).await;
         }
+
         self.member.shared.reassign_recovered(&self.member.client.cluster());
         let is_new = self.joined.elapsed() <= 2 * self.interval;
-        if !self.member.is_announced
-            && (!is_new || !self.member.owned.is_empty())
-            && self.is_settled().await
-        {
-            self.member.announce();
+        let may_announce = !self.member.is_announced && (!is_new || !self.member.owned.is_empty());
+        if may_announce {
+            let is_settled = self.is_settled().await;
+            if is_settled {
+                self.member.announce();
+            }
         }
         Ok(if is_new && !self.member.is_announced {
             self.interval.min(INITIAL_INTERVAL)
@@ -99,14 +101,12 @@ impl ConsumerProtocol {
         // On a command line, an id with a leading dash would look like a flag.
         member.id = random_member_id().replacen('-', "m", 1);
         member.shared.state().is_assigned_by_id = true;
-        let interval = Duration::ZERO;
-        let joined = Instant::now();
         ConsumerProtocol {
             member,
-            interval,
+            interval: Duration::ZERO,
             topic_ids: TopicIds::new(),
             target: None,
-            joined,
+            joined: Instant::now(),
             needs_full_heartbeat: true,
         }
     }
@@ -117,12 +117,9 @@ impl ConsumerProtocol {
     async fn is_settled(&self) -> bool {
         let Member { client, group, subscribed, owned, .. } = &self.member;
         // The request must be short, because it delays the next heartbeat.
-        match tokio::time::timeout(
-            RESPONSE_TIMEOUT + client.latency_allowance(),
-            client.admin().describe_group(group),
-        )
-        .await
-        {
+        let timeout = RESPONSE_TIMEOUT + client.latency_allowance();
+        let described = tokio::time::timeout(timeout, client.admin().describe_group(group)).await;
+        match described {
             // Members that reconcile other topics do not matter.
             Ok(Ok(group)) if group.state == "Reconciling" => {
                 let mut all = group.members.iter().flat_map(|member| {
@@ -145,6 +142,7 @@ impl ConsumerProtocol {
         let (assigned, topic_ids) =
             self.resolve_names(&target).await.map_err(Interrupt::Retriable)?;
         let has_unresolved = topic_ids.len() < target.len();
+
         let is_kept = |tp: &TopicPartition| {
             assigned.contains(tp) && topic_ids.get(&tp.topic) == self.topic_ids.get(&tp.topic)
         };
@@ -153,6 +151,7 @@ impl ConsumerProtocol {
         if !revoked.is_empty() {
             self.revoke(&revoked).await?;
         }
+
         let added = self.member.visible(&(&assigned - &self.member.owned));
         self.member.owned = assigned;
         self.topic_ids = topic_ids;
@@ -162,6 +161,7 @@ impl ConsumerProtocol {
             self.member.is_announced = false;
             self.member.shared.assign(added, &self.topic_ids);
         }
+
         self.send_heartbeat(HeartbeatKind::Acknowledge).await?;
         if has_unresolved && self.target.is_none() {
             // The topic was just created and will appear in the metadata.
@@ -217,6 +217,7 @@ impl ConsumerProtocol {
             self.member.refresh_metadata().await?;
             names = cached_names();
         }
+
         let mut assigned = BTreeSet::new();
         let mut topic_ids = TopicIds::new();
         for topic in target {
@@ -241,6 +242,7 @@ impl ConsumerProtocol {
             // From now on, closing the consumer must leave the group.
             self.member.publish();
         }
+
         let call = client
             .request(Target::Broker(coordinator), &request)
             .timeout(self.timeout(), "group.consumer.heartbeat.interval.ms");
@@ -284,15 +286,17 @@ impl ConsumerProtocol {
             request.rack_id = member.rack();
             request.rebalance_timeout_ms = millis(member.shared.config.poll_interval_max);
             request.server_assignor.clone_from(&member.shared.config.remote_assignor);
-            (request.subscribed_topic_names, request.subscribed_topic_regex) =
-                match &member.subscribed {
-                    Subscribed::Topics(topics) => {
-                        (Some(topics.iter().map(ToString::to_string).collect()), None)
-                    }
-                    // The coordinator matches the pattern, also against topics that are created
-                    // later.
-                    Subscribed::Pattern(pattern) => (Some(Vec::new()), Some(pattern.to_string())),
-                };
+            match &member.subscribed {
+                Subscribed::Topics(topics) => {
+                    request.subscribed_topic_names =
+                        Some(topics.iter().map(ToString::to_string).collect());
+                }
+                // The coordinator matches the pattern, also against topics that are created later.
+                Subscribed::Pattern(pattern) => {
+                    request.subscribed_topic_names = Some(Vec::new());
+                    request.subscribed_topic_regex = Some(pattern.to_string());
+                }
+            }
         }
         if self.needs_full_heartbeat || kind == HeartbeatKind::Acknowledge {
             request.topic_partitions = Some(self.owned_by_id());
@@ -323,7 +327,8 @@ impl ConsumerProtocol {
         if self.member.epoch.is_none() {
             self.joined = Instant::now();
         }
-        if self.member.epoch.replace(response.member_epoch) != Some(response.member_epoch) {
+        let previous_epoch = self.member.epoch.replace(response.member_epoch);
+        if previous_epoch != Some(response.member_epoch) {
             self.member.publish();
         }
         if let Some(assignment) = response.assignment {
@@ -380,9 +385,10 @@ mod tests {
         // Skip describing the group, which the fake broker does not support.
         protocol.member.is_announced = true;
         assert!(protocol.heartbeat().await.is_ok());
-        assert!(
-            matches!(protocol.member.shared.next_event(), Some(Event::Assigned(tps)) if tps.contains(&tp))
-        );
+        assert!(matches!(
+            protocol.member.shared.next_event(),
+            Some(Event::Assigned(tps)) if tps.contains(&tp)
+        ));
     }
 
     #[tokio::test]
@@ -405,7 +411,9 @@ mod tests {
         };
         let (mut protocol, broker) = protocol(script).await;
         tokio::select! {
-            _ = protocol.send_heartbeat(HeartbeatKind::KeepAlive) => panic!("the broker does not respond"),
+            _ = protocol.send_heartbeat(HeartbeatKind::KeepAlive) => {
+                panic!("the broker does not respond")
+            }
             () = broker.wait_for(ApiKey::ConsumerGroupHeartbeat, 1) => (),
         }
         group::leave(&broker.client(|_| ()), &protocol.member.shared, "g", "")

@@ -81,16 +81,14 @@ impl Member {
         group: String,
         subscribed: Subscribed,
     ) -> Member {
-        let id = String::new();
-        let owned = BTreeSet::new();
         Member {
             client,
             shared,
             group,
             subscribed,
-            id,
+            id: String::new(),
             epoch: None,
-            owned,
+            owned: BTreeSet::new(),
             is_announced: false,
             failures: 0,
         }
@@ -164,7 +162,8 @@ impl Member {
         if Instant::now() >= deadline {
             return Err(self.leave_unpolled().await);
         }
-        Ok(tokio::time::timeout(interval, self.shared.rebalance_handled()).await.is_err())
+        let handled = tokio::time::timeout(interval, self.shared.rebalance_handled()).await;
+        Ok(handled.is_err())
     }
 
     pub fn end_revocation(&mut self, revoked: &BTreeSet<TopicPartition>) {
@@ -192,7 +191,8 @@ impl Member {
     }
 
     pub fn reset_backoff(&mut self) {
-        (self.failures, self.shared.state().coordinator_failure) = (0, None);
+        self.failures = 0;
+        self.shared.state().coordinator_failure = None;
     }
 
     /// The part of [`super::Protocol::recover`] that both protocols share.
@@ -235,7 +235,8 @@ impl Member {
         let had_no_response = error.code().is_none();
         {
             let failure = &mut self.shared.state().coordinator_failure;
-            *failure = Some((failure.take().map_or_else(Instant::now, |(since, _)| since), error));
+            let since = failure.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+            *failure = Some((since, error));
         }
         if had_no_response {
             // The coordinator may have left the cluster. The refresh must be short, because the

@@ -65,7 +65,8 @@ pub(super) async fn run(mut protocol: impl Protocol) {
     loop {
         limiter.wait().await;
         let Err(interrupt) = join_and_heartbeat(&mut protocol, &mut limiter).await;
-        if protocol.recover(interrupt).await.is_break() {
+        let flow = protocol.recover(interrupt).await;
+        if flow.is_break() {
             return;
         }
     }

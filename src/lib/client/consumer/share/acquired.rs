@@ -89,9 +89,11 @@ impl ShareRecords {
         let are_valid = acquired.iter().all(|range| range.first_offset <= range.last_offset)
             && acquired.is_sorted_by(|a, b| a.last_offset < b.first_offset);
         let end = acquired.last().and_then(|range| Offset::new(range.last_offset.checked_add(1)?));
-        let Some((start, end)) = Offset::new(offset).zip(end).filter(|_| are_valid) else {
+        let bounds = if are_valid { Offset::new(offset).zip(end) } else { None };
+        let Some((start, end)) = bounds else {
             return Err(corrupt("the acquired offset ranges are invalid".to_owned()));
         };
+
         // A size limit can cut off a batch after the acquired ones, so stop at the last of those.
         let mut bytes_len = 0;
         let mut is_complete = false;
@@ -109,6 +111,7 @@ impl ShareRecords {
         if !is_complete && bytes_len < records.len() {
             return Err(corrupt("an acquired batch is truncated".to_owned()));
         }
+
         let fetched = Fetched {
             records: records.slice(..bytes_len),
             ..Fetched::jump(tp.clone(), start, end)
@@ -144,7 +147,9 @@ impl ShareRecords {
                 let end = offsets
                     .next_if(|offset| *offset <= range.last_offset)
                     .unwrap_or(range.last_offset + 1);
-                gaps.extend((first < end).then_some((first, end - 1)));
+                if first < end {
+                    gaps.push((first, end - 1));
+                }
                 first = end.saturating_add(1);
             }
         }

@@ -29,7 +29,8 @@ pub(super) async fn run(shared: Arc<Shared>) {
         {
             let mut state = lock(&shared.state);
             for (broker, request) in state.requests(Instant::now()) {
-                in_flight.push(exchange(&shared, broker, connections.remove(&broker), request));
+                let connection = connections.remove(&broker);
+                in_flight.push(exchange(&shared, broker, connection, request));
             }
             connections.retain(|broker, _| state.has_session(*broker));
             if state.take_stale_metadata() {
@@ -40,13 +41,16 @@ pub(super) async fn run(shared: Arc<Shared>) {
             }
         }
         shared.wake_caller.notify_one();
+
         tokio::select! {
             Some((broker, result)) = in_flight.next() => {
-                let (connection, response) = match result {
-                    Ok((connection, response)) => (Some((broker, connection)), Ok(response)),
-                    Err(error) => (None, Err(error)),
+                let response = match result {
+                    Ok((connection, response)) => {
+                        connections.insert(broker, connection);
+                        Ok(response)
+                    }
+                    Err(error) => Err(error),
                 };
-                connections.extend(connection);
                 lock(&shared.state).on_response(Instant::now(), broker, response);
             }
             () = shared.wake_driver.notified() => {}
@@ -117,6 +121,7 @@ async fn send(
             "record limits and lock renewal for share groups (Kafka 4.2)".to_owned(),
         ));
     }
+
     let response = match request {
         Request::Fetch(request) => Response::Fetch(connection.call(&request).await?),
         Request::Acknowledge(request) => Response::Acknowledge(connection.call(&request).await?),

@@ -91,6 +91,7 @@ impl ShareProtocol {
             .retry(|response| response.error_code)
             .send()
             .await?;
+
         if self.epoch != JOIN_EPOCH && is_fenced(response.error_code.into()) {
             self.epoch = JOIN_EPOCH;
             self.has_all_topics = false;
@@ -127,11 +128,9 @@ pub(super) async fn leave(shared: &Shared) {
 }
 
 fn request(shared: &Shared, member_epoch: i32) -> ShareGroupHeartbeatRequest {
-    let group_id = shared.group.clone();
-    let member_id = shared.member_id.clone();
     ShareGroupHeartbeatRequest {
-        group_id,
-        member_id,
+        group_id: shared.group.clone(),
+        member_id: shared.member_id.clone(),
         member_epoch,
         rack_id: None,
         subscribed_topic_names: None,

@@ -176,7 +176,9 @@ impl ShareConsumer {
     /// A failure is reported as [`ShareEvent::Unconfirmed`], or by [`Self::close`].
     pub fn acknowledge(&self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
         self.shared.update(|state| {
-            deliveries.iter().for_each(|delivery| state.acknowledge(delivery, outcome))
+            for delivery in deliveries {
+                state.acknowledge(delivery, outcome);
+            }
         });
     }
 

@@ -85,8 +85,8 @@ impl Session {
     }
 
     pub fn acknowledge(&mut self, delivery: &ShareDelivery, outcome: AcknowledgeType) {
-        let (Origin { partition, fetch_id, .. }, offset) =
-            (delivery.origin, delivery.offset().get());
+        let Origin { partition, fetch_id, .. } = delivery.origin;
+        let offset = delivery.offset().get();
         if let Some(locks) = self
             .locks
             .get_mut(&partition)
@@ -122,7 +122,8 @@ impl Session {
         }
         // Renewals go separately, because one expired lock fails all acknowledgements for its
         // partition.
-        let kind = if self.renew_at.take_if(|at| *at <= now).is_some() {
+        let kind = if self.renew_at.is_some_and(|at| at <= now) {
+            self.renew_at = None;
             InFlight::Renew
         } else if self.locks.values().any(|locks| !locks.pending.is_empty()) {
             InFlight::Acknowledge
@@ -132,15 +133,18 @@ impl Session {
             return None;
         };
         self.in_flight = Some(kind);
+
         let is_renew_ack = kind == InFlight::Renew;
+        let mut partitions = Vec::new();
+        for (key, locks) in &mut self.locks {
+            if let Some(batches) = locks.send(is_renew_ack) {
+                partitions.push((*key, batches));
+            }
+        }
         Some(ShareAcknowledgeRequest {
             share_session_epoch: if kind == InFlight::Close { CLOSE_EPOCH } else { self.epoch },
             is_renew_ack,
-            topics: by_topic(
-                self.locks
-                    .iter_mut()
-                    .filter_map(|(key, locks)| Some((*key, locks.send(is_renew_ack)?))),
-            ),
+            topics: by_topic(partitions.into_iter()),
             ..ShareAcknowledgeRequest::default()
         })
     }
@@ -163,6 +167,7 @@ impl Session {
                 sent: None,
             });
         }
+
         let previous =
             std::mem::replace(&mut self.fetched, self.assigned.keys().copied().collect());
         let forget = |&(topic_id, index): &PartitionKey| RequestForgottenTopic {
@@ -200,15 +205,15 @@ impl Session {
                     partition: (topic.topic_id, data.partition_index),
                     fetch_id: self.fetch_id,
                 };
-                results.extend(
-                    self.locks
-                        .get_mut(&origin.partition)
-                        .map(|locks| locks.acquire(origin, data, check_crcs)),
-                );
+                if let Some(locks) = self.locks.get_mut(&origin.partition) {
+                    let acquired = locks.acquire(origin, data, check_crcs);
+                    results.push(acquired);
+                }
             }
         }
-        (self.error, self.is_drained) =
-            (None, results.is_empty() && self.assigned.keys().eq(&self.fetched));
+
+        self.error = None;
+        self.is_drained = results.is_empty() && self.assigned.keys().eq(&self.fetched);
         self.complete(now, response.acquisition_lock_timeout_ms);
         results
     }
@@ -261,8 +266,10 @@ impl Session {
     }
 
     fn complete(&mut self, now: Instant, lock_timeout_ms: i32) {
-        if self.in_flight.take() == Some(InFlight::Close) {
-            return self.reset();
+        let completed = self.in_flight.take();
+        if completed == Some(InFlight::Close) {
+            self.reset();
+            return;
         }
         self.epoch = self.epoch.checked_add(1).unwrap_or(1);
         if let Ok(ms @ 1..) = u64::try_from(lock_timeout_ms) {
@@ -332,12 +339,13 @@ impl Locks {
     /// Returns the renewals or the pending acknowledgements, if there are any, with adjacent ones
     /// merged.
     fn send(&mut self, is_renewal: bool) -> Option<Vec<AcknowledgementBatch>> {
-        let (count, ranges) = match is_renewal {
-            true => {
-                (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect_map())
-            }
-            false => (self.pending_count(), std::mem::take(&mut self.pending)),
+        let (count, ranges) = if is_renewal {
+            (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect_map())
+        } else {
+            let count = self.pending_count();
+            (count, std::mem::take(&mut self.pending))
         };
+
         let mut batches: Vec<AcknowledgementBatch> = Vec::new();
         for (first_offset, (last_offset, kind)) in ranges {
             match batches.last_mut().filter(|batch| {
@@ -351,8 +359,12 @@ impl Locks {
                 }),
             }
         }
-        self.sent = (!batches.is_empty()).then_some(count);
-        self.sent.map(|_| batches)
+        if batches.is_empty() {
+            self.sent = None;
+            return None;
+        }
+        self.sent = Some(count);
+        Some(batches)
     }
 }
 

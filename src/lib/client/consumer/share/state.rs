@@ -153,7 +153,7 @@ impl State {
                 };
                 match partition.leader {
                     Some(leader) => {
-                        _ = leaders.entry(leader).or_default().insert(key, topic.tp(partition))
+                        leaders.entry(leader).or_default().insert(key, topic.tp(partition));
                     }
                     None => {
                         self.routing_error = Some(ClientError::NoLeader { tp: topic.tp(partition) })
@@ -161,6 +161,7 @@ impl State {
                 }
             }
         }
+
         let routed_count: usize = leaders.values().map(BTreeMap::len).sum();
         for (broker, assigned) in leaders {
             let session = self.sessions.entry(broker).or_default();
@@ -208,6 +209,7 @@ impl State {
                 waiting.push((*broker, session));
             }
         }
+
         waiting.order_by_key(|(_, session)| session.fetch_id);
         for (sessions_left, (broker, session)) in (1..=waiting.len()).rev().zip(waiting) {
             let records_max = free.div_ceil(sessions_left);
@@ -223,10 +225,8 @@ impl State {
                 template.max_wait_ms = 0;
             }
             self.last_fetch_id += 1;
-            requests.push((
-                broker,
-                Request::Fetch(session.fetch_request(self.last_fetch_id, records_max, template)),
-            ));
+            let request = session.fetch_request(self.last_fetch_id, records_max, template);
+            requests.push((broker, Request::Fetch(request)));
         }
     }
 
@@ -242,16 +242,20 @@ impl State {
             .expect("a session with a request in flight is never removed");
         let results = match response {
             Ok(Response::Acknowledge(response)) => {
-                return self.events.extend(session.on_acknowledged(now, &response));
+                let events = session.on_acknowledged(now, &response);
+                self.events.extend(events);
+                return;
             }
             Ok(Response::Fetch(response)) => {
                 session.on_fetched(now, broker, response, self.config.consumer.check_crcs)
             }
             Err(error) => {
-                self.events.extend(session.on_lost(&error));
+                let events = session.on_lost(&error);
+                self.events.extend(events);
                 vec![Err(error)]
             }
         };
+
         if !results.is_empty() && results.iter().all(Result::is_err) {
             session.backoff_until = Some(now + self.config.retry_delay());
         }
@@ -264,7 +268,8 @@ impl State {
                     self.events.push_back(ShareEvent::Records(records));
                 }
                 Err(error) if is_retriable(&error) => {
-                    (session.error, self.has_stale_metadata) = (Some(error), true)
+                    session.error = Some(error);
+                    self.has_stale_metadata = true;
                 }
                 Err(error) => self.fatal_error = Some(error),
             }

@@ -131,13 +131,12 @@ impl World {
     /// one.
     fn serve(&mut self, before: Option<ErrorCode>, after: Option<ErrorCode>) {
         let Some(batch) = self.unread.pop_front() else { return };
-        let (code, named) =
-            before.map_or_else(|| self.leader.append(&batch), |code| (code, Vec::new()));
-        self.responses.push_back((
-            batch,
-            after.filter(|_| code == ErrorCode::None).unwrap_or(code),
-            named,
-        ));
+        let (code, named) = match before {
+            Some(code) => (code, Vec::new()),
+            None => self.leader.append(&batch),
+        };
+        let code = if code == ErrorCode::None { after.unwrap_or(code) } else { code };
+        self.responses.push_back((batch, code, named));
     }
 
     fn receive(&mut self) {

@@ -56,7 +56,9 @@ impl AwsCredentials {
         if aws.role_arn.is_empty() {
             // As in AWS's library, a profile that is named in a property takes precedence over the
             // environment.
-            if let Some(id) = variable("AWS_ACCESS_KEY_ID").filter(|_| aws.profile.is_empty()) {
+            if aws.profile.is_empty()
+                && let Some(id) = variable("AWS_ACCESS_KEY_ID")
+            {
                 let secret =
                     variable("AWS_SECRET_ACCESS_KEY").ok_or(ClientError::Usage(NO_SECRET_KEY))?;
                 return Ok(AwsCredentials::new(
@@ -70,6 +72,7 @@ impl AwsCredentials {
                 return Ok(credentials);
             }
         }
+
         let command = SecretCommand::new("aws", cli_arguments(aws), Arc::clone(&aws.cache));
         let timeout = options.command_timeout();
         let diagnostics = &options.diagnostics;
@@ -150,14 +153,10 @@ fn profile_settings(text: &str, profile: &str) -> BTreeMap<String, String> {
     for line in text.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
         if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             is_inside = section.trim().trim_start_matches("profile ").trim() == profile;
-        } else if let Some((name, value)) = line.split_once('=').filter(|_| is_inside) {
+        } else if is_inside && let Some((name, value)) = line.split_once('=') {
             // Neither keys nor tokens contain spaces, so any further words are a comment.
-            settings.extend(
-                value
-                    .split_whitespace()
-                    .next()
-                    .map(|value| (name.trim().to_ascii_lowercase(), value.to_owned())),
-            );
+            let Some(value) = value.split_whitespace().next() else { continue };
+            settings.insert(name.trim().to_ascii_lowercase(), value.to_owned());
         }
     }
     settings

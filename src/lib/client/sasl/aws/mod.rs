@@ -47,8 +47,12 @@ impl AwsConfig {
     /// Returns `None` for a URL, because the AWS CLI would replace such an argument with the
     /// content of a file or a web page.
     pub fn set(&mut self, field: fn(&mut AwsConfig) -> &mut String, value: &str) -> Option<()> {
-        (!value.contains("://") && !value.contains(char::is_control))
-            .then(|| (*field(self), self.cache) = (value.to_owned(), Arc::default()))
+        if value.contains("://") || value.contains(char::is_control) {
+            return None;
+        }
+        *field(self) = value.to_owned();
+        self.cache = Arc::default();
+        Some(())
     }
 }
 
@@ -57,12 +61,8 @@ impl IamSigner {
     pub async fn new(address: &str, options: &ConnectOptions) -> Result<IamSigner, ClientError> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned();
         let (region, region_source) = region::find(&host, options)?;
-        Ok(IamSigner {
-            credentials: AwsCredentials::find(options).await?,
-            host,
-            region,
-            region_source,
-        })
+        let credentials = AwsCredentials::find(options).await?;
+        Ok(IamSigner { credentials, host, region, region_source })
     }
 
     /// Returns the client's message for `AWS_MSK_IAM`: the presigned request as JSON, with

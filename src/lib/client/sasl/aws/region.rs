@@ -28,7 +28,7 @@ pub fn find(host: &str, options: &ConnectOptions) -> Result<(String, &'static st
     let is_aws_host = AWS_DOMAINS.iter().any(|domain| host.ends_with(domain));
     let regions = [
         (Some(options.aws.region.clone()).filter(|region| !region.is_empty()), "sasl.aws.region"),
-        (in_host.clone().filter(|_| is_aws_host), "the host name"),
+        (if is_aws_host { in_host.clone() } else { None }, "the host name"),
         (variable("AWS_REGION"), "AWS_REGION"),
         (in_host, "the host name"),
         (variable("AWS_DEFAULT_REGION"), "AWS_DEFAULT_REGION"),

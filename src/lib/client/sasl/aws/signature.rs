@@ -38,6 +38,7 @@ pub fn presign(
             .map(|token| ("X-Amz-Security-Token", token.reveal().to_owned())),
     );
     parameters.push(("X-Amz-SignedHeaders", "host".to_owned()));
+
     let request = format!(
         "GET\n/\n{}\nhost:{host}\n\nhost\n{}",
         query(&parameters),
