@@ -77,11 +77,10 @@ impl Acls {
         let kinds = both.into_iter().flat_map(|(pattern, kinds)| {
             kinds.iter().map(move |(kind, by_name)| (pattern, *kind, by_name))
         });
-        let only = filter
-            .name
-            .as_deref()
-            .filter(|_| filter.pattern != PatternFilter::Match)
-            .map_or(Bound::Unbounded, Bound::Included);
+        let only = match filter.name.as_deref() {
+            Some(name) if filter.pattern != PatternFilter::Match => Bound::Included(name),
+            Some(_) | None => Bound::Unbounded,
+        };
         kinds
             .filter(|(_, kind, _)| filter.kind.is_none_or(|requested| requested == *kind))
             .flat_map(move |(pattern, kind, by_name)| {
@@ -110,7 +109,8 @@ impl Acls {
     ) -> impl Iterator<Item = &'a BTreeSet<AclEntry>> {
         let literal = self.literal.get(&kind);
         let own = literal.and_then(|by_name| by_name.get(name));
-        let wildcard = literal.and_then(|by_name| by_name.get(ANY)).filter(|_| name != ANY);
+        let wildcard =
+            if name == ANY { None } else { literal.and_then(|by_name| by_name.get(ANY)) };
         let prefixes = self
             .prefixed
             .get(&kind)
@@ -243,22 +243,22 @@ impl Authorizer {
         if self.super_users.contains(requester.user) {
             return true;
         }
+
         let mut has_acls = false;
         let mut is_allowed = false;
-        for rule in acls
-            .entries_for(kind, name)
-            .inspect(|_| has_acls = true)
-            .flat_map(|rules| entries_for_user(rules, requester.user))
-        {
-            match rule.permission {
-                Permission::Deny if rule.covers(operation) && rule.applies_to(requester) => {
-                    return false;
+        for rules in acls.entries_for(kind, name) {
+            has_acls = true;
+            for rule in entries_for_user(rules, requester.user) {
+                match rule.permission {
+                    Permission::Deny if rule.covers(operation) && rule.applies_to(requester) => {
+                        return false;
+                    }
+                    Permission::Allow if !is_allowed => {
+                        is_allowed = (rule.covers(operation) || implies(rule.operation, operation))
+                            && rule.applies_to(requester);
+                    }
+                    Permission::Deny | Permission::Allow => (),
                 }
-                Permission::Allow if !is_allowed => {
-                    is_allowed = (rule.covers(operation) || implies(rule.operation, operation))
-                        && rule.applies_to(requester);
-                }
-                Permission::Deny | Permission::Allow => (),
             }
         }
         is_allowed || (self.open && !has_acls)
@@ -276,6 +276,7 @@ impl Authorizer {
         if self.super_users.contains(requester.user) {
             return true;
         }
+
         let wildcard = acls.literal.get(&kind).and_then(|named| named.get(ANY));
         let decides = |rule: &AclEntry, permission: Permission| {
             rule.permission == permission && rule.covers(operation) && rule.applies_to(requester)
@@ -285,6 +286,7 @@ impl Authorizer {
         if wildcard.is_some_and(is_denied) {
             return false;
         }
+
         let literal = acls.literal.get(&kind);
         let prefixed = acls.prefixed.get(&kind);
         let has_no_denied_prefix =

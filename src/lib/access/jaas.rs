@@ -32,9 +32,9 @@ impl DeclaredUsers {
             let [Token::Text(name), Token::Equals, Token::Text(password)] = option else {
                 return None;
             };
-            users.extend(
-                name.strip_prefix("user_").map(|user| (user.to_owned(), Password::new(password))),
-            );
+            if let Some(user) = name.strip_prefix("user_") {
+                users.insert(user.to_owned(), Password::new(password));
+            }
         }
         let is_flag = ["required", "requisite", "sufficient", "optional"]
             .iter()

@@ -80,6 +80,7 @@ impl KeySet {
         if header.get("crit").is_some() {
             return Err(TokenError::Critical);
         }
+
         let fits = |key: &&Value| {
             (header["kid"].is_null() || header["kid"] == key["kid"]) && allows(key, algorithm)
         };
@@ -129,6 +130,7 @@ fn is_signed_by(key: &Value, algorithm: &str, message: &[u8], signature: &[u8]) 
             .and_then(|digits| Some([vec![0; len.checked_sub(digits.len())?], digits].concat()))
     };
     let point = |len| Some([vec![4], coordinate("x", len)?, coordinate("y", len)?].concat());
+
     match (algorithm, key["kty"].as_str()?, key["crv"].as_str()) {
         ("RS256", "RSA", _) => rsa(&signature::RSA_PKCS1_2048_8192_SHA256),
         ("RS384", "RSA", _) => rsa(&signature::RSA_PKCS1_2048_8192_SHA384),
@@ -192,6 +194,7 @@ impl ExpectedClaims {
         if self.issuer.as_ref().is_some_and(|issuer| claims["iss"] != *issuer) {
             return Err(TokenError::Issuer);
         }
+
         let is_expected =
             |audience: &Value| self.audiences.iter().any(|expected| audience == expected);
         let has_audience = match &claims["aud"] {
@@ -202,6 +205,7 @@ impl ExpectedClaims {
         if !has_audience {
             return Err(TokenError::Audience);
         }
+
         let user = claims[&self.subject_claim]
             .as_str()
             .filter(|user| !user.trim().is_empty() && user.len() <= TEXT_BYTES_MAX);

@@ -29,10 +29,12 @@ impl EntityName {
     /// Returns the lookup key for `name` in an entity of type `kind`. An IP address is converted to
     /// its canonical form.
     pub fn sought(kind: &str, name: &str) -> EntityName {
-        address(name)
-            .ok()
-            .filter(|_| kind == IP)
-            .unwrap_or_else(|| EntityName::Name(name.to_owned()))
+        if kind == IP
+            && let Ok(canonical) = address(name)
+        {
+            return canonical;
+        }
+        EntityName::Name(name.to_owned())
     }
 
     /// Returns the name, or `None` for the default, which the protocol encodes as null.
@@ -68,11 +70,14 @@ impl QuotaEntity {
                 other => return Err(QuotaError::UnknownKind { kind: other.to_owned() }),
             }
         }
-        match (entity.user.is_some() || entity.client_id.is_some(), entity.ip.is_some()) {
-            (false, false) => Err(QuotaError::Nobody),
-            (true, true) => Err(QuotaError::AddressAndClient),
-            (true, false) | (false, true) => Ok(entity),
+        let has_client = entity.user.is_some() || entity.client_id.is_some();
+        if !has_client && entity.ip.is_none() {
+            return Err(QuotaError::Nobody);
         }
+        if has_client && entity.ip.is_some() {
+            return Err(QuotaError::AddressAndClient);
+        }
+        Ok(entity)
     }
 
     /// Returns the type and name of each component.

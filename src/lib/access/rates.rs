@@ -150,6 +150,7 @@ impl QuotaTracker {
         else {
             return 0;
         };
+
         let account = Account {
             key: QuotaKey::ConnectionCreationRate,
             names: [Some(account_name(&host_identity(from).to_string())), None],
@@ -189,10 +190,11 @@ impl QuotaTracker {
         if partitions == 0 {
             return Ok(0);
         }
-        match self.take_tokens(now, client, 0.0) {
-            throttle_ms if strict && throttle_ms > 0 => Err(throttle_ms),
-            _ => Ok(self.take_tokens(now, client, partitions as f64)),
+        let throttle_ms = self.take_tokens(now, client, 0.0);
+        if strict && throttle_ms > 0 {
+            return Err(throttle_ms);
         }
+        Ok(self.take_tokens(now, client, partitions as f64))
     }
 
     /// Returns the tokens that [`QuotaTracker::mutate`] took for mutations that did not happen. The
@@ -236,6 +238,7 @@ impl QuotaTracker {
             Some(_) | None if amount != 0.0 => usage.samples.push_back((now, amount)),
             Some(_) | None => (),
         }
+
         let Some((oldest, _)) = usage.samples.front() else { return 0 };
         let total: f64 = usage.samples.iter().map(|(_, sum)| sum).sum();
         // The time that this usage would have taken at the quota's rate.
@@ -251,8 +254,10 @@ impl QuotaTracker {
             || now.ms_since(self.last_sweep) >= windows.total_ms()
         {
             self.last_sweep = now;
-            self.usage.retain(|_, usage| {
+            for usage in self.usage.values_mut() {
                 usage.expire_samples(now, windows);
+            }
+            self.usage.retain(|_, usage| {
                 !usage.samples.is_empty()
                     || usage
                         .bucket

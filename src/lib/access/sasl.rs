@@ -105,13 +105,13 @@ impl Login {
                 else {
                     return Err(ScramError::Malformed("message"));
                 };
-                match user.is_empty() || password.is_empty() {
-                    true => Err(ScramError::Malformed("message")),
-                    false if !authorization_id.is_empty() && authorization_id != user => {
-                        Err(ScramError::ForAnother)
-                    }
-                    false => Ok(LoginStep::Claimed(user.to_owned(), Password::new(password))),
+                if user.is_empty() || password.is_empty() {
+                    return Err(ScramError::Malformed("message"));
                 }
+                if !authorization_id.is_empty() && authorization_id != user {
+                    return Err(ScramError::ForAnother);
+                }
+                Ok(LoginStep::Claimed(user.to_owned(), Password::new(password)))
             }
             Login::First(mechanism) => {
                 let first = ClientFirst::read(text)?;
@@ -122,10 +122,11 @@ impl Login {
             }
             // The password may have been changed or deleted since the client's first message.
             Login::Proof(exchange, user) => {
-                match known(&user, exchange.mechanism).as_ref() == Some(&exchange.credential) {
-                    true => Ok(LoginStep::Proven(user, exchange.finish(text)?)),
-                    false => Err(ScramError::Password),
+                let current = known(&user, exchange.mechanism);
+                if current.as_ref() != Some(&exchange.credential) {
+                    return Err(ScramError::Password);
                 }
+                Ok(LoginStep::Proven(user, exchange.finish(text)?))
             }
         }
     }

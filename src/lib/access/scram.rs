@@ -251,6 +251,7 @@ impl ClientExchange {
         if let Some(reason) = attribute(server_first, "e") {
             return Err(ScramError::Refused(reason.to_owned()));
         }
+
         let malformed = || ScramError::Malformed("server's first message");
         let nonce = attribute(server_first, "r").ok_or_else(malformed)?;
         let salt = attribute(server_first, "s")
@@ -267,6 +268,7 @@ impl ClientExchange {
         {
             return Err(ScramError::Iterations(iterations));
         }
+
         let last_bare = format!("c={},r={nonce}", STANDARD.encode(NO_BINDING));
         let auth_message = format!("{},{server_first},{last_bare}", self.first_bare);
         let salted = self.mechanism.salted(&self.password, &salt, iterations);
@@ -393,6 +395,7 @@ impl ServerExchange {
         if !attribute(last_bare, "r").is_some_and(|nonce| nonce.ends_with(&self.nonce)) {
             return Err(ScramError::Nonce);
         }
+
         let auth_message = format!("{},{last_bare}", self.auth_message);
         let signature = self.mechanism.mac(&self.credential.stored_key, auth_message.as_bytes());
         if proof.len() != signature.len()

@@ -58,9 +58,11 @@ fn format_oid(kind: &[u8]) -> String {
     for byte in kind {
         part = part << 7 | u128::from(byte & 0x7f);
         if byte & 0x80 == 0 {
-            match parts.is_empty() {
-                true => parts.extend([(part / 40).min(2), part - (part / 40).min(2) * 40]),
-                false => parts.push(part),
+            if parts.is_empty() {
+                let first = (part / 40).min(2);
+                parts.extend([first, part - first * 40]);
+            } else {
+                parts.push(part);
             }
             part = 0;
         }
@@ -167,12 +169,13 @@ fn parse_replace_rule(text: &str) -> Option<(SubjectRule, &str)> {
 /// Splits `text` at the first unescaped slash.
 fn until_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
-    let end = text.find(|character| {
-        let ends = character == '/' && !is_escaped;
+    for (at, character) in text.char_indices() {
+        if character == '/' && !is_escaped {
+            return Some((&text[..at], &text[at + 1..]));
+        }
         is_escaped = character == '\\' && !is_escaped;
-        ends
-    })?;
-    Some((text.get(..end)?, text.get(end + 1..)?))
+    }
+    None
 }
 
 /// Converts a replacement from Java's syntax (`Matcher.appendReplacement`) to that of [`Regex`].
@@ -200,13 +203,16 @@ fn convert_replacement(java: &str, pattern: &Regex) -> Option<String> {
             }
             _ => None,
         };
-        match (group, if character == '\\' { chars.next()? } else { character }) {
-            (Some((number, after)), _) => {
-                result.extend(["${", &number.to_string(), "}"]);
-                chars = after.chars();
-            }
-            (None, '$') => result.push_str("$$"),
-            (None, character) => result.push(character),
+
+        if let Some((number, after)) = group {
+            result.extend(["${", &number.to_string(), "}"]);
+            chars = after.chars();
+            continue;
+        }
+        let literal = if character == '\\' { chars.next()? } else { character };
+        match literal {
+            '$' => result.push_str("$$"),
+            literal => result.push(literal),
         }
     }
     Some(result)

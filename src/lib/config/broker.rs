@@ -245,17 +245,23 @@ impl BrokerConfig {
     /// Adds lower memory limits to the static configs if `memory_bytes` is under 1 GiB. Keys that
     /// are already set are kept.
     pub fn fit_to_memory(set: &mut Settings, memory_bytes: u64) {
-        for name in MEMORY_SHARES.into_iter().filter(|_| memory_bytes < MEMORY_AMPLE_BYTES) {
+        if memory_bytes >= MEMORY_AMPLE_BYTES {
+            return;
+        }
+        for name in MEMORY_SHARES {
             set.entry(name.to_owned()).or_insert_with(|| (memory_bytes / 8).to_string());
         }
     }
 
     /// Checks that static configs are known, valid and consistent with each other.
     pub fn check(set: &Settings) -> Result<(), ConfigError> {
-        set.iter().try_for_each(|(name, text)| super::check_start(name, text))?;
+        for (name, text) in set {
+            super::check_start(name, text)?;
+        }
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: set };
         BrokerConfig::check_together(&layers)?;
+
         let config = BrokerConfig::read(&layers);
         let low = i64::from(config.group_session_ms_min);
         let high = i64::from(config.group_session_ms_max);
@@ -267,19 +273,19 @@ impl BrokerConfig {
                 high,
             });
         }
+
         let groups = config.group_consumer;
         let defaults = keys(Scope::Group)
             .flat_map(|key| key.synonyms.iter().map(move |default| (key.name, default.name)));
-        defaults.filter_map(|(of, name)| Some((of, name, set.get(name)?))).try_for_each(
-            |(of, name, text)| {
-                groups.check(of, text).map_err(|error| match error {
-                    ConfigError::NotAllowed { value, allowed, .. } => {
-                        ConfigError::NotAllowed { name, value, allowed }
-                    }
-                    other => other,
-                })
-            },
-        )?;
+        for (of, name) in defaults {
+            let Some(text) = set.get(name) else { continue };
+            groups.check(of, text).map_err(|error| match error {
+                ConfigError::NotAllowed { value, allowed, .. } => {
+                    ConfigError::NotAllowed { name, value, allowed }
+                }
+                other => other,
+            })?;
+        }
         super::share::ShareConfig::check(&layers, &none)?;
         GroupConsumerConfig::check_together(&layers, &none)
     }
@@ -301,6 +307,7 @@ impl BrokerConfig {
                 allowed,
             });
         }
+
         let default_of = |name| {
             key(Scope::Topic, name)
                 .and_then(|key| key.synonyms.first())
@@ -342,6 +349,7 @@ impl BrokerConfig {
             Some(Value::List(items)) => items,
             other => unreachable!("{name} is a list, not {other:?}"),
         };
+
         BrokerConfig {
             auto_create_topics: is_on("auto.create.topics.enable"),
             delete_topics: is_on("delete.topic.enable"),

@@ -137,10 +137,8 @@ impl<'a> Layers<'a> {
 
     fn synonyms(&self, key: &'static Key, with_default: bool) -> Vec<Setting> {
         let set = self.settings(key).map(|(source, text)| Setting::new(key, text, source));
-        let default = key
-            .default
-            .filter(|_| with_default)
-            .map(|text| Setting::new(key, text, Source::Default));
+        let default = if with_default { key.default } else { None };
+        let default = default.map(|text| Setting::new(key, text, Source::Default));
         set.chain(default).collect()
     }
 }
@@ -155,7 +153,7 @@ impl Setting {
 impl Entry {
     fn new(key: &'static Key, value: Option<Value>, synonyms: Vec<Setting>) -> Entry {
         let source = synonyms.first().map_or(Source::Default, |setting| setting.source);
-        let value = value.filter(|_| !key.is_sensitive()).map(|value| value.to_string());
+        let value = if key.is_sensitive() { None } else { value.map(|value| value.to_string()) };
         Entry { key, value, source, synonyms }
     }
 }

@@ -107,17 +107,17 @@ impl ShareConfig {
     pub fn check(layers: &Layers<'_>, own: &Settings) -> Result<(), ConfigError> {
         let invalid = |name: &str, allowed: String| {
             let key = key(Scope::Group, name).expect("the key is in the table");
-            let source = key
-                .synonyms
-                .first()
-                .filter(|_| !own.contains_key(name))
-                .map_or(key.name, |default| default.name);
+            let source = match key.synonyms.first() {
+                Some(default) if !own.contains_key(name) => default.name,
+                Some(_) | None => key.name,
+            };
             Err(ConfigError::NotAllowed {
                 name: source,
                 value: group_value(layers, own, name).to_string(),
                 allowed,
             })
         };
+
         if OffsetReset::parse(&group_value(layers, own, OFFSET_RESET).to_string()).is_none() {
             return invalid(
                 OFFSET_RESET,
@@ -135,8 +135,10 @@ impl ShareConfig {
                 return invalid(DEAD_LETTER_TOPIC, error.to_string());
             }
         }
+
         for suffix in LIMITED {
-            let (name, (min, max)) = (format!("share.{suffix}"), limits(layers, suffix));
+            let name = format!("share.{suffix}");
+            let (min, max) = limits(layers, suffix);
             if !(min..=max).contains(&number(group_value(layers, own, &name))) {
                 return invalid(
                     &name,
@@ -147,6 +149,7 @@ impl ShareConfig {
                 );
             }
         }
+
         let ShareConfig { session_timeout_ms, heartbeat_interval_ms, .. } =
             ShareConfig::read(layers, own);
         if session_timeout_ms <= heartbeat_interval_ms {
@@ -189,7 +192,10 @@ fn duration_ms(text: &str) -> Option<i64> {
         for &(unit, ms) in units {
             let Some((digits, after)) = rest.split_once(unit) else { continue };
             let is_plain = digits.chars().all(|c| c.is_ascii_digit() || (c == '.' && unit == 'S'));
-            total_ms += digits.parse::<f64>().ok().filter(|_| is_plain)? * ms;
+            if !is_plain {
+                return None;
+            }
+            total_ms += digits.parse::<f64>().ok()? * ms;
             rest = after;
         }
         if !rest.is_empty() {

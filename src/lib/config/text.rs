@@ -9,7 +9,8 @@ pub const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Reads a file and [`decode`]s it.
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
-    decode(&std::fs::read(path)?)
+    let bytes = std::fs::read(path)?;
+    decode(&bytes)
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it.

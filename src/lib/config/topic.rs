@@ -151,6 +151,7 @@ impl TopicConfig {
             Some(Value::List(items)) => items,
             other => unreachable!("{name} is a list, not {other:?}"),
         };
+
         let policies = list("cleanup.policy");
         TopicConfig {
             delete: policies.iter().any(|policy| policy == "delete"),
@@ -204,9 +205,10 @@ impl TopicConfig {
     /// Returns the age at which a segment is rolled (Kafka's `maxSegmentMs`). The maximum
     /// compaction lag caps it, because the active segment is never compacted.
     pub fn age_ms_max(&self) -> i64 {
-        self.max_compaction_lag_ms
-            .filter(|_| self.compact)
-            .map_or(self.segment_ms, |lag| lag.min(self.segment_ms))
+        match self.max_compaction_lag_ms {
+            Some(lag) if self.compact => lag.min(self.segment_ms),
+            Some(_) | None => self.segment_ms,
+        }
     }
 
     /// Checks that the values are consistent with each other. Each has already been validated on

@@ -128,6 +128,7 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     {
         message = format!("{before}found a string, expected {expected}");
     }
+
     let is_value = |rest: &str| {
         rest.trim_start().starts_with('=') || (rest.starts_with(':') && !rest.starts_with(": "))
     };
@@ -149,6 +150,7 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
     if let Some(end) = key_end {
         message = format!("{}…: write a colon and a space between key and value", &message[..end]);
     }
+
     match error.location().and_then(|at| file.lines().nth(at.line().saturating_sub(1))) {
         Some(line) if line.trim_start_matches(' ').starts_with('\t') => {
             message += " (indent with spaces, not tabs)"

@@ -95,6 +95,7 @@ impl FaultSpec {
                  drop-response"
                 .to_owned());
         };
+
         if let Some(api) = filter.api.filter(|api| !action.applies_to(*api)) {
             return Err(format!(
                 "{} responses have no throttle time; use a delay instead",
@@ -125,6 +126,7 @@ impl FaultSpec {
                 layout.api.name()
             ));
         }
+
         if self.client_id.as_deref() == Some(LAUNCHER_CLIENT_ID) {
             return Err(format!(
                 "client id '{LAUNCHER_CLIENT_ID}' belongs to the launcher, whose requests never \

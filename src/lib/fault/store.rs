@@ -57,7 +57,8 @@ impl StoredFault {
             file.write_all(b".")?;
             file.stream_position()
         };
-        let Some(number) = count().ok().and_then(|end| end.checked_sub(self.definition_len)) else {
+        let Ok(end) = count() else { return false };
+        let Some(number) = end.checked_sub(self.definition_len) else {
             return false;
         };
         self.matches_count.fetch_max(number, Ordering::Relaxed);
@@ -90,10 +91,24 @@ impl StoredFault {
         let effect =
             if *every == 1 { action.to_string() } else { format!("{action} every {every}") };
         json!({
-            "id": self.id, "api": filter.api.map(|api| api.name()), "topic": filter.topic, "partition": filter.partition,
-            "group": filter.group, "txn_id": filter.txn_id, "client_id": filter.client_id, "node": filter.node,
-            "action": action.name(), "error": error, "delay_ms": delay, "throttle_ms": throttle, "times": times, "every": every,
-            "hits": self.hits(), "active": self.is_active(), "match": filter.to_string(), "effect": effect,
+            "id": self.id,
+            "api": filter.api.map(|api| api.name()),
+            "topic": filter.topic,
+            "partition": filter.partition,
+            "group": filter.group,
+            "txn_id": filter.txn_id,
+            "client_id": filter.client_id,
+            "node": filter.node,
+            "action": action.name(),
+            "error": error,
+            "delay_ms": delay,
+            "throttle_ms": throttle,
+            "times": times,
+            "every": every,
+            "hits": self.hits(),
+            "active": self.is_active(),
+            "match": filter.to_string(),
+            "effect": effect,
         })
     }
 }
@@ -111,7 +126,8 @@ pub fn ids(dir: &Path) -> io::Result<Vec<u64>> {
 /// Stores a fault and returns its id. The caller must hold the cluster's lock.
 pub fn add(dir: &Path, spec: &FaultSpec, is_declared: bool) -> io::Result<u64> {
     let last = fs::read_to_string(dir.join(LAST_ID)).ok().and_then(|text| text.parse::<u64>().ok());
-    let id = last.max(ids(dir)?.pop()).unwrap_or(0).saturating_add(1);
+    let highest = ids(dir)?.pop();
+    let id = last.max(highest).unwrap_or(0).saturating_add(1);
     let temporary = dir.join(LAST_ID).with_extension("tmp");
     for (path, text) in [
         (dir.join(LAST_ID), id.to_string()),
@@ -125,8 +141,10 @@ pub fn add(dir: &Path, spec: &FaultSpec, is_declared: bool) -> io::Result<u64> {
 
 /// Deletes a fault if it exists. No node can fire it afterwards.
 pub fn remove(dir: &Path, id: u64) -> io::Result<()> {
-    fs::remove_file(path_of(dir, id))
-        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    match fs::remove_file(path_of(dir, id)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
 }
 
 /// Returns whether this module writes a file of that name.

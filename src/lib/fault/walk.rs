@@ -120,7 +120,6 @@ impl<'a> Walk<'a> {
         errors: &'a InjectedErrors,
         throttle_ms: i32,
     ) -> Walk<'a> {
-        let (scope, targets, rest, response) = Default::default();
         Walk {
             node,
             version,
@@ -128,12 +127,12 @@ impl<'a> Walk<'a> {
             handled: None,
             errors,
             throttle_ms,
-            scope,
-            targets,
+            scope: Target::default(),
+            targets: Vec::new(),
             has_failed: false,
             has_rest: false,
-            rest,
-            response,
+            rest: Writer::default(),
+            response: Encoded::default(),
         }
     }
 
@@ -141,7 +140,8 @@ impl<'a> Walk<'a> {
     /// else to an empty response.
     pub fn run(mut self, layout: &Layout, handled: Option<Bytes>) -> Result<Walk<'a>, DecodeError> {
         self.handled = handled;
-        (layout.run)(&mut self).map(|()| self)
+        (layout.run)(&mut self)?;
+        Ok(self)
     }
 
     pub(super) fn apply<R: ApiRequest>(
@@ -217,7 +217,9 @@ impl<'a> Walk<'a> {
 
     /// Visits a request or group that has only one error field. Returns whether it failed.
     pub(super) fn fail(&mut self, field: &mut i16) -> bool {
-        self.visit(None).map(|code| *field = code).is_some()
+        let Some(code) = self.visit(None) else { return false };
+        *field = code;
+        true
     }
 
     /// Visits the error field of a request or group whose topics have error fields too. It gets the
@@ -239,7 +241,9 @@ impl<'a> Walk<'a> {
             .0
             .iter()
             .find(|(target, code)| target.group == self.scope.group && is_top_level(*code));
-        self.has_failed |= found.is_some();
-        found.map(|(_, code)| *field = code.code()).is_some()
+        let Some((_, code)) = found else { return false };
+        self.has_failed = true;
+        *field = code.code();
+        true
     }
 }

@@ -316,7 +316,9 @@ impl Nullable for Bytes {
     }
 }
 
-by_length!([T: Wire] Vec<T>, fn first_error_code(&self) -> Option<i16> { self.iter().find_map(T::first_error_code) });
+by_length!([T: Wire] Vec<T>, fn first_error_code(&self) -> Option<i16> {
+    self.iter().find_map(T::first_error_code)
+});
 impl<T: Wire> Nullable for Vec<T> {
     fn put_nullable(value: Option<&Self>, v: Version, out: &mut Writer) {
         out.put_length(v, false, value.map(Vec::len));
@@ -393,7 +395,8 @@ impl Wire for Records {
 /// `Option`. The tags of a struct must be in ascending order.
 macro_rules! message {
     ($( $(#[$meta:meta])* $name:ident { $(
-        $field:ident: $ty:ty => $range:expr $(; tag $tag:literal)? $(; null $null:expr)? $(; default $default:expr)?
+        $field:ident: $ty:ty => $range:expr
+        $(; tag $tag:literal)? $(; null $null:expr)? $(; default $default:expr)?
     ),* $(,)? } )*) => { $(
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq)]
@@ -420,7 +423,9 @@ macro_rules! message {
                 $(message!(@get message.$field, v, input, $range, [$($tag)?], [$($null)?]);)*
                 if v.flexible {
                     input.tagged(&mut |tag, input| {
-                        $(message!(@get_tag message.$field, v, input, tag, $range, [$($tag)?], [$($null)?]);)*
+                        $(message!(
+                            @get_tag message.$field, v, input, tag, $range, [$($tag)?], [$($null)?]
+                        );)*
                         Ok(())
                     })?;
                 }
@@ -442,7 +447,10 @@ macro_rules! message {
         #[cfg(test)]
         impl $crate::wire::sample::Sample for $name {
             #[allow(unused_variables, unused_mut)]
-            fn sample(v: $crate::wire::codec::Version, dice: &mut $crate::wire::sample::Dice) -> Self {
+            fn sample(
+                v: $crate::wire::codec::Version,
+                dice: &mut $crate::wire::sample::Dice,
+            ) -> Self {
                 let mut message = $name::default();
                 $(if ($range).contains(&v.number) {
                     message.$field = message!(@sample v, dice, [$($null)?]);
@@ -454,7 +462,11 @@ macro_rules! message {
         // Few messages are nullable, and an inline function is compiled only if it is called.
         impl $crate::wire::codec::Nullable for $name {
             #[inline]
-            fn put_nullable(value: Option<&Self>, v: $crate::wire::codec::Version, out: &mut $crate::wire::codec::Writer) {
+            fn put_nullable(
+                value: Option<&Self>,
+                v: $crate::wire::codec::Version,
+                out: &mut $crate::wire::codec::Writer,
+            ) {
                 match value {
                     None => out.put(&[0xff]),
                     Some(value) => {
@@ -464,7 +476,10 @@ macro_rules! message {
                 }
             }
             #[inline]
-            fn get_nullable(v: $crate::wire::codec::Version, input: &mut $crate::wire::codec::Reader)
+            fn get_nullable(
+                v: $crate::wire::codec::Version,
+                input: &mut $crate::wire::codec::Reader,
+            )
                 -> Result<Option<Self>, $crate::wire::codec::DecodeError> {
                 match <i8 as $crate::wire::codec::Wire>::get(v, input)? {
                     -1 => Ok(None),
@@ -474,12 +489,20 @@ macro_rules! message {
         }
     )* };
 
-    (@throttle $place:ident, $self:ident, throttle_time_ms) => { $place = Some(&mut $self.throttle_time_ms) };
+    (@throttle $place:ident, $self:ident, throttle_time_ms) => {
+        $place = Some(&mut $self.throttle_time_ms)
+    };
     (@throttle $place:ident, $self:ident, $field:ident) => {};
     (@error $self:ident, error_code, []) => { ($self.error_code != 0).then_some($self.error_code) };
-    (@error $self:ident, partition_error_code, []) => { ($self.partition_error_code != 0).then_some($self.partition_error_code) };
-    (@error $self:ident, $field:ident, []) => { $crate::wire::codec::Wire::first_error_code(&$self.$field) };
-    (@error $self:ident, $field:ident, [$null:expr]) => { $self.$field.as_ref().and_then($crate::wire::codec::Wire::first_error_code) };
+    (@error $self:ident, partition_error_code, []) => {
+        ($self.partition_error_code != 0).then_some($self.partition_error_code)
+    };
+    (@error $self:ident, $field:ident, []) => {
+        $crate::wire::codec::Wire::first_error_code(&$self.$field)
+    };
+    (@error $self:ident, $field:ident, [$null:expr]) => {
+        $self.$field.as_ref().and_then($crate::wire::codec::Wire::first_error_code)
+    };
     (@default) => { Default::default() };
     (@default $default:expr) => { $default };
 
@@ -497,7 +520,9 @@ macro_rules! message {
         }
     };
     (@put $value:expr, $v:ident, $out:ident, $range:expr, [$tag:literal], $null:tt) => {};
-    (@put_value $value:expr, $v:ident, $out:expr, []) => { $crate::wire::codec::Wire::put(&$value, $v, $out) };
+    (@put_value $value:expr, $v:ident, $out:expr, []) => {
+        $crate::wire::codec::Wire::put(&$value, $v, $out)
+    };
     (@put_value $value:expr, $v:ident, $out:expr, [$null:expr]) => {
         $crate::wire::codec::put_option(&$value, ($null).contains(&$v.number), $v, $out)
     };
@@ -516,7 +541,10 @@ macro_rules! message {
         $crate::wire::codec::get_option(($null).contains(&$v.number), $v, $input)?
     };
     (@get_tag $place:expr, $v:ident, $input:ident, $number:ident, $range:expr, [], $null:tt) => {};
-    (@get_tag $place:expr, $v:ident, $input:ident, $number:ident, $range:expr, [$tag:literal], $null:tt) => {
+    (
+        @get_tag $place:expr, $v:ident, $input:ident, $number:ident,
+        $range:expr, [$tag:literal], $null:tt
+    ) => {
         if $number == $tag && ($range).contains(&$v.number) {
             $place = message!(@get_value $v, $input, $null);
         }
@@ -524,13 +552,22 @@ macro_rules! message {
 
     // Only tagged fields that differ from their default are written. A struct without tagged fields
     // writes a count of zero.
-    (@put_tags $self:ident, $name:ident, $v:ident, $out:ident, $([$field:ident, $range:expr,])*) => { $out.put_uvarint(0) };
-    (@put_tags $self:ident, $name:ident, $v:ident, $out:ident, $([$field:ident, $range:expr, $($tag:literal)?])*) => {
+    (
+        @put_tags $self:ident, $name:ident, $v:ident, $out:ident, $([$field:ident, $range:expr,])*
+    ) => {
+        $out.put_uvarint(0)
+    };
+    (
+        @put_tags $self:ident, $name:ident, $v:ident, $out:ident, $([$field:ident,
+        $range:expr, $($tag:literal)?])*
+    ) => {
         let default = $name::default();
         let mut fields = $crate::wire::codec::TaggedFields::default();
         $($(
             if ($range).contains(&$v.number) && $self.$field != default.$field {
-                fields.add($tag, |out| $crate::wire::codec::TaggedValue::put_tagged(&$self.$field, $v, out));
+                fields.add($tag, |out| {
+                    $crate::wire::codec::TaggedValue::put_tagged(&$self.$field, $v, out)
+                });
             }
         )?)*
         fields.finish($out);

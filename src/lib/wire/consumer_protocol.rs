@@ -88,10 +88,12 @@ pub fn decode_assignment(bytes: Bytes) -> Result<BTreeSet<TopicPartition>, Decod
 /// Returns whether an encoded assignment contains user data.
 pub fn has_user_data(assignment: Bytes) -> bool {
     let mut input = Reader::new(assignment);
-    let read = i16::get(NON_FLEXIBLE, &mut input)
-        .and_then(|_| get_partitions(&mut input))
-        .and_then(|_| Bytes::get_nullable(NON_FLEXIBLE, &mut input));
-    read.is_ok_and(|data| data.is_some_and(|data| !data.is_empty()))
+    let mut read = || {
+        i16::get(NON_FLEXIBLE, &mut input)?;
+        get_partitions(&mut input)?;
+        Bytes::get_nullable(NON_FLEXIBLE, &mut input)
+    };
+    read().is_ok_and(|data| data.is_some_and(|data| !data.is_empty()))
 }
 
 /// Writes partitions grouped by topic.

@@ -140,9 +140,12 @@ impl<R: Request> ApiRequest for R {
 ///   are flexible.
 macro_rules! apis {
     (
-        $($key:literal $name:ident $module:ident $request:ident $response:ident $min:literal..=$max:literal flexible $flexible:tt $($beyond:ident)?;)*
-        inside { $($own_key:literal $own_name:ident $own_module:ident $own_request:ident $own_response:ident;)* }
-        added { $($new_key:literal $new_name:ident $new_module:ident $new_request:ident $new_response:ident
+        $($key:literal $name:ident $module:ident $request:ident $response:ident
+            $min:literal..=$max:literal flexible $flexible:tt $($beyond:ident)?;)*
+        inside { $($own_key:literal $own_name:ident $own_module:ident
+            $own_request:ident $own_response:ident;)* }
+        added { $($new_key:literal $new_name:ident $new_module:ident
+            $new_request:ident $new_response:ident
             $new_min:literal..=$new_max:literal $($new_beyond:ident)?;)* }
     ) => {
         /// An API that klog can encode and decode.
@@ -163,7 +166,11 @@ macro_rules! apis {
 
             /// The first and last version that can be encoded and decoded.
             pub fn versions(self) -> (i16, i16) {
-                match self { $(Api::$name => ($min, $max),)* $(Api::$new_name => ($new_min, $new_max),)* _ => (0, 0) }
+                match self {
+                    $(Api::$name => ($min, $max),)*
+                    $(Api::$new_name => ($new_min, $new_max),)*
+                    _ => (0, 0)
+                }
             }
 
             fn flexible_from(self) -> i16 {
@@ -172,21 +179,37 @@ macro_rules! apis {
 
             /// Decodes a request body and encodes it again, without any trailing bytes.
             #[inline] // compiled only in the tests that call it
-            pub fn reencode_request(self, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+            pub fn reencode_request(
+                self,
+                version: i16,
+                body: Bytes,
+            ) -> Result<Vec<u8>, DecodeError> {
                 match self {
                     $(Api::$name => reencode::<$module::$request>(self, version, body),)*
-                    $(Api::$own_name => reencode::<$own_module::$own_request>(self, version, body),)*
-                    $(Api::$new_name => reencode::<$new_module::$new_request>(self, version, body)),*
+                    $(Api::$own_name => {
+                        reencode::<$own_module::$own_request>(self, version, body)
+                    },)*
+                    $(Api::$new_name => {
+                        reencode::<$new_module::$new_request>(self, version, body)
+                    }),*
                 }
             }
 
             /// Decodes a response body and encodes it again.
             #[inline] // compiled only in the tests that call it
-            pub fn reencode_response(self, version: i16, body: Bytes) -> Result<Vec<u8>, DecodeError> {
+            pub fn reencode_response(
+                self,
+                version: i16,
+                body: Bytes,
+            ) -> Result<Vec<u8>, DecodeError> {
                 match self {
                     $(Api::$name => reencode::<$module::$response>(self, version, body),)*
-                    $(Api::$own_name => reencode::<$own_module::$own_response>(self, version, body),)*
-                    $(Api::$new_name => reencode::<$new_module::$new_response>(self, version, body)),*
+                    $(Api::$own_name => {
+                        reencode::<$own_module::$own_response>(self, version, body)
+                    },)*
+                    $(Api::$new_name => {
+                        reencode::<$new_module::$new_response>(self, version, body)
+                    }),*
                 }
             }
         }
@@ -204,7 +227,9 @@ macro_rules! apis {
         $(impl ApiRequest for $new_module::$new_request {
             const API: Api = Api::$new_name;
             type Response = $new_module::$new_response;
-            $(fn unsupported_feature(&self, version: i16) -> Option<&'static str> { $new_module::$new_beyond(self, version) })?
+            $(fn unsupported_feature(&self, version: i16) -> Option<&'static str> {
+                $new_module::$new_beyond(self, version)
+            })?
         })*
 
         /// The APIs of klog 0.1.0. [`Api`] also has the later ones.
@@ -228,7 +253,10 @@ macro_rules! apis {
 
             /// The same API as an [`Api`].
             pub const fn api(self) -> Api {
-                match self { $(ApiKey::$name => Api::$name,)* $(ApiKey::$own_name => Api::$own_name),* }
+                match self {
+                    $(ApiKey::$name => Api::$name,)*
+                    $(ApiKey::$own_name => Api::$own_name),*
+                }
             }
         }
 
@@ -246,7 +274,9 @@ macro_rules! apis {
         $(impl Request for $module::$request {
             const KEY: ApiKey = ApiKey::$name;
             type Response = $module::$response;
-            $(fn beyond(&self, version: i16) -> Option<&'static str> { $module::$beyond(self, version) })?
+            $(fn beyond(&self, version: i16) -> Option<&'static str> {
+                $module::$beyond(self, version)
+            })?
         })*
         $(impl Request for $own_module::$own_request {
             const KEY: ApiKey = ApiKey::$own_name;
@@ -262,18 +292,29 @@ macro_rules! apis {
 
         /// Calls `each` with an encoded sample of every message in every version.
         #[cfg(test)]
-        pub(super) fn for_every_sample(dice: &mut super::sample::Dice, each: &mut super::tests::EachSample<'_>) {
+        pub(super) fn for_every_sample(
+            dice: &mut super::sample::Dice,
+            each: &mut super::tests::EachSample<'_>,
+        ) {
             $(
                 super::tests::samples::<$module::$request>(Api::$name, "request", dice, each);
                 super::tests::samples::<$module::$response>(Api::$name, "response", dice, each);
             )*
             $(
-                super::tests::samples::<$new_module::$new_request>(Api::$new_name, "request", dice, each);
-                super::tests::samples::<$new_module::$new_response>(Api::$new_name, "response", dice, each);
+                super::tests::samples::<$new_module::$new_request>(
+                    Api::$new_name, "request", dice, each,
+                );
+                super::tests::samples::<$new_module::$new_response>(
+                    Api::$new_name, "response", dice, each,
+                );
             )*
             $(
-                super::tests::samples::<$own_module::$own_request>(Api::$own_name, "request", dice, each);
-                super::tests::samples::<$own_module::$own_response>(Api::$own_name, "response", dice, each);
+                super::tests::samples::<$own_module::$own_request>(
+                    Api::$own_name, "request", dice, each,
+                );
+                super::tests::samples::<$own_module::$own_response>(
+                    Api::$own_name, "response", dice, each,
+                );
             )*
         }
     };
@@ -285,8 +326,12 @@ macro_rules! apis {
     (@compare QuorumReport $($not_in_kafka:ident)*) => {};
     (@compare DescribeLogs $($not_in_kafka:ident)*) => {};
     (@compare $name:ident $compared:ident $module:ident $request:ident $response:ident) => {
-        $compared.message::<$module::$request, kafka_protocol::messages::$request>(Api::$name, "request");
-        $compared.message::<$module::$response, kafka_protocol::messages::$response>(Api::$name, "response");
+        $compared.message::<$module::$request, kafka_protocol::messages::$request>(
+            Api::$name, "request",
+        );
+        $compared.message::<$module::$response, kafka_protocol::messages::$response>(
+            Api::$name, "response",
+        );
     };
     (@flexible never) => { i16::MAX };
     (@flexible $from:literal) => { $from };

@@ -85,10 +85,8 @@ pub fn compress(compression: Compression, level: Option<i32>, bytes: &[u8], out:
             let level =
                 level.and_then(|level| u32::try_from(level).ok()).map_or(6, |level| level.min(9));
             let mut encoder = flate2::write::GzEncoder::new(out, flate2::Compression::new(level));
-            encoder
-                .write_all(bytes)
-                .and_then(|()| encoder.try_finish())
-                .expect("writing to memory does not fail");
+            encoder.write_all(bytes).expect("writing to memory does not fail");
+            encoder.try_finish().expect("writing to memory does not fail");
         }
         Compression::Snappy => compress_snappy(bytes, out),
         Compression::Lz4 => {
@@ -142,17 +140,13 @@ pub fn decompress(
             read_all(flate2::bufread::MultiGzDecoder::new(bytes), bytes.len(), bytes_max, malformed)
         }
         Compression::Snappy => decompress_snappy(bytes, bytes_max, malformed),
-        Compression::Lz4 => lz4::decompress_usual(bytes, bytes_max).map_or_else(
-            || {
-                read_all(
-                    lz4_flex::frame::FrameDecoder::new(bytes),
-                    bytes.len(),
-                    bytes_max,
-                    malformed,
-                )
-            },
-            Ok,
-        ),
+        Compression::Lz4 => {
+            if let Some(out) = lz4::decompress_usual(bytes, bytes_max) {
+                return Ok(out);
+            }
+            let decoder = lz4_flex::frame::FrameDecoder::new(bytes);
+            read_all(decoder, bytes.len(), bytes_max, malformed)
+        }
         Compression::Zstd => zstandard::decompress(bytes, bytes_max),
     }
 }

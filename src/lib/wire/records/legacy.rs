@@ -35,16 +35,19 @@ pub fn is_old_message(
         else {
             break;
         };
+
         position += HEAD_LEN as u64 - 1;
         let mut digest = Digest::new(CrcAlgorithm::Crc32IsoHdlc);
         let mut chunk = vec![0; left.min(CHUNK_BYTES)];
         while left > 0 {
             chunk.truncate(left);
-            if read_at(position, &mut chunk)? < chunk.len() {
+            let read_len = read_at(position, &mut chunk)?;
+            if read_len < chunk.len() {
                 return Ok(false);
             }
             digest.update(&chunk);
-            (position, left) = (position + chunk.len() as u64, left - chunk.len());
+            position += chunk.len() as u64;
+            left -= chunk.len();
         }
         if digest.finalize() == u64::from(crc) {
             return Ok(true);

@@ -26,6 +26,7 @@ pub(super) fn decompress_usual(bytes: &[u8], bytes_max: usize) -> Option<Vec<u8>
         let (block, after) = after
             .split_at_checked((length & !STORED) as usize)
             .filter(|(block, _)| block.len() <= BLOCK_BYTES_MAX)?;
+
         let start = out.len();
         out.try_reserve(BLOCK_BYTES_MAX).ok()?;
         if length & STORED != 0 {

@@ -49,16 +49,19 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
     let mut out = Vec::new();
     // If this estimate does not fit, the actual size still may.
     let _ = out.try_reserve_exact(expected_len.min(bytes_max));
+
     // Without a declared size, only this call avoids the copy. It ignores the window, so the result
     // counts only if it fits in there.
     if let Some(window_len) = window_of_single_frame(bytes) {
-        if context.decompress(&mut out, bytes).is_ok_and(|len| len <= window_len.min(bytes_max)) {
+        let result = context.decompress(&mut out, bytes);
+        if result.is_ok_and(|len| len <= window_len.min(bytes_max)) {
             DECODER.set(Some(context));
             return Ok(out);
         }
         out.clear();
         context.reset(ResetDirective::SessionOnly).map_err(|_| MALFORMED)?;
     }
+
     let mut input = InBuffer::around(bytes);
     loop {
         let read = input.pos();
@@ -67,6 +70,7 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
             out.try_reserve_exact(written.min(bytes_max - written) + 1)
                 .map_err(|_| out_of_memory(&out))?;
         }
+
         let result =
             context.decompress_stream(&mut OutBuffer::around_pos(&mut out, written), &mut input);
         match result {
