@@ -47,7 +47,9 @@ impl Access {
     ) {
         let own = self.credentials.entry(user.to_owned()).or_default();
         own.retain(|(of, _)| *of != mechanism);
-        own.extend(credential.map(|credential| (mechanism, credential.clone())));
+        if let Some(credential) = credential {
+            own.push((mechanism, credential.clone()));
+        }
         if own.is_empty() {
             self.credentials.remove(user);
         }
@@ -179,25 +181,29 @@ pub(super) fn credentials(
     let mut accepted = Vec::new();
     let mut index_by_user: BTreeMap<&String, usize> = BTreeMap::new();
     for change in changes {
-        let checked = check(image, change, is_sent_again).and_then(|record| {
-            match seen.insert((&change.user, change.mechanism)) {
-                true => Ok(record),
-                false => Err(CredentialError::Twice),
-            }
-        });
-        let at = *index_by_user.entry(&change.user).or_insert(results.len());
-        match (results.get_mut(at), checked) {
-            (None, checked) => results.push((
-                change.user.clone(),
-                checked.map(|record| accepted.push((&change.user, record))),
-            )),
-            // Report the user's first error.
-            (Some((_, Err(_))), _) => (),
-            (Some((_, result)), checked) => {
-                *result = checked.map(|record| accepted.push((&change.user, record)))
+        let mut checked = check(image, change, is_sent_again);
+        if checked.is_ok() {
+            let is_first = seen.insert((&change.user, change.mechanism));
+            if !is_first {
+                checked = Err(CredentialError::Twice);
             }
         }
+
+        let at = *index_by_user.entry(&change.user).or_insert(results.len());
+        if at == results.len() {
+            results.push((change.user.clone(), Ok(())));
+        }
+        let (_, result) = &mut results[at];
+        // Report the user's first error.
+        if result.is_err() {
+            continue;
+        }
+        match checked {
+            Ok(record) => accepted.push((&change.user, record)),
+            Err(error) => *result = Err(error),
+        }
     }
+
     let is_done = |user: &String| {
         index_by_user
             .get(user)
@@ -229,10 +235,10 @@ fn check(
         Some(SaltedPassword { salt, salted, iterations }) => {
             let allowed = Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX;
             let given = *iterations;
-            let count = u32::try_from(given)
-                .ok()
-                .filter(|_| allowed.contains(&given))
-                .ok_or(CredentialError::Iterations { given })?;
+            let count = match u32::try_from(given) {
+                Ok(count) if allowed.contains(&given) => count,
+                Ok(_) | Err(_) => return Err(CredentialError::Iterations { given }),
+            };
             Some(Credential::of_salted(mechanism, salted, salt.clone(), count))
         }
     };
@@ -281,16 +287,18 @@ pub(super) fn delete_acls(
 ) -> Vec<Result<Vec<Acl>, ControllerError>> {
     let mut deleted = BTreeSet::new();
     let mut reported_count = 0;
-    let one = |filter| {
+    let mut results = Vec::with_capacity(filters.len());
+    for filter in filters {
         if reported_count > deleted.len() + ACLS_REPEATED_MAX {
-            return Err(ControllerError::TooManyMatches);
+            results.push(Err(ControllerError::TooManyMatches));
+            continue;
         }
         let found: Vec<Acl> = image.access().acls.find(filter).collect();
         reported_count += found.len();
         deleted.extend(found.iter().cloned());
-        Ok(found)
-    };
-    let found = filters.iter().map(one).collect();
+        results.push(Ok(found));
+    }
+
     records.extend(deleted.into_iter().map(|acl| Record::Acl { acl, is_there: false }));
-    found
+    results
 }

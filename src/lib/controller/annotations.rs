@@ -91,7 +91,11 @@ impl Annotation {
         else {
             return None;
         };
-        let (kind, subject) = name.split_once('/').filter(|_| owner.get() == RESERVED_BROKER_ID)?;
+        if owner.get() != RESERVED_BROKER_ID {
+            return None;
+        }
+
+        let (kind, subject) = name.split_once('/')?;
         let broker = || subject.parse().ok().and_then(BrokerId::new);
         match (kind, value.as_str()) {
             ("klog.deleted", name) => {
@@ -178,6 +182,7 @@ impl Annotations {
                     Arc::make_mut(&mut self.unclean_epochs).remove(&id);
                 }
                 self.held_min_isr.remove(&id);
+
                 let deleted = Arc::make_mut(&mut self.deleted_topics);
                 if deleted.len() >= DELETED_TOPICS_MAX {
                     deleted.pop_front();
@@ -229,6 +234,7 @@ impl Annotations {
         });
         let held =
             self.held_min_isr.iter().map(|(id, held)| Annotation::HeldMinIsr(*id, Some(*held)));
+
         deleted
             .chain(unclean)
             .chain(held)

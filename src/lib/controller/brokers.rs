@@ -12,7 +12,7 @@
 //! | active, shutting down | fenced | `fence` |
 //! | any | unknown | `unregister` |
 
-use crate::types::{BrokerEpoch, BrokerId};
+use crate::types::{BrokerEpoch, BrokerId, PartitionIndex, TopicId};
 
 use super::change::{Elector, PartitionChange};
 use super::command::{BrokerRef, LogCondition, Registration};
@@ -41,11 +41,13 @@ pub(super) fn register(
     if same_process.is_none() && !is_standalone && current.is_some_and(|current| !current.fenced) {
         return Err(ControllerError::DuplicateRegistration { id });
     }
+
     let is_clean = same_process.is_some()
         || current.is_some_and(|current| has_intact_logs(current, &registration.logs));
     // A standalone broker with intact logs stays unfenced, because no other broker can have led in
     // the meantime.
-    let keeps_state = same_process.or(current.filter(|_| is_standalone && is_clean));
+    let keeps_state = if is_standalone && is_clean { current } else { same_process };
+
     let index = i64::try_from(cx.next_index).unwrap_or(i64::MAX);
     // The epoch must increase even if two registrations share a log entry, or if the metadata log
     // was recreated.
@@ -71,50 +73,77 @@ pub(super) fn register(
     if current != Some(&broker) {
         records.push(Record::Broker(broker));
     }
+
     if !is_clean {
-        let is_stale_backup = matches!(registration.logs, LogCondition::Whole(of) if current.is_some_and(|current| Some(of) < current.served_epoch));
-        Elector::new(image, cx).with_fenced(id).change_partitions(image, records, |partition| {
-            if registration.logs == LogCondition::Gone {
-                return mark_lost_records(partition, id).map(|next| next.mark_empty(id));
-            }
-            if is_stale_backup && partition.replicas.len() > 1 {
-                return mark_lost_records(partition, id);
-            }
-            (partition.isr.contains(&id) || partition.elr.contains(&id))
-                .then(|| PartitionChange::new(partition).mark_unverified(id))
-        });
+        demote_replicas(image, registration, cx, records);
     } else if let LogCondition::Short(affected) | LogCondition::Bare(affected) = &registration.logs
     {
-        let elector = Elector::new(image, cx);
         let has_waited = same_process.is_some_and(Broker::is_active);
-        let change = |partition| match registration.logs {
-            LogCondition::Bare(_) if has_waited => change_for_empty_log(partition, id)
+        demote_reported_replicas(image, registration, affected, has_waited, cx, records);
+    }
+    Ok(epoch)
+}
+
+/// Removes a broker that may have lost records from all ISRs and ELRs.
+fn demote_replicas(
+    image: &ClusterImage,
+    registration: &Registration,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
+    let id = registration.broker;
+    let served_epoch = image.broker(id).and_then(|current| current.served_epoch);
+    let is_stale_backup =
+        matches!(registration.logs, LogCondition::Whole(of) if Some(of) < served_epoch);
+
+    Elector::new(image, cx).with_fenced(id).change_partitions(image, records, |partition| {
+        if registration.logs == LogCondition::Gone {
+            return mark_lost_records(partition, id).map(|next| next.mark_empty(id));
+        }
+        if is_stale_backup && partition.replicas.len() > 1 {
+            return mark_lost_records(partition, id);
+        }
+        let is_eligible = partition.isr.contains(&id) || partition.elr.contains(&id);
+        is_eligible.then(|| PartitionChange::new(partition).mark_unverified(id))
+    });
+}
+
+/// Changes the partitions whose logs a running broker has reported as truncated or empty.
+/// `has_waited` means that the broker repeats the report while it is active.
+fn demote_reported_replicas(
+    image: &ClusterImage,
+    registration: &Registration,
+    affected: &[(TopicId, PartitionIndex)],
+    has_waited: bool,
+    cx: &DecisionContext<'_>,
+    records: &mut Vec<Record>,
+) {
+    let id = registration.broker;
+    let elector = Elector::new(image, cx);
+    for &(topic, index) in affected {
+        let Some(topic) = image.topic_by_id(topic) else { continue };
+        let Some(current) = topic.partition(index) else { continue };
+        // A sole replica continues with the records that it has.
+        if current.replicas.len() <= 1 {
+            continue;
+        }
+
+        let next = match registration.logs {
+            LogCondition::Bare(_) if has_waited => change_for_empty_log(current, id)
                 .map(|next| next.replace_absent_successor(id, &elector)),
             LogCondition::Bare(_) => {
-                change_for_empty_log(partition, id).map(|next| next.hand_over_to_successor(id))
+                change_for_empty_log(current, id).map(|next| next.hand_over_to_successor(id))
             }
             LogCondition::Whole(_)
             | LogCondition::Unsure
             | LogCondition::Gone
-            | LogCondition::Short(_) => mark_lost_records(partition, id),
+            | LogCondition::Short(_) => mark_lost_records(current, id),
         };
-        for (topic, index) in
-            affected.iter().filter_map(|(topic, index)| Some((image.topic_by_id(*topic)?, *index)))
-        {
-            // A sole replica continues with the records that it has.
-            let next = topic
-                .partition(index)
-                .filter(|current| current.replicas.len() > 1)
-                .and_then(change);
-            let settled = next.and_then(|next| next.build(&elector, elector.config_of(topic)));
-            records.extend(settled.map(|partition| Record::Partition {
-                topic: topic.id,
-                index,
-                partition,
-            }));
+        let Some(next) = next else { continue };
+        if let Some(partition) = next.build(&elector, elector.config_of(topic)) {
+            records.push(Record::Partition { topic: topic.id, index, partition });
         }
     }
-    Ok(epoch)
 }
 
 /// Whether a restarted broker still has every record that it acknowledged.
@@ -123,7 +152,10 @@ pub(super) fn register(
 /// That is as good as the new epoch, under which it was never unfenced. Removing it from the ELR
 /// could let a replica that has lost records be elected instead.
 fn has_intact_logs(broker: &Broker, logs: &LogCondition) -> bool {
-    let oldest = broker.served_epoch.filter(|_| broker.fenced).unwrap_or(broker.epoch);
+    let oldest = match broker.served_epoch {
+        Some(served) if broker.fenced => served,
+        Some(_) | None => broker.epoch,
+    };
     matches!(logs, LogCondition::Whole(epoch) if (oldest..=broker.epoch).contains(epoch))
 }
 
@@ -152,6 +184,7 @@ pub(super) fn unfence(
     if broker.is_active() || broker.in_controlled_shutdown {
         return Ok(());
     }
+
     let unfenced = Broker { fenced: false, served_epoch: Some(broker.epoch), ..broker.clone() };
     let liveness = contacts.liveness_after(image, &unfenced);
     records.push(Record::Broker(unfenced));
@@ -179,6 +212,7 @@ pub(super) fn fence(
     if broker.fenced {
         return Ok(());
     }
+
     let fenced = Broker { fenced: true, ..broker.clone() };
     let liveness = contacts.liveness_after(image, &fenced);
     records.push(Record::Broker(fenced));
@@ -204,6 +238,7 @@ pub(super) fn begin_shutdown(
     if broker.in_controlled_shutdown {
         return Ok(());
     }
+
     let stopping = Broker { in_controlled_shutdown: true, ..broker.clone() };
     let liveness = contacts.liveness_after(image, &stopping);
     records.push(Record::Broker(stopping));
@@ -257,6 +292,7 @@ pub(super) fn unregister(
     if !broker.fenced && partitions.any(|partition| partition.replicas.contains(&id)) {
         return Err(ControllerError::HasReplicas { id });
     }
+
     records.push(Record::RemoveBroker { id });
     let elector = Elector::new(image, cx).with_fenced(id);
     elector.change_partitions(image, records, |partition| {
@@ -273,12 +309,12 @@ pub(super) fn registered(
 ) -> Result<&Broker, ControllerError> {
     let id = broker_ref.broker;
     let broker = image.broker(id).ok_or(ControllerError::NotRegistered { id })?;
-    match broker.epoch == broker_ref.epoch {
-        true => Ok(broker),
-        false => Err(ControllerError::StaleBrokerEpoch {
+    if broker.epoch != broker_ref.epoch {
+        return Err(ControllerError::StaleBrokerEpoch {
             id,
             given: broker_ref.epoch,
             now: broker.epoch,
-        }),
+        });
     }
+    Ok(broker)
 }

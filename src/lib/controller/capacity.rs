@@ -35,13 +35,14 @@ impl Capacity {
         let mut brokers = limits
             .map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 }))
             .collect_map();
-        for id in image
-            .topics()
-            .flat_map(|topic| &topic.partitions)
-            .flat_map(|partition| &partition.replicas)
-        {
-            brokers.entry(*id).and_modify(|usage| usage.existing += 1);
+
+        let partitions = image.topics().flat_map(|topic| &topic.partitions);
+        for id in partitions.flat_map(|partition| &partition.replicas) {
+            if let Some(usage) = brokers.get_mut(id) {
+                usage.existing += 1;
+            }
         }
+
         let cordoned =
             image.brokers().map(|broker| broker.id).filter(|id| image.is_cordoned(*id)).collect();
         Capacity { limited: brokers, cordoned }
@@ -94,6 +95,7 @@ impl Capacity {
                 );
                 return Err(ControllerError::BadAssignment { why });
             }
+
             let Some(usage) = self.limited.get_mut(&id) else { continue };
             let Usage { limit, existing, added } = *usage;
             if existing + added >= limit {
@@ -169,7 +171,9 @@ mod tests {
             folds_case: false,
         };
         let decision = decide(image, &command, &mut cx);
-        decision.records.iter().for_each(|record| image.apply(record));
+        for record in &decision.records {
+            image.apply(record);
+        }
         let errors: Vec<Option<ControllerError>> = match decision.reply {
             Reply::Created(results) => {
                 results.into_iter().map(|(_, result)| result.err()).collect()
@@ -179,9 +183,9 @@ mod tests {
             }
             other => panic!("{other:?}"),
         };
-        errors.iter().flatten().for_each(|error| {
+        for error in errors.iter().flatten() {
             assert!(error.to_string().contains("broker 2: its limit is 3 "), "{error}")
-        });
+        }
         errors.iter().map(Option::is_some).collect()
     }
 

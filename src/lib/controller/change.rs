@@ -137,11 +137,12 @@ impl<'a> Elector<'a> {
     /// Returns the smallest ISR with which any of `replicas`, as leader, would commit records. From
     /// that size on, ELR members fall behind.
     fn effective_min_isr(&self, config: ElectionConfig, replicas: &[BrokerId]) -> usize {
-        let static_values = replicas
-            .iter()
-            .filter_map(|id| self.static_min_isr.get(id).copied())
-            .filter(|_| config.uses_static_min_isr);
-        static_values.fold(config.min_in_sync.min(replicas.len()), usize::min)
+        let configured = config.min_in_sync.min(replicas.len());
+        if !config.uses_static_min_isr {
+            return configured;
+        }
+        let static_values = replicas.iter().filter_map(|id| self.static_min_isr.get(id).copied());
+        static_values.fold(configured, usize::min)
     }
 
     /// Calls `step` for every partition, completes each change that it returns, and appends the
@@ -159,11 +160,9 @@ impl<'a> Elector<'a> {
                 let Some(next) = step(partition) else { continue };
                 let config = *config.get_or_insert_with(|| self.config_of(topic));
                 let index = PartitionIndex::new(index).expect("counted from 0");
-                records.extend(next.build(self, config).map(|partition| Record::Partition {
-                    topic: topic.id,
-                    index,
-                    partition,
-                }));
+                if let Some(partition) = next.build(self, config) {
+                    records.push(Record::Partition { topic: topic.id, index, partition });
+                }
             }
         }
         records.len() - before
@@ -376,6 +375,7 @@ impl<'a> PartitionChange<'a> {
         // A leader from outside the ISR may be the only replica that the reassignment waits for. No
         // ISR change would follow.
         self.complete_reassignment();
+
         let PartitionChange { current, mut target, .. } = self;
         target.emptied.retain(|id| !target.isr.contains(id) && target.replicas.contains(id));
         target.bare.retain(|id| target.leader.is_none() && target.emptied.contains(id));
@@ -386,6 +386,7 @@ impl<'a> PartitionChange<'a> {
             .copied()
             .filter(|id| !target.isr.contains(id) && target.replicas.contains(id))
             .collect();
+
         // As in Kafka, removing a replica bumps the leader epoch. Its old fetches must not count
         // for a new log if it is added again.
         if target.leader != current.leader
@@ -393,6 +394,7 @@ impl<'a> PartitionChange<'a> {
         {
             target.leader_epoch = current.leader_epoch.next();
         }
+
         if let Some(leader) = target.leader {
             assert!(target.isr.contains(&leader), "the leader is in the ISR");
         }
@@ -404,6 +406,7 @@ impl<'a> PartitionChange<'a> {
             target.elr.iter().all(|id| !target.isr.contains(id)),
             "the ISR and the ELR are disjoint"
         );
+
         if target == *current {
             return None;
         }
@@ -437,11 +440,13 @@ impl<'a> PartitionChange<'a> {
             target.last_known_elr.clear();
             return;
         }
+
         let left = self.current.isr.iter().filter(|id| !self.current.elr.contains(id));
         target.elr.extend(left);
         target.elr.retain(|id| {
             !target.isr.contains(id) && self.lost != Some(*id) && target.replicas.contains(id)
         });
+
         if target.isr.is_empty()
             && let Some(last) = self.current.isr.first()
         {
@@ -454,7 +459,9 @@ impl<'a> PartitionChange<'a> {
         // leader.
         if target.last_known_elr.is_empty() && self.current.heir().is_some() {
             let next = self.successor_candidates().chain(self.by_last_in_sync()).next();
-            next.into_iter().for_each(|next| self.set_successor(next));
+            if let Some(next) = next {
+                self.set_successor(next);
+            }
         }
     }
 
@@ -487,6 +494,7 @@ impl<'a> PartitionChange<'a> {
         let first = |predicate: &dyn Fn(&BrokerId) -> bool| {
             target.replicas.iter().copied().find(|id| predicate(id))
         };
+
         let preferred =
             target.replicas.first().copied().filter(|id| self.preferred && is_in_sync(id));
         let present = target.leader.filter(is_in_sync);
@@ -495,18 +503,21 @@ impl<'a> PartitionChange<'a> {
             target.leader = Some(leader);
             return;
         }
+
         if let Some(leader) = first(&|id| target.elr.contains(id) && elector.active.contains(id)) {
             // Nothing was committed since the new leader left the ISR, so the remaining ISR members
             // have no additional committed records.
-            target.elr.append(&mut std::mem::replace(&mut target.isr, vec![leader]));
+            let former_isr = std::mem::replace(&mut target.isr, vec![leader]);
+            target.elr.extend(former_isr);
             target.elr.retain(|id| *id != leader);
             target.leader = Some(leader);
             return;
         }
+
         let is_known =
             |id: &BrokerId| target.last_known_elr.contains(id) && elector.active.contains(id);
-        let last_known =
-            first(&is_known).filter(|_| target.isr.is_empty() && target.elr.is_empty());
+        let has_no_eligible = target.isr.is_empty() && target.elr.is_empty();
+        let last_known = if has_no_eligible { first(&is_known) } else { None };
         target.leader = last_known.or(unclean_candidate);
         if let Some(leader) = target.leader {
             target.isr = vec![leader];

@@ -23,17 +23,20 @@ pub(super) fn alter(
     cx: &DecisionContext<'_>,
     records: &mut Vec<Record>,
 ) -> Vec<(Resource, Result<Altered, ControllerError>)> {
-    reject_duplicates(
+    let distinct = reject_duplicates(
         changes,
         |change| change.resource.clone(),
         |change| describe(&change.resource),
-    )
-    .into_iter()
-    .map(|(resource, change)| {
-        let altered = change.and_then(|change| alter_resource(image, change, cx, records));
-        (resource, altered)
-    })
-    .collect()
+    );
+    let mut results = Vec::with_capacity(distinct.len());
+    for (resource, change) in distinct {
+        let altered = match change {
+            Ok(change) => alter_resource(image, change, cx, records),
+            Err(error) => Err(error),
+        };
+        results.push((resource, altered));
+    }
+    results
 }
 
 fn describe(resource: &Resource) -> String {
@@ -58,21 +61,25 @@ fn alter_resource(
         ConfigUpdate::Each(operations) => apply_operations(image, resource, operations, cx)?,
         ConfigUpdate::All(pairs) => replace_all(resource, pairs)?,
     };
+
     if let Resource::Topic(_) = resource {
         check_consistency(image, &after, cx)?;
     }
     if let Resource::Broker(_) | Resource::Cluster = resource {
         check_defaults(image, resource, &after, cx).map_err(ControllerError::BrokerConfig)?;
     }
+
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let changed: Vec<&String> =
         names.into_iter().filter(|name| before.get(*name) != after.get(*name)).collect();
     if let Resource::Group(_) = resource {
         // Check only the changed keys. Others may have been set while the broker's limits were
         // wider.
-        let set = changed.iter().filter_map(|name| Some((name, after.get(*name)?)));
-        set.into_iter()
-            .try_for_each(|(name, value)| cx.config.group_consumer.check(name, value))?;
+        for name in &changed {
+            if let Some(value) = after.get(*name) {
+                cx.config.group_consumer.check(name, value)?;
+            }
+        }
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: cx.fixed };
         let together = |own| {
@@ -83,6 +90,7 @@ fn alter_resource(
             together(&after)?;
         }
     }
+
     records.extend(
         changed
             .into_iter()
@@ -187,10 +195,12 @@ fn apply_operations(
             Operation::Append(value) => {
                 let mut items = current_items(image, resource, name, "APPEND", cx)?;
                 let mut existing: BTreeSet<String> = items.iter().cloned().collect();
-                items.extend(
-                    split_list(value.as_ref().ok_or_else(null)?)
-                        .filter(|item| existing.insert(item.clone())),
-                );
+                for item in split_list(value.as_ref().ok_or_else(null)?) {
+                    let is_new = existing.insert(item.clone());
+                    if is_new {
+                        items.push(item);
+                    }
+                }
                 check_value(resource, name, &items.join(","))?;
                 settings.insert(name.clone(), items.join(","));
             }
@@ -239,6 +249,7 @@ fn check_value(resource: &Resource, name: &str, value: &str) -> Result<(), Contr
             ConfigError::NotAllowed { name: key.name, value: value.to_owned(), allowed }.into()
         );
     }
+
     if key.scope == Scope::Broker {
         if !key.dynamic {
             return Err(ControllerError::NotDynamic { name: name.to_owned() });
@@ -277,6 +288,7 @@ fn current_items(
     if key.kind != Kind::List {
         return Err(ControllerError::NotAList { operation, name: name.to_owned() });
     }
+
     let own = image.settings(resource);
     let none = Settings::new();
     let value = match resource {

@@ -34,21 +34,17 @@ impl NewTopic {
                 config.transactions_topic_segment_bytes,
             ),
             _ => {
-                let partitions = None;
-                let replication = Replication::Default;
-                let name = name.to_owned();
-                let assignments = Vec::new();
-                let settings = Vec::new();
                 return NewTopic {
-                    name,
-                    partitions,
-                    replication,
-                    assignments,
-                    settings,
+                    name: name.to_owned(),
+                    partitions: None,
+                    replication: Replication::Default,
+                    assignments: Vec::new(),
+                    settings: Vec::new(),
                     sending: None,
                 };
             }
         };
+
         let setting = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
         let segment_bytes = segment_bytes.max(1 << 20).to_string();
         let mut settings = vec![
@@ -93,36 +89,44 @@ pub(super) fn topics(
     let mut spellings: Option<BTreeMap<_, _>> = cx
         .folds_case
         .then(|| image.topics().map(|topic| spelling(topic.name.as_str())).collect_map());
-    reject_duplicates(topics, |topic| topic.name.clone(), |topic| format!("Topic '{}'", topic.name))
-        .into_iter()
-        .map(|(name, topic)| {
-            let other = spellings
-                .as_ref()
-                .and_then(|all| all.get(&name.to_ascii_lowercase()))
-                .filter(|other| **other != name);
-            let created = topic.and_then(|topic| match other {
-                _ if requested > limits::PARTITIONS_PER_REQUEST_MAX => {
-                    Err(ControllerError::TooManyPartitions { asked: requested })
-                }
-                Some(other) => {
-                    Err(ControllerError::SameFolders { name: name.clone(), other: other.clone() })
-                }
-                None => create_topic(
-                    image,
-                    topic,
-                    &by_metric_name,
-                    &mut placement,
-                    &mut capacity,
-                    cx,
-                    records,
-                ),
-            });
-            if let (Some(all), Ok(_)) = (&mut spellings, &created) {
-                all.extend([spelling(&name)]);
+
+    let distinct = reject_duplicates(
+        topics,
+        |topic| topic.name.clone(),
+        |topic| format!("Topic '{}'", topic.name),
+    );
+    let mut results = Vec::with_capacity(distinct.len());
+    for (name, topic) in distinct {
+        let other = spellings
+            .as_ref()
+            .and_then(|all| all.get(&name.to_ascii_lowercase()))
+            .filter(|other| **other != name);
+        let created = match (topic, other) {
+            (Err(error), _) => Err(error),
+            _ if requested > limits::PARTITIONS_PER_REQUEST_MAX => {
+                Err(ControllerError::TooManyPartitions { asked: requested })
             }
-            (name, created)
-        })
-        .collect()
+            (Ok(_), Some(other)) => {
+                Err(ControllerError::SameFolders { name: name.clone(), other: other.clone() })
+            }
+            (Ok(topic), None) => create_topic(
+                image,
+                topic,
+                &by_metric_name,
+                &mut placement,
+                &mut capacity,
+                cx,
+                records,
+            ),
+        };
+        if created.is_ok()
+            && let Some(all) = &mut spellings
+        {
+            all.insert(name.to_ascii_lowercase(), name.clone());
+        }
+        results.push((name, created));
+    }
+    results
 }
 
 fn requested_partitions(topic: &NewTopic, config: &BrokerConfig) -> usize {
@@ -149,14 +153,17 @@ fn create_topic(
     {
         return Ok(already_created(existing));
     }
+
     let name = validate_name(image, &topic.name, by_metric_name)?;
     let mut settings = validate_configs(image, topic, cx)?;
+
     let placed = capacity.for_topic(&name, |capacity| {
         if topic.assignments.is_empty() {
             return place_new(topic, placement, capacity, cx);
         }
         let placed = check_assignments(topic, placement)?;
-        capacity.reserve(placed.iter().flatten().copied()).map(|()| placed)
+        capacity.reserve(placed.iter().flatten().copied())?;
+        Ok(placed)
     })?;
     if let (Replication::AtMost(wanted), Some(replicas)) = (topic.replication, placed.first())
         && replicas.len() < usize::try_from(wanted).unwrap_or(0)
@@ -167,6 +174,7 @@ fn create_topic(
         .zip(&placed)
         .map(|(index, replicas)| new_partition(image, index, replicas, placement))
         .collect::<Result<Vec<_>, _>>()?;
+
     let reserved = image
         .annotations()
         .reserved_topic_ids
@@ -188,6 +196,7 @@ fn create_topic(
         value: Some(value.clone()),
     });
     records.extend(set);
+
     let partitions_count =
         i32::try_from(placed.len()).expect("at most PARTITIONS_PER_REQUEST_MAX are made at once");
     let replicas_count =
@@ -258,6 +267,7 @@ fn validate_name(
     if image.topic(name).is_some() {
         return Err(ControllerError::Exists { name: name.to_owned() });
     }
+
     let metric_name = |name: &str| name.contains(['.', '_']).then(|| name.replace('.', "_"));
     let all = || {
         image
@@ -323,8 +333,24 @@ fn place_new(
     if count < 1 {
         return Err(ControllerError::PartitionsNotPositive);
     }
+
     placement.begin_topic(std::iter::empty());
-    (0..count).map(|_| place(replicas_count, placement, capacity)).collect()
+    place_many(usize::try_from(count).unwrap_or(0), replicas_count, placement, capacity)
+}
+
+/// Chooses and reserves the replicas of `partitions_count` new partitions.
+fn place_many(
+    partitions_count: usize,
+    replicas_count: usize,
+    placement: &mut Placement<'_>,
+    capacity: &mut Capacity,
+) -> Result<Vec<Vec<BrokerId>>, ControllerError> {
+    let mut placed = Vec::new();
+    for _ in 0..partitions_count {
+        let replicas = place(replicas_count, placement, capacity)?;
+        placed.push(replicas);
+    }
+    Ok(placed)
 }
 
 /// Chooses a partition's replicas, avoiding brokers that are cordoned or at their replica limit. If
@@ -341,7 +367,8 @@ fn place(
     }
     let nodes = placement.nodes_count() - capacity.cordoned_count();
     let replicas = placed.ok_or(ControllerError::TooFewNodes { asked: requested, nodes })?;
-    capacity.reserve(replicas.iter().copied()).map(|()| replicas)
+    capacity.reserve(replicas.iter().copied())?;
+    Ok(replicas)
 }
 
 fn check_assignments(
@@ -354,6 +381,7 @@ fn check_assignments(
     if topic.partitions.is_some() {
         return Err(ControllerError::CountAndAssignment { what: "Number of partitions" });
     }
+
     let mut rows: Vec<&Assignment> = topic.assignments.iter().collect();
     rows.order_by_key(|row| row.partition);
     if !rows.iter().map(|row| row.partition).eq((0..).take(rows.len())) {
@@ -361,6 +389,7 @@ fn check_assignments(
             .to_owned();
         return Err(ControllerError::BadAssignment { why });
     }
+
     let placed = rows
         .iter()
         .map(|row| check_replicas(&row.replicas, None, placement))
@@ -387,6 +416,7 @@ pub(super) fn check_replicas(
             "The manual partition assignment includes an empty replica list.".to_owned(),
         );
     }
+
     let mut placed = Vec::with_capacity(replicas.len());
     for id in replicas {
         let Some(id) = BrokerId::new(*id).filter(|id| placement.has(*id)) else {
@@ -402,6 +432,7 @@ pub(super) fn check_replicas(
         }
         placed.push(id);
     }
+
     match count {
         Some(count) if count != placed.len() => reject(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is \
@@ -421,19 +452,28 @@ pub(super) fn partitions(
     let mut placement = image.placement();
     let mut capacity = Capacity::of(image);
     let mut added_count = 0;
-    reject_duplicates(
+
+    let distinct = reject_duplicates(
         topics,
         |topic| topic.topic.clone(),
         |topic| format!("Topic '{}'", topic.topic),
-    )
-    .into_iter()
-    .map(|(name, request)| {
-        let grown = request.and_then(|request| {
-            add_partitions(image, request, &mut placement, &mut capacity, &mut added_count, records)
-        });
-        (name, grown)
-    })
-    .collect()
+    );
+    let mut results = Vec::with_capacity(distinct.len());
+    for (name, request) in distinct {
+        let added = match request {
+            Ok(request) => add_partitions(
+                image,
+                request,
+                &mut placement,
+                &mut capacity,
+                &mut added_count,
+                records,
+            ),
+            Err(error) => Err(error),
+        };
+        results.push((name, added));
+    }
+    results
 }
 
 fn add_partitions(
@@ -463,6 +503,7 @@ fn add_partitions(
     if requested > limits::PARTITIONS_PER_REQUEST_MAX {
         return Err(ControllerError::TooManyPartitions { asked: requested });
     }
+
     let replicas_count = topic
         .partitions
         .first()
@@ -481,19 +522,21 @@ fn add_partitions(
                 .iter()
                 .map(|row| check_replicas(row, Some(replicas_count), placement))
                 .collect::<Result<Vec<_>, _>>()?;
-            capacity.reserve(placed.iter().flatten().copied()).map(|()| placed)
+            capacity.reserve(placed.iter().flatten().copied())?;
+            Ok(placed)
         }
         None => {
             placement.begin_topic(
                 topic.partitions.iter().filter_map(|partition| partition.replicas.first().copied()),
             );
-            (0..new_count).map(|_| place(replicas_count, placement, capacity)).collect()
+            place_many(new_count, replicas_count, placement, capacity)
         }
     })?;
     let partitions = (current_count..)
         .zip(&placed)
         .map(|(index, replicas)| new_partition(image, index, replicas, placement))
         .collect::<Result<Vec<_>, _>>()?;
+
     *added_count = requested;
     records.extend(partitions.into_iter().map(|(index, partition)| Record::Partition {
         topic: topic.id,

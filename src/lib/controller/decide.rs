@@ -174,6 +174,7 @@ pub(crate) fn decide_with_contacts(
             Reply::AclsDeleted(access::delete_acls(image, filters, &mut records))
         }
     };
+
     if is_validation(command) {
         records.clear();
     }
@@ -217,27 +218,25 @@ fn delete(
         named.contains(&TopicKey::Id(topic.id))
             && named.contains(&TopicKey::Name(topic.name.to_string()))
     };
-    reject_duplicates(keys, TopicKey::clone, TopicKey::to_string)
-        .into_iter()
-        .map(|(key, requested)| {
-            let removed =
-                requested.and_then(|key| delete_one(image, key, enabled)).and_then(|removed| {
-                    match is_named_both_ways(&removed) {
-                        true => Err(ControllerError::Twice {
-                            what: TopicKey::Name(removed.name.to_string()).to_string(),
-                        }),
-                        false => Ok(removed),
-                    }
-                });
-            if let Ok(removed) = &removed {
-                records.push(Record::RemoveTopic { id: removed.id });
-            }
-            (key, removed)
-        })
-        .collect()
+
+    let distinct = reject_duplicates(keys, TopicKey::clone, TopicKey::to_string);
+    let mut results = Vec::with_capacity(distinct.len());
+    for (key, requested) in distinct {
+        let removed = match requested.and_then(|key| find_deletable(image, key, enabled)) {
+            Ok(topic) if is_named_both_ways(&topic) => Err(ControllerError::Twice {
+                what: TopicKey::Name(topic.name.to_string()).to_string(),
+            }),
+            found => found,
+        };
+        if let Ok(removed) = &removed {
+            records.push(Record::RemoveTopic { id: removed.id });
+        }
+        results.push((key, removed));
+    }
+    results
 }
 
-fn delete_one(
+fn find_deletable(
     image: &ClusterImage,
     key: &TopicKey,
     enabled: bool,
@@ -270,17 +269,20 @@ pub(super) fn reject_duplicates<T, K: Ord + Clone>(
             duplicates.insert(key(item));
         }
     }
+
     let mut reported = BTreeSet::new();
-    let distinct = requested.iter().filter(|item| reported.insert(key(item)));
+    let mut distinct = Vec::new();
+    for item in requested {
+        let is_first = reported.insert(key(item));
+        if !is_first {
+            continue;
+        }
+        let key = key(item);
+        if duplicates.contains(&key) {
+            distinct.push((key, Err(ControllerError::Twice { what: describe(item) })));
+        } else {
+            distinct.push((key, Ok(item)));
+        }
+    }
     distinct
-        .map(|item| {
-            let key = key(item);
-            let item = if duplicates.contains(&key) {
-                Err(ControllerError::Twice { what: describe(item) })
-            } else {
-                Ok(item)
-            };
-            (key, item)
-        })
-        .collect()
 }

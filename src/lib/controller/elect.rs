@@ -50,24 +50,24 @@ pub(super) fn leaders(
         records.push(Record::Partition { topic: topic.id, index, partition });
         Ok(Elected)
     };
-    match partitions {
-        Some(named) => named
-            .iter()
-            .map(|(topic, partition)| ((topic.clone(), *partition), elect_one(topic, *partition)))
-            .collect(),
-        None => {
-            let all = image.topics().flat_map(|topic| {
-                (0..topic.partitions_count()).map(|partition| (topic.name.to_string(), partition))
-            });
-            let results = all.map(|(topic, partition)| {
-                let result = elect_one(&topic, partition);
-                ((topic, partition), result)
-            });
-            results
-                .filter(|(_, result)| *result != Err(ControllerError::ElectionNotNeeded))
-                .collect()
+
+    let mut results = Vec::new();
+    if let Some(named) = partitions {
+        for (topic, partition) in named {
+            let result = elect_one(topic, *partition);
+            results.push(((topic.clone(), *partition), result));
+        }
+        return results;
+    }
+    for topic in image.topics() {
+        for partition in 0..topic.partitions_count() {
+            let result = elect_one(topic.name.as_str(), partition);
+            if result != Err(ControllerError::ElectionNotNeeded) {
+                results.push(((topic.name.to_string(), partition), result));
+            }
         }
     }
+    results
 }
 
 fn elect(
@@ -117,6 +117,7 @@ pub(super) fn balance(
         }
     }
     counts.retain(|_, (preferring, missed)| *missed * 100 > *preferring * MISSED_PERCENT_MAX);
+
     let elector = Elector::new(image, cx);
     let mut moved_count = 0;
     elector.change_partitions(image, records, |partition| {
@@ -157,8 +158,8 @@ pub(super) fn after_config_change(
     if !records.iter().any(affects_elections) {
         return;
     }
-    let mut after = image.clone();
-    records.iter().for_each(|record| after.apply(record));
+
+    let after = image.after(records);
     let elector = Elector::new(&after, cx);
     elector.change_partitions(&after, records, |partition| {
         (partition.leader.is_none() || !partition.elr.is_empty())

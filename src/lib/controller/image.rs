@@ -55,16 +55,13 @@ impl Broker {
     /// Returns an active broker without addresses.
     #[cfg(test)]
     pub(crate) fn for_test(id: BrokerId, epoch: BrokerEpoch) -> Broker {
-        let incarnation = Uuid::ZERO;
-        let fenced = false;
-        let in_controlled_shutdown = false;
         Broker {
             id,
             epoch,
             served_epoch: None,
-            incarnation,
-            fenced,
-            in_controlled_shutdown,
+            incarnation: Uuid::ZERO,
+            fenced: false,
+            in_controlled_shutdown: false,
             advertised: None,
             listeners: BTreeMap::new(),
             internal: None,
@@ -126,7 +123,7 @@ impl Partition {
     pub fn heir(&self) -> Option<BrokerId> {
         let gave_way = self.isr.is_empty()
             && self.left.first().is_some_and(|last| self.emptied.contains(last));
-        self.last_known_elr.first().copied().filter(|_| gave_way)
+        if gave_way { self.last_known_elr.first().copied() } else { None }
     }
 
     /// Returns a copy with the next partition epoch.
@@ -306,7 +303,8 @@ impl ClusterImage {
     /// Panics if the record does not [fit](Self::fits) the image.
     pub fn apply(&mut self, record: &Record) {
         if let Some(annotation) = Annotation::of_record(record) {
-            return self.annotations.apply(annotation);
+            self.annotations.apply(annotation);
+            return;
         }
         match record {
             Record::Cluster { id } => self.cluster_id = *id,
@@ -389,6 +387,7 @@ impl ClusterImage {
         let mut records = vec![Record::Cluster { id: self.cluster_id }];
         records.extend(self.brokers.values().cloned().map(Record::Broker));
         records.extend(self.departed.iter().map(|id| Record::RemoveBroker { id: *id }));
+
         for topic in self.topics.values() {
             records.push(Record::Topic { name: topic.name.clone(), id: topic.id });
             records.extend(topic.partitions.iter().zip(0..).map(|(partition, index)| {
@@ -404,6 +403,7 @@ impl ClusterImage {
                 value: Some(value.clone()),
             }));
         }
+
         for (resource, settings) in &self.settings {
             records.extend(settings.iter().map(|(name, value)| Record::Setting {
                 resource: resource.clone(),
@@ -411,6 +411,7 @@ impl ClusterImage {
                 value: Some(value.clone()),
             }));
         }
+
         records.push(Record::ProducerIds { next: self.producer_id_next() });
         records.extend(self.access.to_records());
         records.extend(self.annotations.to_records());

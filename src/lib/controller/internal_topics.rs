@@ -124,6 +124,7 @@ fn hold_min_isr(
     if image.annotations().held_min_isr.contains_key(&topic.id) {
         return Vec::new();
     }
+
     let default = Elector::new(image, cx).default_min_isr();
     let own = own_min_isr(topic);
     let at_creation = configured
@@ -163,6 +164,7 @@ pub(super) fn raise_min_isr(
             records.push(release);
             continue;
         }
+
         let goal = held.wanted.unwrap_or(default);
         let in_sync_count = topic
             .partitions

@@ -37,15 +37,16 @@ pub(super) fn alter(
         let current = topic.partition(change.index).ok_or_else(unknown)?;
         let resigns = change.isr.is_empty();
         if resigns {
-            check_resignation(current, from, change, &elector)
+            check_resignation(current, from, change, &elector)?;
         } else {
-            check(image, current, from, change)
-        }?;
+            check(image, current, from, change)?;
+        }
         if !seen.insert((change.topic, change.index)) {
             return Err(ControllerError::Twice {
                 what: format!("Partition {}-{}", topic.name, change.index),
             });
         }
+
         let isr: Vec<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
         let mut next = if resigns {
             PartitionChange::new(current).remove_from_isr(from.broker)
@@ -57,6 +58,7 @@ pub(super) fn alter(
             // take over now.
             next = next.remove_from_isr(from.broker);
         }
+
         // Bump the partition epoch even if nothing else changes. A leader proposes the current ISR
         // to invalidate its earlier proposals, which may still be in flight.
         let partition = next
@@ -69,14 +71,13 @@ pub(super) fn alter(
         });
         Ok(partition)
     };
-    Ok(changes
-        .iter()
-        .map(|change| IsrChangeResult {
-            topic: change.topic,
-            index: change.index,
-            outcome: alter_one(change),
-        })
-        .collect())
+
+    let mut results = Vec::with_capacity(changes.len());
+    for change in changes {
+        let outcome = alter_one(change);
+        results.push(IsrChangeResult { topic: change.topic, index: change.index, outcome });
+    }
+    Ok(results)
 }
 
 /// Validates an empty proposal, with which a damaged replica gives up its ISR membership and
@@ -129,6 +130,7 @@ fn check(
             now: current.partition_epoch,
         });
     }
+
     let members: BTreeSet<BrokerId> = change.isr.iter().map(|member| member.broker).collect();
     let is_valid = members.len() == change.isr.len()
         && members.contains(&from.broker)
@@ -138,7 +140,10 @@ fn check(
             isr: change.isr.iter().map(|member| member.broker).collect(),
         });
     }
-    change.isr.iter().try_for_each(|member| check_eligible(image, from, *member))
+    for member in &change.isr {
+        check_eligible(image, from, *member)?;
+    }
+    Ok(())
 }
 
 fn check_eligible(

@@ -62,9 +62,9 @@ impl Leases {
 
     /// Extends all leases, after a period in which the controller could not receive heartbeats.
     pub fn prolong(&mut self, by_ms: u64) {
-        self.leases
-            .values_mut()
-            .for_each(|lease| lease.expires_at = lease.expires_at.plus_ms(by_ms));
+        for lease in self.leases.values_mut() {
+            lease.expires_at = lease.expires_at.plus_ms(by_ms);
+        }
     }
 
     /// Drops the lease of a broker that was fenced or unregistered.
@@ -78,7 +78,9 @@ impl Leases {
         let silent: Vec<BrokerRef> = silent
             .map(|(broker, lease)| BrokerRef { broker: *broker, epoch: lease.epoch })
             .collect();
-        silent.iter().for_each(|broker_ref| self.forget(broker_ref.broker));
+        for broker_ref in &silent {
+            self.forget(broker_ref.broker);
+        }
         silent
     }
 

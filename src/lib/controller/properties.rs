@@ -103,11 +103,10 @@ impl Run {
     }
 
     fn register(&mut self, broker: BrokerId, choice: u8, clean: bool) -> Reply {
-        let logs = self
-            .image
-            .broker(broker)
-            .filter(|_| clean)
-            .map_or(LogCondition::Unsure, |current| LogCondition::Whole(current.epoch));
+        let logs = match self.image.broker(broker) {
+            Some(current) if clean => LogCondition::Whole(current.epoch),
+            Some(_) | None => LogCondition::Unsure,
+        };
         let incarnation = Uuid::from_bytes([choice; 16]);
         let registration = Registration {
             broker,
@@ -143,12 +142,11 @@ impl Run {
                     broker.incarnation == Uuid::from_bytes([step.choice; 16])
                 });
                 let reply = self.register(node, step.choice, !step.is_faulty);
-                if let (Reply::Registered(Ok(_)), true) =
-                    (reply, (step.is_faulty || before.is_none()) && !same)
-                {
-                    self.complete_replicas
-                        .values_mut()
-                        .for_each(|complete_replicas| _ = complete_replicas.remove(&node));
+                let has_lost_logs = (step.is_faulty || before.is_none()) && !same;
+                if has_lost_logs && matches!(reply, Reply::Registered(Ok(_))) {
+                    for complete_replicas in self.complete_replicas.values_mut() {
+                        complete_replicas.remove(&node);
+                    }
                 }
             }
             13 => _ = self.decide(&Command::BeginShutdown(self.broker_ref(node, step.is_faulty))),
@@ -320,7 +318,9 @@ impl Run {
 
     fn check(&mut self, after: &Step) {
         let mut restored = ClusterImage::default();
-        self.image.to_records().iter().for_each(|record| restored.apply(record));
+        for record in &self.image.to_records() {
+            restored.apply(record);
+        }
         assert_eq!(restored, self.image, "a snapshot rebuilds the image");
         let min_of = |topic: &Topic| {
             topic.settings["min.insync.replicas"].parse::<usize>().expect("a number")
@@ -411,7 +411,12 @@ fn check_committed_records(
 }
 
 proptest! {
-    #![proptest_config(proptest::test_runner::Config { cases: 200, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+    #![proptest_config(proptest::test_runner::Config {
+        cases: 200,
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        failure_persistence: None,
+        ..Default::default()
+    })]
     #[test]
     fn random_commands_preserve_the_invariants(steps in prop::collection::vec(step(), 1..80)) {
         let mut run = Run::new();
@@ -422,7 +427,10 @@ proptest! {
     }
 
     #[test]
-    fn unreachable_brokers_preserve_the_invariants(unreachable in 1..32u8, steps in prop::collection::vec(step(), 1..80)) {
+    fn unreachable_brokers_preserve_the_invariants(
+        unreachable in 1..32u8,
+        steps in prop::collection::vec(step(), 1..80),
+    ) {
         let mut run = Run { unreachable: unreachable << 1, ..Run::new() };
         for step in &steps {
             run.step(step);

@@ -44,6 +44,7 @@ pub(super) fn partitions(
                 what: format!("Partition {}-{index}", topic.name),
             });
         }
+
         let config = elector.config_of(topic);
         let next = match &row.replicas {
             Some(replicas) => {
@@ -59,6 +60,7 @@ pub(super) fn partitions(
                 partition: row.partition,
             });
         }
+
         if let Some(partition) = next.build(&elector, config) {
             let added =
                 partition.replicas.iter().copied().filter(|id| !current.replicas.contains(id));
@@ -67,7 +69,13 @@ pub(super) fn partitions(
         }
         Ok(Reassigned)
     };
-    rows.iter().map(|row| ((row.topic.clone(), row.partition), reassign_one(row))).collect()
+
+    let mut results = Vec::with_capacity(rows.len());
+    for row in rows {
+        let result = reassign_one(row);
+        results.push(((row.topic.clone(), row.partition), result));
+    }
+    results
 }
 
 /// Returns the replicas from before the reassignment in progress.
@@ -84,6 +92,7 @@ fn start(
     if !replication_may_change && before.len() != target.len() {
         return Err(ControllerError::ReplicationChanges { now: before.len(), asked: target.len() });
     }
+
     // A replica added by an earlier reassignment may be electable by now, or even the only copy.
     // Keep it until this reassignment completes or is cancelled.
     let must_keep = |id: &BrokerId| {

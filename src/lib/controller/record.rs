@@ -140,31 +140,75 @@ pub enum RecordError {
 message! {
     ClusterBody { id: Uuid => 0.. }
     BrokerBody {
-        id: i32 => 0.., host: Option<String> => 0..; null 0.., port: i32 => 0.., rack: Option<String> => 0..; null 0..,
-        epoch: i64 => 0..; tag 0, incarnation: Uuid => 0..; tag 1, fenced: bool => 0..; tag 2, in_controlled_shutdown: bool => 0..; tag 3,
-        internal_host: Option<String> => 0..; tag 4; null 0.., internal_port: i32 => 0..; tag 5, served_epoch: i64 => 0..; tag 6; default -1,
-        min_in_sync: i32 => 0..; tag 7, listeners: Vec<ListenerBody> => 0..; tag 8,
+        id: i32 => 0..,
+        host: Option<String> => 0..; null 0..,
+        port: i32 => 0..,
+        rack: Option<String> => 0..; null 0..,
+        epoch: i64 => 0..; tag 0,
+        incarnation: Uuid => 0..; tag 1,
+        fenced: bool => 0..; tag 2,
+        in_controlled_shutdown: bool => 0..; tag 3,
+        internal_host: Option<String> => 0..; tag 4; null 0..,
+        internal_port: i32 => 0..; tag 5,
+        served_epoch: i64 => 0..; tag 6; default -1,
+        min_in_sync: i32 => 0..; tag 7,
+        listeners: Vec<ListenerBody> => 0..; tag 8,
     }
     ListenerBody { name: String => 0.., host: String => 0.., port: u16 => 0.. }
     RemoveBrokerBody { id: i32 => 0.. }
     TopicBody { name: String => 0.., id: Uuid => 0.. }
     PartitionBody {
-        topic: Uuid => 0.., index: i32 => 0.., replicas: Vec<i32> => 0.., isr: Vec<i32> => 0.., leader: i32 => 0..; default -1,
-        leader_epoch: i32 => 0.., partition_epoch: i32 => 0..,
-        elr: Vec<i32> => 0..; tag 0, last_known_elr: Vec<i32> => 0..; tag 1, adding: Vec<i32> => 0..; tag 2, removing: Vec<i32> => 0..; tag 3,
-        recovering: bool => 0..; tag 4, emptied: Vec<i32> => 0..; tag 5, left: Vec<i32> => 0..; tag 6, bare: Vec<i32> => 0..; tag 7,
+        topic: Uuid => 0..,
+        index: i32 => 0..,
+        replicas: Vec<i32> => 0..,
+        isr: Vec<i32> => 0..,
+        leader: i32 => 0..; default -1,
+        leader_epoch: i32 => 0..,
+        partition_epoch: i32 => 0..,
+        elr: Vec<i32> => 0..; tag 0,
+        last_known_elr: Vec<i32> => 0..; tag 1,
+        adding: Vec<i32> => 0..; tag 2,
+        removing: Vec<i32> => 0..; tag 3,
+        recovering: bool => 0..; tag 4,
+        emptied: Vec<i32> => 0..; tag 5,
+        left: Vec<i32> => 0..; tag 6,
+        bare: Vec<i32> => 0..; tag 7,
     }
     RemoveTopicBody { id: Uuid => 0.. }
-    TopicSettingBody { topic: Uuid => 0.., name: String => 0.., value: Option<String> => 0..; null 0.. }
-    SettingBody { scope: i8 => 0.., of: String => 0.., name: String => 0.., value: Option<String> => 0..; null 0.. }
+    TopicSettingBody {
+        topic: Uuid => 0..,
+        name: String => 0..,
+        value: Option<String> => 0..; null 0..,
+    }
+    SettingBody {
+        scope: i8 => 0..,
+        of: String => 0..,
+        name: String => 0..,
+        value: Option<String> => 0..; null 0..,
+    }
     ProducerIdsBody { next: i64 => 0.. }
-    CredentialBody { user: String => 0.., mechanism: i8 => 0.., credential: Option<CredentialKeys> => 0..; null 0.. }
-    CredentialKeys { salt: Bytes => 0.., stored_key: Bytes => 0.., server_key: Bytes => 0.., iterations: i32 => 0.. }
+    CredentialBody {
+        user: String => 0..,
+        mechanism: i8 => 0..,
+        credential: Option<CredentialKeys> => 0..; null 0..,
+    }
+    CredentialKeys {
+        salt: Bytes => 0..,
+        stored_key: Bytes => 0..,
+        server_key: Bytes => 0..,
+        iterations: i32 => 0..,
+    }
     QuotaBody { entity: Vec<QuotaPart> => 0.., key: String => 0.., quota: f64 => 0.. }
     QuotaPart { kind: String => 0.., name: Option<String> => 0..; null 0.. }
     AclBody {
-        kind: i8 => 0.., name: String => 0.., pattern: i8 => 0.., principal: String => 0.., host: String => 0.., operation: i8 => 0..,
-        permission: i8 => 0.., is_there: bool => 0..,
+        kind: i8 => 0..,
+        name: String => 0..,
+        pattern: i8 => 0..,
+        principal: String => 0..,
+        host: String => 0..,
+        operation: i8 => 0..,
+        permission: i8 => 0..,
+        is_there: bool => 0..,
     }
 }
 

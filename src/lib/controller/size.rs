@@ -19,7 +19,10 @@ pub enum TooLarge {
         limit: usize,
     },
     /// It has more than [`CHANGES_TEXT_BYTES_MAX`] of names and values.
-    #[error("names and values in a request are limited to {} MiB: split it into several requests", CHANGES_TEXT_BYTES_MAX >> 20)]
+    #[error(
+        "names and values in a request are limited to {} MiB: split it into several requests",
+        CHANGES_TEXT_BYTES_MAX >> 20
+    )]
     Text,
 }
 

@@ -112,7 +112,9 @@ impl Harness {
             }
         }
         let mut restored = ClusterImage::default();
-        self.image.to_records().iter().for_each(|record| restored.apply(record));
+        for record in &self.image.to_records() {
+            restored.apply(record);
+        }
         assert_eq!(restored, self.image, "a snapshot rebuilds the image");
         replies + &recorded
     }
@@ -472,7 +474,7 @@ impl Harness {
             },
             listeners: [].into(),
             advertised: None,
-            internal: Some((format!("n{broker}"), 9093)).filter(|_| !words.contains(&"alone")),
+            internal: (!words.contains(&"alone")).then(|| (format!("n{broker}"), 9093)),
             rack: rack.map(str::to_owned),
             min_in_sync: named("min=").map(number),
         }

@@ -86,17 +86,14 @@ impl UncleanElection {
             .iter()
             .filter_map(|offline| Some((offline.key(), reports_of(offline)?)))
             .collect();
+
         let mut records = Vec::new();
         let reply = match &self.trigger {
             Trigger::Request(named) if reports.len() == selected.len() => {
-                Reply::Elected(elect::leaders(
-                    image,
-                    Election::Unclean,
-                    named.as_deref(),
-                    &reports,
-                    cx,
-                    &mut records,
-                ))
+                let named = named.as_deref();
+                let results =
+                    elect::leaders(image, Election::Unclean, named, &reports, cx, &mut records);
+                Reply::Elected(results)
             }
             Trigger::Request(_) => Reply::Broker(Ok(())),
             Trigger::Config => {
@@ -150,16 +147,16 @@ impl Trigger {
             }
             Trigger::Request(None) | Trigger::Config => None,
         };
+
         let mut selected = Vec::new();
         for topic in image.topics() {
             for (index, partition) in (0..).filter_map(PartitionIndex::new).zip(&topic.partitions) {
-                if partition.leader.is_some()
-                    || named
-                        .as_ref()
-                        .is_some_and(|named| !named.contains(&(topic.name.as_str(), index.get())))
-                {
+                let key = (topic.name.as_str(), index.get());
+                let is_selected = || named.as_ref().is_none_or(|named| named.contains(&key));
+                if partition.leader.is_some() || !is_selected() {
                     continue;
                 }
+
                 let active = partition
                     .replicas
                     .iter()
