@@ -92,14 +92,11 @@ impl ClusterView {
         // Merge the two sorted maps.
         let mut known = before.topics.iter().peekable();
         for (name, topic) in &self.topics {
-            changed.extend(
-                std::iter::from_fn(|| known.next_if(|(known, _)| *known < name))
-                    .map(|(removed, _)| removed.clone()),
-            );
-            if known
-                .next_if(|(known, _)| *known == name)
-                .is_none_or(|(_, previous)| previous != topic)
-            {
+            while let Some((removed, _)) = known.next_if(|(known, _)| *known < name) {
+                changed.push(removed.clone());
+            }
+            let same_name = known.next_if(|(known, _)| *known == name);
+            if same_name.is_none_or(|(_, previous)| previous != topic) {
                 changed.push(name.clone());
             }
         }

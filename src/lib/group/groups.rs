@@ -60,10 +60,7 @@ impl Groups {
             Record::Group(id, Some(record)) => self.entry(id).restore(record),
             // This tombstone marks the upgrade to a consumer group, not a deletion.
             Record::Group(id, None)
-                if self.groups.get(&id).is_some_and(|group| group.consumers.is_some()) =>
-            {
-                ()
-            }
+                if self.groups.get(&id).is_some_and(|group| group.consumers.is_some()) => {}
             Record::Group(id, None) | Record::Consumers(id, None) => self.remove_group(&id),
             Record::Offset(..) => {
                 let append = self.appends.next();
@@ -145,7 +142,8 @@ impl Groups {
                 // Hold the reply until the records are committed, because a new coordinator would
                 // restore the members until then.
                 let written = self.appends.newest().filter(|newest| before != Some(*newest));
-                self.split(now, out).1.reply_after(written, ticket, Reply::Leave(result));
+                let (_, mut cx) = self.split(now, out);
+                cx.reply_after(written, ticket, Reply::Leave(result));
             }
             Event::Beat(ticket, heartbeat_request) => {
                 self.consumer_heartbeat(now, ticket, *heartbeat_request, out)
@@ -155,12 +153,15 @@ impl Groups {
                 let changed = cluster.changed_since(&self.cluster);
                 let before = std::mem::replace(&mut self.cluster, cluster);
                 let (groups, mut cx) = self.split(now, out);
-                groups.values_mut().for_each(|group| {
-                    group.cluster_changed(&mut cx, &before, &changed, acls_changed)
-                });
+                for group in groups.values_mut() {
+                    group.cluster_changed(&mut cx, &before, &changed, acls_changed);
+                }
             }
             Event::Commit(ticket, commit) => self.commit(now, ticket, commit, out),
-            Event::EndTransaction(ticket, end) => self.split(now, out).1.append_marker(ticket, end),
+            Event::EndTransaction(ticket, end) => {
+                let (_, mut cx) = self.split(now, out);
+                cx.append_marker(ticket, end);
+            }
             Event::Delete(ticket, group) => match self.split_group(now, &group, out) {
                 Some((group, mut cx)) => group.delete(&mut cx, ticket),
                 None => {
@@ -173,7 +174,9 @@ impl Groups {
             Event::TopicsGone(topics) => self.delete_topic_offsets(now, &topics, out),
             Event::HungUp(tickets) => {
                 let (groups, mut cx) = self.split(now, out);
-                groups.values_mut().for_each(|group| group.on_disconnect(&mut cx, &tickets));
+                for group in groups.values_mut() {
+                    group.on_disconnect(&mut cx, &tickets);
+                }
             }
             Event::TimePassed => self.fire_timers(now, out),
             Event::ExpireOffsets => self.expire_offsets(now, out),
@@ -336,15 +339,15 @@ impl Groups {
         } else {
             None
         };
+
         let id = join.group.clone();
         let (groups, mut cx) = self.split(now, out);
         if let Some(error) = rejection {
-            return reject_join(&mut cx, ticket, join.member, error);
+            reject_join(&mut cx, ticket, join.member, error);
+            return;
         }
-        groups
-            .entry(id.clone())
-            .or_insert_with(|| Group::new(id.clone()))
-            .join(&mut cx, ticket, join);
+        let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
+        group.join(&mut cx, ticket, join);
         self.remove_if_unused(&id);
     }
 
@@ -359,12 +362,14 @@ impl Groups {
         } else {
             None
         };
-        match (rejection, self.split_group(now, &id, out)) {
-            (None, Some((group, mut cx))) => group.sync(&mut cx, ticket, sync),
-            (error, _) => out.push(Effect::Reply(
-                ticket,
-                Reply::Sync(Err(error.unwrap_or(GroupError::UnknownMember))),
-            )),
+        if let Some(error) = rejection {
+            out.push(Effect::Reply(ticket, Reply::Sync(Err(error))));
+            return;
+        }
+
+        match self.split_group(now, &id, out) {
+            Some((group, mut cx)) => group.sync(&mut cx, ticket, sync),
+            None => out.push(Effect::Reply(ticket, Reply::Sync(Err(GroupError::UnknownMember)))),
         }
     }
 
@@ -426,16 +431,17 @@ impl Groups {
             } else {
                 GroupError::IllegalGeneration
             };
-            return out.push(Effect::Reply(ticket, Reply::Commit(Err(error))));
+            out.push(Effect::Reply(ticket, Reply::Commit(Err(error))));
+            return;
         }
+
         if let Some(producer_id) = commit.producer_id {
             self.in_transactions.entry(producer_id).or_default().insert(id.clone());
             let (groups, mut cx) = self.split(now, out);
-            groups
-                .entry(id.clone())
-                .or_insert_with(|| Group::new(id.clone()))
-                .commit(&mut cx, ticket, commit);
-            return self.remove_if_unused(&id);
+            let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
+            group.commit(&mut cx, ticket, commit);
+            self.remove_if_unused(&id);
+            return;
         }
         let (groups, mut cx) = self.split(now, out);
         match groups.get_mut(&id) {
@@ -471,22 +477,22 @@ impl Groups {
     ) {
         let (groups, mut cx) = self.split(now, out);
         let mut ids_by_name: BTreeMap<&TopicName, Vec<TopicId>> = BTreeMap::new();
-        topics.iter().for_each(|(topic, id)| ids_by_name.entry(topic).or_default().push(*id));
+        for (topic, id) in topics {
+            ids_by_name.entry(topic).or_default().push(*id);
+        }
+
         let in_flight = cx.appends.offsets();
         let mut records = Vec::new();
         for group in groups.values() {
             let held: BTreeSet<&TopicName> =
                 group.offsets.topics().map(|(topic, _)| topic).collect();
-            for (topic, id) in held
+            let deleted = held
                 .into_iter()
-                .filter_map(|topic| Some(iter::repeat(topic).zip(ids_by_name.get(topic)?)))
-                .flatten()
-            {
+                .filter_map(|topic| Some(iter::repeat(topic).zip(ids_by_name.get(topic)?)));
+            for (topic, id) in deleted.flatten() {
                 let needs_tombstone = |partition: &PartitionIndex| {
-                    match in_flight.get(&(
-                        &group.id,
-                        &TopicPartition { topic: topic.clone(), partition: *partition },
-                    )) {
+                    let at = TopicPartition { topic: topic.clone(), partition: *partition };
+                    match in_flight.get(&(&group.id, &at)) {
                         None => true,
                         // Its tombstone is already in flight.
                         Some(None) => false,
@@ -511,7 +517,8 @@ impl Groups {
             // Leave a group with in-flight records for the next check, because they may be newer
             // than its state here.
             if !in_flight.contains(&group.id) {
-                records.extend(group.expire(now.wall, cx.config.offsets_retention_ms));
+                let tombstones = group.expire(now.wall, cx.config.offsets_retention_ms);
+                records.extend(tombstones);
             }
         }
         cx.append_in_chunks(&records);
@@ -542,8 +549,13 @@ impl Groups {
                     group.on_staged_committed(producer_id, append.id, &append.records);
                 }
             }
-            _ => append.records.into_iter().for_each(|record| self.apply_record(record, append.id)),
+            _ => {
+                for record in append.records {
+                    self.apply_record(record, append.id);
+                }
+            }
         }
+
         match append.completion {
             Completion::Nothing => (),
             Completion::Reply(ticket, reply) => out.push(Effect::Reply(ticket, reply)),
@@ -596,7 +608,8 @@ impl Groups {
     fn end_transaction(&mut self, end: EndTransaction, marker: AppendId) {
         for id in self.in_transactions.remove(&end.producer_id).unwrap_or_default() {
             let Some(group) = self.groups.get_mut(&id) else { continue };
-            if group.end_transaction(end.producer_id, end.commits, marker) {
+            let has_later_offsets = group.end_transaction(end.producer_id, end.commits, marker);
+            if has_later_offsets {
                 self.in_transactions.entry(end.producer_id).or_default().insert(id.clone());
             }
             self.remove_if_unused(&id);
@@ -664,6 +677,7 @@ impl Groups {
             }
             group.mark_unwritten(record);
         }
+
         if matches!(
             cause,
             AppendFailure::NotLeader | AppendFailure::NotReplicated | AppendFailure::Storage
@@ -674,6 +688,7 @@ impl Groups {
                 }
             }
         }
+
         match failed.completion {
             Completion::Nothing | Completion::End(_) => (),
             Completion::Reply(ticket, reply) => {

@@ -43,11 +43,13 @@ impl Group {
     /// Handles a JoinGroup request.
     pub(super) fn join(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, join: Join) {
         if self.phase == Phase::Dead {
-            return reject_join(cx, ticket, join.member, GroupError::Dead);
+            reject_join(cx, ticket, join.member, GroupError::Dead);
+            return;
         }
         // A classic member is joining a KIP-848 consumer group.
         if self.consumers.is_some() {
-            return self.join_consumers(cx, ticket, join);
+            self.join_consumers(cx, ticket, join);
+            return;
         }
         if !self.has_capacity(cx.config.members_max, join.member.as_ref()) {
             reject_join(cx, ticket, None, GroupError::GroupFull);
@@ -59,8 +61,10 @@ impl Group {
             return;
         }
         if !self.supports_protocols(&join) {
-            return reject_join(cx, ticket, join.member, GroupError::InconsistentProtocol);
+            reject_join(cx, ticket, join.member, GroupError::InconsistentProtocol);
+            return;
         }
+
         let is_instance_free = join
             .instance
             .as_ref()
@@ -135,7 +139,8 @@ impl Group {
         join: Join,
     ) {
         if let Err(error) = self.check_member(Some(&member), join.instance.as_ref()) {
-            return reject_join(cx, ticket, Some(member), error);
+            reject_join(cx, ticket, Some(member), error);
+            return;
         }
         let is_unchanged =
             self.members.get(&member).is_some_and(|known| known.has_protocols(&join.protocols));
@@ -204,10 +209,12 @@ impl Group {
         let old_leader = self.leader.clone();
         let old = self.replace_member(cx, &before, &id, GroupError::FencedInstance);
         self.park_join(cx, ticket, &id, &join);
-        match old.is_new {
-            true => self.expect_heartbeat_within(cx, &id, cx.config.new_member_join_timeout_ms),
-            false => self.expect_heartbeat(cx, &id),
+        if old.is_new {
+            self.expect_heartbeat_within(cx, &id, cx.config.new_member_join_timeout_ms);
+        } else {
+            self.expect_heartbeat(cx, &id);
         }
+
         match self.phase {
             Phase::Stable if self.members.select_protocol() == self.protocol => {
                 let rejoin = StaticRejoin {
@@ -280,7 +287,9 @@ impl Group {
         cx: &mut StepContext<'_>,
         rejoins: Vec<StaticRejoin>,
     ) {
-        rejoins.into_iter().for_each(|rejoin| self.complete_rejoin(cx, rejoin));
+        for rejoin in rejoins {
+            self.complete_rejoin(cx, rejoin);
+        }
         let waiting = self.queued_rejoins.take().unwrap_or_default();
         self.write_rejoins(cx, waiting);
     }
@@ -294,11 +303,9 @@ impl Group {
         why: GroupError,
     ) {
         let waiting = self.queued_rejoins.take().unwrap_or_default();
-        rejoins
-            .into_iter()
-            .chain(waiting)
-            .rev()
-            .for_each(|rejoin| self.roll_back_rejoin(cx, &rejoin.member, rejoin.before, why));
+        for rejoin in rejoins.into_iter().chain(waiting).rev() {
+            self.roll_back_rejoin(cx, &rejoin.member, rejoin.before, why);
+        }
     }
 
     /// Responds to one static rejoin.
@@ -315,6 +322,7 @@ impl Group {
         let Some(ticket) = self.members.take_join(id) else { return };
         // The session timer may have fired without effect while the join was parked.
         self.expect_heartbeat(cx, id);
+
         let mut joined = self.join_reply(id);
         if may_skip_assignment {
             joined.skip_assignment = self.is_leader(id);

@@ -18,8 +18,14 @@ impl Group {
         if self.consumers.is_some() {
             return Ok(self.leave_consumers(cx, leaving));
         }
+
         let count_before = self.members.count();
-        let results = leaving.into_iter().map(|one| self.leave_one(cx, one)).collect();
+        let mut results = Vec::with_capacity(leaving.len());
+        for one in leaving {
+            let result = self.leave_one(cx, one);
+            results.push(result);
+        }
+
         match self.phase {
             Phase::Stable | Phase::Completing if self.members.count() < count_before => {
                 self.prepare_rebalance(cx)

@@ -25,9 +25,11 @@ impl Group {
                 return;
             }
             match decode_assignment(member.assignment.clone()) {
-                Ok(partitions) => partitions
-                    .iter()
-                    .for_each(|partition| _ = self.missing_topics.remove(partition.topic.as_str())),
+                Ok(partitions) => {
+                    for partition in &partitions {
+                        self.missing_topics.remove(partition.topic.as_str());
+                    }
+                }
                 Err(_) => self.missing_topics.clear(),
             }
         }

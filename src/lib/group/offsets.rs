@@ -153,22 +153,23 @@ impl Group {
             Some(_) | None => self.check_classic_commit(&commit),
         };
         if let Err(error) = allowed {
-            return cx.reply(ticket, Reply::Commit(Err(error)));
+            cx.reply(ticket, Reply::Commit(Err(error)));
+            return;
         }
         if let (Some(member), Phase::Stable | Phase::Preparing { .. }) =
             (&commit.whom.member, self.phase)
         {
             self.expect_heartbeat(cx, member);
         }
+
         let bytes_len = |one: &OffsetToCommit| {
             RECORD_BYTES + self.id.len() + one.partition.topic.as_str().len()
         };
         if commit.offsets.iter().map(bytes_len).sum::<usize>() > COMMIT_BYTES_MAX {
-            return cx.reply(
-                ticket,
-                Reply::Commit(Err(GroupError::NotCommitted(AppendFailure::TooLarge))),
-            );
+            cx.reply(ticket, Reply::Commit(Err(GroupError::NotCommitted(AppendFailure::TooLarge))));
+            return;
         }
+
         let mut results = Vec::with_capacity(commit.offsets.len());
         let mut records = Vec::with_capacity(commit.offsets.len());
         for OffsetToCommit { partition, mut committed } in commit.offsets {
@@ -181,11 +182,15 @@ impl Group {
             records.push(Record::Offset(self.id.clone(), partition, Some(committed)));
             results.push(Ok(()));
         }
+
         let reply = Reply::Commit(Ok(results));
-        match (records.is_empty(), commit.producer_id) {
-            (true, _) => cx.reply(ticket, reply),
-            (false, None) => cx.append(records, Completion::Reply(ticket, reply)),
-            (false, Some(producer_id)) => {
+        if records.is_empty() {
+            cx.reply(ticket, reply);
+            return;
+        }
+        match commit.producer_id {
+            None => cx.append(records, Completion::Reply(ticket, reply)),
+            Some(producer_id) => {
                 let append = cx.append_in_transaction(
                     records.clone(),
                     Completion::Reply(ticket, reply),
@@ -241,8 +246,10 @@ impl Group {
             Phase::Empty | Phase::Preparing { .. } | Phase::Completing | Phase::Stable => None,
         };
         if let Some(error) = rejection {
-            return cx.reply(ticket, Reply::DeleteOffsets(Err(error)));
+            cx.reply(ticket, Reply::DeleteOffsets(Err(error)));
+            return;
         }
+
         let mut results = Vec::with_capacity(partitions.len());
         let mut removed = BTreeSet::new();
         let in_flight: BTreeSet<_> = cx.appends.partitions(&self.id).collect();
@@ -259,12 +266,14 @@ impl Group {
                 removed.insert(at);
             }
         }
+
         let records: Vec<Record> =
             removed.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
         let reply = Reply::DeleteOffsets(Ok(results));
-        match records.is_empty() {
-            true => cx.reply(ticket, reply),
-            false => self.append_tombstones(cx, records, Completion::Reply(ticket, reply)),
+        if records.is_empty() {
+            cx.reply(ticket, reply);
+        } else {
+            self.append_tombstones(cx, records, Completion::Reply(ticket, reply));
         }
     }
 
@@ -278,13 +287,16 @@ impl Group {
             Phase::Dead => Some(GroupError::Dead),
         };
         if let Some(error) = rejection {
-            return cx.reply(ticket, Reply::Delete(Err(error)));
+            cx.reply(ticket, Reply::Delete(Err(error)));
+            return;
         }
+
         let mut partitions = self.offsets.partitions();
         partitions.extend(cx.appends.partitions(&self.id).cloned());
         let mut records: Vec<Record> =
             partitions.into_iter().map(|at| Record::Offset(self.id.clone(), at, None)).collect();
-        records.extend(self.mark_dead());
+        let group_tombstones = self.mark_dead();
+        records.extend(group_tombstones);
         self.append_tombstones(cx, records, Completion::Reply(ticket, Reply::Delete(Ok(()))));
     }
 
@@ -319,8 +331,10 @@ impl Group {
                 has_remaining = true;
             }
         }
+
         if !has_remaining && self.phase == Phase::Empty && self.pending_members.is_empty() {
-            records.extend(self.mark_dead());
+            let group_tombstones = self.mark_dead();
+            records.extend(group_tombstones);
         }
         records
     }
@@ -376,7 +390,9 @@ impl Group {
             self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
         }
         let mut records = self.take_tombstones();
-        records.extend(has_classic_record.then(|| Record::Group(self.id.clone(), None)));
+        if has_classic_record {
+            records.push(Record::Group(self.id.clone(), None));
+        }
         records
     }
 

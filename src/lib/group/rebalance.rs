@@ -32,6 +32,7 @@ impl Group {
         }
         cx.timers.disarm(&self.id, Timer::Sync, &mut self.sync_timer);
         self.state_since = Some(cx.now.wall);
+
         if self.phase == Phase::Empty {
             let delay_ms = cx.config.initial_rebalance_delay_ms;
             let remaining_ms = self.members.rebalance_timeout_ms().saturating_sub(delay_ms);
@@ -104,15 +105,19 @@ impl Group {
             self.remove_member(cx, &absent);
         }
         if self.members.count() == 0 {
-            return self.become_empty(cx);
+            self.become_empty(cx);
+            return;
         }
-        if !self.elect_leader() {
+        let has_leader = self.elect_leader();
+        if !has_leader {
             // Only static members are left, and none has rejoined yet.
-            return self.wait_for_joins(
+            self.wait_for_joins(
                 cx,
                 self.members.rebalance_timeout_ms().max(STATIC_MEMBER_WAIT_MS_MIN),
             );
+            return;
         }
+
         self.generation = self.generation.next();
         self.protocol = self.members.select_protocol();
         self.phase = Phase::Completing;
@@ -120,6 +125,7 @@ impl Group {
         self.subscribed = self.subscriptions();
         self.watch_topics(|topic| cx.cluster.topic(topic).is_none());
         self.unsynced = self.members.ids(|_| true).into_iter().collect();
+
         for id in self.members.ids(|_| true) {
             if let Some(ticket) = self.members.take_join(&id) {
                 let joined = self.join_reply(&id);
@@ -130,6 +136,7 @@ impl Group {
                 member.is_new = false;
             }
         }
+
         let within_ms = self.members.rebalance_timeout_ms();
         cx.timers.arm(&self.id, Timer::Sync, &mut self.sync_timer, cx.now.tick.plus_ms(within_ms));
     }
@@ -155,9 +162,9 @@ impl Group {
         }
         let first =
             self.members.iter().find(|member| member.is_joining()).map(|member| member.id.clone());
-        let found = first.is_some();
-        self.leader = first.or(self.leader.take());
-        found
+        let Some(first) = first else { return false };
+        self.leader = Some(first);
+        true
     }
 
     /// Clears all assignments, and fails the parked SyncGroup requests with `why`.
@@ -165,7 +172,9 @@ impl Group {
         let mut waiting = Vec::new();
         for member in self.members.iter_mut() {
             member.assignment = Bytes::new();
-            waiting.extend(member.syncing.take().map(|ticket| (member.id.clone(), ticket)));
+            if let Some(ticket) = member.syncing.take() {
+                waiting.push((member.id.clone(), ticket));
+            }
         }
         for (member, ticket) in waiting {
             cx.reply(ticket, Reply::Sync(Err(why)));
@@ -204,7 +213,8 @@ impl Group {
     /// moved or it has a parked request.
     pub(super) fn on_member_timeout(&mut self, cx: &mut StepContext<'_>, id: &MemberId) {
         if self.consumers.is_some() {
-            return self.on_consumer_session_timeout(cx, id);
+            self.on_consumer_session_timeout(cx, id);
+            return;
         }
         if let Some(pending) = self.pending_members.get_mut(id) {
             pending.timer = None;
@@ -219,18 +229,17 @@ impl Group {
                 self.pending_members.remove(id);
             }
             self.expected_members.remove(id);
-            return self.complete_join_if_ready(cx);
+            self.complete_join_if_ready(cx);
+            return;
         }
+
         let Some(member) = self.members.get_mut(id) else { return };
         member.timer = None;
         if cx.now.tick < member.deadline {
-            return cx.timers.arm(
-                &self.id,
-                Timer::Member(id.clone()),
-                &mut member.timer,
-                member.deadline,
-            );
+            cx.timers.arm(&self.id, Timer::Member(id.clone()), &mut member.timer, member.deadline);
+            return;
         }
+
         // A member with a parked request is presumed alive, and the response restarts its timer. A
         // new member is not, because its first join is all that the coordinator has received from
         // it.
@@ -238,6 +247,7 @@ impl Group {
         if is_parked && !member.is_new {
             return;
         }
+
         if let Some(ticket) = self.members.take_join(id) {
             reject_join(cx, ticket, None, GroupError::UnknownMember);
         }

@@ -43,7 +43,9 @@ use crate::wire::consumer_protocol::{Subscription, encode_assignment};
 pub(super) fn run(script: &str) -> String {
     let mut harness = Harness::new(GroupCoordinatorConfig::default());
     play(script, |commands| {
-        commands.iter().for_each(|line| harness.command(line));
+        for line in commands {
+            harness.command(line);
+        }
         std::mem::take(&mut harness.output)
     })
 }
@@ -247,9 +249,11 @@ impl Harness {
                 self.delays_appends = false;
                 self.commit_appends();
             }
-            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| {
-                self.step(Event::Late(append, AppendFailure::NotReplicated))
-            }),
+            "late" => {
+                for (append, _) in self.waiting.clone() {
+                    self.step(Event::Late(append, AppendFailure::NotReplicated));
+                }
+            }
             "refuse" => {
                 let why = match words.at(1) {
                     "leader" => AppendFailure::NotLeader,
@@ -483,7 +487,9 @@ impl Harness {
         for effect in effects {
             match effect {
                 Effect::Append(id, records) => {
-                    records.iter().for_each(|record| self.print_record(record));
+                    for record in &records {
+                        self.print_record(record);
+                    }
                     self.waiting.push((
                         id,
                         records
@@ -495,7 +501,9 @@ impl Harness {
                 Effect::AppendInTransaction(id, records) => {
                     let producer = self.transaction.expect("a commit in a transaction").producer_id;
                     let _ = writeln!(self.output, "in the transaction of {producer}:");
-                    records.iter().for_each(|record| self.print_record(record));
+                    for record in &records {
+                        self.print_record(record);
+                    }
                     self.waiting.push((
                         id,
                         records
@@ -712,7 +720,9 @@ fn member_ref(group: Arc<str>, generation: &str, member: &str, words: &Words<'_>
 /// Derives a topic id from the bytes of its name.
 fn topic_id(name: &str) -> crate::types::TopicId {
     let mut bytes = [0; 16];
-    bytes.iter_mut().zip(name.bytes()).for_each(|(to, from)| *to = from);
+    for (to, from) in bytes.iter_mut().zip(name.bytes()) {
+        *to = from;
+    }
     crate::types::Uuid::from_bytes(bytes)
 }
 

@@ -94,15 +94,15 @@ impl StagedOffsets {
     ) -> (Vec<(TopicPartition, AppendId, Committed)>, bool) {
         let mut taken = Vec::new();
         let mut more = false;
-        self.waiting.retain(|at, waiting| {
-            for ended in waiting.extract_if(.., |waiting| {
-                waiting.producer_id == producer_id && waiting.append < marker
-            }) {
+        for (at, waiting) in &mut self.waiting {
+            let is_ended =
+                |one: &mut StagedOffset| one.producer_id == producer_id && one.append < marker;
+            for ended in waiting.extract_if(.., is_ended) {
                 taken.push((at.clone(), ended.append, ended.committed));
             }
             more |= waiting.iter().any(|waiting| waiting.producer_id == producer_id);
-            !waiting.is_empty()
-        });
+        }
+        self.waiting.retain(|_, waiting| !waiting.is_empty());
         (taken, more)
     }
 }
@@ -149,8 +149,14 @@ impl Group {
         marker: AppendId,
     ) -> bool {
         let (ended, more) = self.offsets.staged.take(producer_id, marker);
-        for (at, append, committed) in ended.into_iter().filter(|_| commits) {
-            self.is_written |= self.offsets.set_if_newer(&at, committed, append);
+        if !commits {
+            return more;
+        }
+        for (at, append, committed) in ended {
+            let was_set = self.offsets.set_if_newer(&at, committed, append);
+            if was_set {
+                self.is_written = true;
+            }
         }
         more
     }

@@ -166,7 +166,9 @@ impl Group {
 
     /// Returns the state as Kafka reports it.
     pub(super) fn state(&self) -> GroupState {
-        if let Some(consumers) = self.consumers.as_ref().filter(|_| self.phase != Phase::Dead) {
+        if self.phase != Phase::Dead
+            && let Some(consumers) = &self.consumers
+        {
             return consumers.state();
         }
         match self.phase {
@@ -180,7 +182,7 @@ impl Group {
 
     /// Describes the group for DescribeGroups.
     pub(super) fn describe(&self) -> ClassicGroupDescription {
-        let protocol = self.protocol.clone().filter(|_| self.phase == Phase::Stable);
+        let protocol = if self.phase == Phase::Stable { self.protocol.clone() } else { None };
         ClassicGroupDescription {
             state: self.state(),
             protocol_type: self.protocol_type.clone().unwrap_or_default(),

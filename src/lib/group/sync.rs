@@ -18,7 +18,8 @@ impl Group {
     /// Handles a SyncGroup request. The response may be parked until the assignment is committed.
     pub(super) fn sync(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, sync: Sync) {
         if self.consumers.is_some() {
-            return self.sync_consumers(cx, ticket, &sync);
+            self.sync_consumers(cx, ticket, &sync);
+            return;
         }
         match self.try_sync(cx, ticket, sync) {
             Ok(Some(synced)) => cx.reply(ticket, Reply::Sync(Ok(synced))),
@@ -95,18 +96,17 @@ impl Group {
         if self.phase != Phase::Completing || self.generation != generation {
             return;
         }
+
         self.phase = Phase::Stable;
         self.state_since = Some(cx.now.wall);
         for member in self.members.iter_mut() {
             member.assignment = assignments.get(&member.id).cloned().unwrap_or_default();
         }
         self.unwatch_assigned_topics();
+
         for id in self.members.ids(|member| member.syncing.is_some()) {
-            let ticket = self
-                .members
-                .get_mut(&id)
-                .and_then(|member| member.syncing.take())
-                .expect("filtered by it");
+            let member = self.members.get_mut(&id).expect("it was just listed");
+            let ticket = member.syncing.take().expect("filtered by it");
             let synced = self.sync_reply(&id);
             cx.reply(ticket, Reply::Sync(Ok(synced)));
             // The session timer may have fired without effect while the request was parked.

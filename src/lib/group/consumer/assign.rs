@@ -102,6 +102,7 @@ fn uniform_homogeneous(
     let mut free: BTreeSet<TopicIdPartition> =
         subscribed.flat_map(|(topic, count)| partitions(*topic, *count)).collect();
     let (per_member, mut extra) = quota(free.len(), members.len());
+
     let mut assignments = Vec::with_capacity(members.len());
     for member in members {
         let mut assigned = BTreeSet::new();
@@ -116,6 +117,7 @@ fn uniform_homogeneous(
         extra -= usize::from(assigned.len() > per_member);
         assignments.push(assigned);
     }
+
     let mut free = free.into_iter();
     for assigned in &mut assignments {
         let missing = per_member.saturating_sub(assigned.len());
@@ -139,11 +141,16 @@ fn uniform(
     for (at, member) in members.iter().enumerate() {
         for tp in member.previous {
             let exists = topics.get(&tp.0).is_some_and(|count| tp.1.get() < *count);
-            if exists && member.topics.contains(&tp.0) && held.insert(*tp) {
+            if !exists || !member.topics.contains(&tp.0) {
+                continue;
+            }
+            let was_free = held.insert(*tp);
+            if was_free {
                 assignments[at].insert(*tp);
             }
         }
     }
+
     let subscribers: BTreeMap<TopicId, Vec<usize>> = topics
         .keys()
         .map(|topic| {
@@ -163,6 +170,7 @@ fn uniform(
     let least = |assignments: &[BTreeSet<TopicIdPartition>], subscribers: &[usize]| {
         subscribers.iter().copied().min_by_key(|at| assignments[*at].len())
     };
+
     for (topic, subscribers) in &order {
         for tp in partitions(**topic, topics[*topic]) {
             if !held.contains(&tp)
@@ -172,10 +180,16 @@ fn uniform(
             }
         }
     }
+
     // Every move reduces the imbalance, so this terminates.
-    while rebalance(&mut assignments, |assignments, topic| {
-        least(assignments, subscribers.get(topic)?)
-    }) {}
+    loop {
+        let has_moved = rebalance(&mut assignments, |assignments, topic| {
+            least(assignments, subscribers.get(topic)?)
+        });
+        if !has_moved {
+            break;
+        }
+    }
     assignments
 }
 
@@ -202,13 +216,15 @@ fn rebalance(
         else {
             continue;
         };
+
         if givers.remove(&(assignments[to].len(), to)) {
             givers.insert((assignments[to].len() + 1, to));
         }
         givers.insert((count - 1, from));
         assignments[from].remove(&tp);
         assignments[to].insert(tp);
-        (resume_from[from], has_moved) = (Bound::Excluded(tp), true);
+        resume_from[from] = Bound::Excluded(tp);
+        has_moved = true;
     }
     has_moved
 }
@@ -346,15 +362,17 @@ mod tests {
             alike in any::<bool>(),
         ) {
             let assignor = if range { Assignor::Range } else { Assignor::Uniform };
-            let reads: Vec<_> = reads.iter().map(|own| if alike { &reads[0] } else { own }).collect();
-            let sizes: BTreeMap<TopicId, i32> = topics.iter().map(|(t, count)| (topic(*t), *count)).collect();
+            let reads: Vec<_> =
+                reads.iter().map(|own| if alike { &reads[0] } else { own }).collect();
+            let sizes: BTreeMap<TopicId, i32> =
+                topics.iter().map(|(t, count)| (topic(*t), *count)).collect();
             let mut has = vec![BTreeSet::new(); reads.len()];
             for round in 0..2 {
                 let names: Vec<String> = (0..reads.len()).map(|n| n.to_string()).collect();
-                let wants: Vec<MemberSpec<'_>> = reads.iter().enumerate().map(|(n, reads)| MemberSpec {
-                    name: &names[n],
-                    topics: Rc::new(reads.iter().map(|t| topic(*t)).filter(|t| sizes.contains_key(t)).collect()),
-                    previous: &has[n],
+                let wants: Vec<MemberSpec<'_>> = reads.iter().enumerate().map(|(n, reads)| {
+                    let ids = reads.iter().map(|t| topic(*t)).filter(|t| sizes.contains_key(t));
+                    let topics = Rc::new(ids.collect());
+                    MemberSpec { name: &names[n], topics, previous: &has[n] }
                 }).collect();
                 let shares = assignor.assign(&sizes, &wants);
                 let mut owned = BTreeSet::new();
@@ -364,7 +382,11 @@ mod tests {
                         prop_assert!(owned.insert(*slot));
                     }
                 }
-                let read: usize = sizes.iter().filter(|(t, _)| wants.iter().any(|w| w.topics.contains(t))).map(|(_, n)| *n as usize).sum();
+                let read: usize = sizes
+                    .iter()
+                    .filter(|(t, _)| wants.iter().any(|w| w.topics.contains(t)))
+                    .map(|(_, n)| *n as usize)
+                    .sum();
                 prop_assert_eq!(owned.len(), read);
                 if alike && !range {
                     let most = shares.iter().map(BTreeSet::len).max().unwrap_or(0);

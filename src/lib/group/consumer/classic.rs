@@ -56,54 +56,21 @@ impl Group {
             let is_allowed = cx.config.migration.upgrades
                 && self.has_consumer_protocol_type()
                 && self.members.count() < cx.config.consumers_max;
-            let members = is_allowed
-                .then(|| self.as_consumers(cx.cluster))
-                .flatten()
-                .ok_or(GroupError::CannotUpgrade)?;
-            for id in self.members.ids(|_| true) {
-                if let Some(ticket) = self.members.take_join(&id) {
-                    reject_join(cx, ticket, Some(id), GroupError::RebalanceInProgress);
-                }
+            if !is_allowed {
+                return Err(GroupError::CannotUpgrade);
             }
-            for member in self.members.iter_mut() {
-                if let Some(ticket) = member.syncing.take() {
-                    cx.reply(ticket, Reply::Sync(Err(GroupError::RebalanceInProgress)));
-                }
-            }
-            consumers.epoch = self.generation;
-            consumers.assigned_epoch = self.generation;
-            let (members, owned): (Vec<Consumer>, Vec<BTreeSet<TopicIdPartition>>) =
-                members.into_iter().unzip();
-            let ids: Vec<MemberId> = members.iter().map(|member| member.id.clone()).collect();
-            for mut member in members {
-                consumers.subscriptions.add(&member.metadata, cx.cluster);
-                consumers.by_instance.extend(
-                    member.metadata.instance.clone().map(|instance| (instance, member.id.clone())),
-                );
-                // A classic leader may have assigned a partition twice. The first member keeps it.
-                member.current.assigned.retain(|tp, _| consumers.owners.is_free(tp));
-                member
-                    .current
-                    .assigned
-                    .keys()
-                    .for_each(|tp| consumers.owners.insert(*tp, &member.id));
-                member.target = member.current.assigned.keys().copied().collect();
-                consumers.members.insert(member.id.clone(), member);
-            }
-            consumers.topics_hash = consumers.subscriptions.hash(cx.cluster);
-            // Bump the epoch to finish an incomplete rebalance. A rejoining static member would not
-            // bump it, because its subscription is unchanged.
-            if self.phase != Phase::Stable || !consumers.is_fully_assigned(cx.cluster) {
-                consumers.epoch = consumers.epoch.next();
-            }
-            ids.iter().zip(owned).for_each(|(id, owned)| consumers.keep_owned(id, owned));
+            let members = self.as_consumers(cx.cluster).ok_or(GroupError::CannotUpgrade)?;
+            self.fail_parked_requests(cx);
+            self.move_members_into(&mut consumers, members, cx.cluster);
         }
+
         // These timers can be armed even if the members that they wait for have left.
         cx.timers.disarm(&self.id, Timer::Join, &mut self.join_timer);
         cx.timers.disarm(&self.id, Timer::Sync, &mut self.sync_timer);
         if self.members.count() != 0 || !self.pending_members.is_empty() {
             self.cancel_timers(cx);
         }
+
         // A group that only stores offsets has no classic record to replace.
         if self.protocol_type.is_some() {
             records.extend(consumers.records_for(&self.id, &consumers.all_keys(), cx.now.wall));
@@ -118,6 +85,57 @@ impl Group {
         self.offsets = offsets;
         self.update_shared_state(cx);
         Ok(())
+    }
+
+    /// Tells the members with a parked JoinGroup or SyncGroup to rejoin.
+    fn fail_parked_requests(&mut self, cx: &mut StepContext<'_>) {
+        for id in self.members.ids(|_| true) {
+            if let Some(ticket) = self.members.take_join(&id) {
+                reject_join(cx, ticket, Some(id), GroupError::RebalanceInProgress);
+            }
+        }
+        for member in self.members.iter_mut() {
+            if let Some(ticket) = member.syncing.take() {
+                cx.reply(ticket, Reply::Sync(Err(GroupError::RebalanceInProgress)));
+            }
+        }
+    }
+
+    /// Fills a new consumer group with the converted members, and sets its epochs.
+    fn move_members_into(
+        &self,
+        consumers: &mut ConsumerGroup,
+        members: Vec<(Consumer, BTreeSet<TopicIdPartition>)>,
+        cluster: &ClusterView,
+    ) {
+        consumers.epoch = self.generation;
+        consumers.assigned_epoch = self.generation;
+
+        let mut reported = Vec::with_capacity(members.len());
+        for (mut member, owned) in members {
+            consumers.subscriptions.add(&member.metadata, cluster);
+            if let Some(instance) = &member.metadata.instance {
+                consumers.by_instance.insert(instance.clone(), member.id.clone());
+            }
+            // A classic leader may have assigned a partition twice. The first member keeps it.
+            member.current.assigned.retain(|tp, _| consumers.owners.is_free(tp));
+            for tp in member.current.assigned.keys() {
+                consumers.owners.insert(*tp, &member.id);
+            }
+            member.target = member.current.assigned.keys().copied().collect();
+            reported.push((member.id.clone(), owned));
+            consumers.members.insert(member.id.clone(), member);
+        }
+        consumers.topics_hash = consumers.subscriptions.hash(cluster);
+
+        // Bump the epoch to finish an incomplete rebalance. A rejoining static member would not
+        // bump it, because its subscription is unchanged.
+        if self.phase != Phase::Stable || !consumers.is_fully_assigned(cluster) {
+            consumers.epoch = consumers.epoch.next();
+        }
+        for (id, owned) in reported {
+            consumers.keep_owned(&id, owned);
+        }
     }
 
     /// Cancels all timers of the group. The caller must drop the members, which still refer to
@@ -178,6 +196,7 @@ impl Group {
         if uses_user_data && !PLAIN_ASSIGNORS.contains(&&**protocol) {
             return None;
         }
+
         let assigned = if use_reported_partitions {
             subscription.owned.clone()
         } else {
@@ -194,6 +213,7 @@ impl Group {
             rebalance_timeout_ms: i32::try_from(member.rebalance_timeout_ms).unwrap_or(i32::MAX),
             ..metadata_from_subscription(&subscription, classic)
         };
+
         let mut consumer = Consumer::new(member.id.clone(), metadata);
         consumer.current.epoch = self.generation;
         consumer.current.previous_epoch = self.generation;
@@ -214,6 +234,7 @@ impl Group {
         self.reset_protocol_state(None);
         self.generation = consumers.epoch;
         self.protocol_type = Some(CONSUMER.into());
+
         let mut assignments = BTreeMap::new();
         for (id, member) in consumers.members {
             records.extend(member_tombstones(&self.id, &id));
@@ -225,6 +246,7 @@ impl Group {
             assignments.insert(id.clone(), assignment.clone());
             self.members.insert(Member::from_consumer(id, member.metadata, assignment));
         }
+
         // The record has no leader, which tells a new coordinator that the rebalance is still
         // pending.
         self.protocol = self.members.select_protocol();
@@ -233,6 +255,7 @@ impl Group {
         self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
         records.extend(self.records(&assignments));
         cx.append_in_chunks(&records);
+
         for id in self.members.ids(|_| true) {
             self.expect_heartbeat(cx, &id);
         }
@@ -260,7 +283,8 @@ impl Group {
     ) {
         if self.consumers.as_ref().is_some_and(|consumers| consumers.is_empty()) {
             self.downgrade_empty(cx);
-            return self.join(cx, ticket, join);
+            self.join(cx, ticket, join);
+            return;
         }
         let mut records = Vec::new();
         match self.add_classic_member(cx, &join, &mut records) {
@@ -310,6 +334,7 @@ impl Group {
         {
             return Err(rejection(GroupError::InconsistentProtocol));
         }
+
         let id = match &join.member {
             Some(id) => id.clone(),
             None => {
@@ -336,6 +361,7 @@ impl Group {
                 .find_joining_member(&id, join.instance.as_ref(), true)
                 .map_err(rejection)?,
         };
+
         let session_timeout_ms =
             u64::try_from(join.session_timeout_ms).expect("the session timeout was checked");
         let classic = ClassicRecord { session_timeout_ms, protocols: join.protocols.clone() };
@@ -351,6 +377,7 @@ impl Group {
             consumers.upsert_member(&group, cx, lookup, records, |known| {
                 (*known != says).then(|| says.clone())
             });
+
         let reported = to_ids(subscription.owned, cx.cluster);
         // Do not bump the epoch if a downgrade follows. The group rebalances anyway, and the epoch
         // becomes the generation in which the other members commit until then.
@@ -363,6 +390,7 @@ impl Group {
             OwnedPartitions(Some(&reported)),
             records,
         );
+
         let member = consumers.members.get_mut(&id).expect("it was just entered");
         member.expect_heartbeat(&group, cx, session_timeout_ms);
         // The member must send SyncGroup within its rebalance timeout.
@@ -412,6 +440,7 @@ impl Group {
         let member = consumers.members.get_mut(&id).expect("it was just found");
         let within_ms = session_timeout_ms(&group, member, cx);
         member.expect_heartbeat(&group, cx, within_ms);
+
         let mut missing =
             member.target.iter().filter(|tp| !member.current.assigned.contains_key(*tp));
         let must_join = match member.current.state {

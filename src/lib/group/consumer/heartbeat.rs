@@ -249,18 +249,8 @@ impl Group {
             }
             HeartbeatKind::Join | HeartbeatKind::Report(_) => (),
         }
-        if heartbeat_request.assignor.as_deref().is_some_and(|name| {
-            Assignor::of(name).is_none_or(|known| !cx.config.assignors.contains(&known))
-        }) {
-            return Err(GroupError::UnsupportedAssignor);
-        }
-        if let Some(Some(pattern)) = heartbeat_request.pattern() {
-            let none = Subscriptions::default();
-            self.consumers
-                .as_ref()
-                .map_or(&none, |consumers| &consumers.subscriptions)
-                .check(pattern)?;
-        }
+
+        self.check_subscription(cx, &heartbeat_request)?;
         if self.consumers.is_none() {
             match kind {
                 HeartbeatKind::Join => self.upgrade(cx, records)?,
@@ -269,6 +259,7 @@ impl Group {
                 }
             }
         }
+
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().expect("the group was upgraded above");
         let lookup = match kind {
@@ -292,6 +283,7 @@ impl Group {
                 lookup
             }
         };
+
         let sends_full_state = kind == HeartbeatKind::Join || heartbeat_request.is_full();
         let owned = heartbeat_request.holds.clone();
         let user = heartbeat_request.user.clone();
@@ -308,6 +300,7 @@ impl Group {
                 }
             });
         consumers.members.get_mut(&id).expect("it was just entered").user = Some(user);
+
         let needs_new_target = subscription_changed
             || previous_topics.is_some_and(|previous_topics| {
                 Some(previous_topics)
@@ -325,11 +318,13 @@ impl Group {
             OwnedPartitions(owned.as_ref()),
             records,
         );
+
         let config = cx.cluster.config_of(&group);
         let epoch = consumers.assigned_epoch;
         let is_target_pending = consumers.epoch != consumers.assigned_epoch;
         let member = consumers.members.get_mut(&id).expect("it was just entered");
         member.expect_heartbeat(&group, cx, config.session_timeout_ms);
+
         // Resend the assignment if the member owns something else, because an earlier response may
         // have been lost.
         let owns_other =
@@ -352,6 +347,26 @@ impl Group {
         Ok(reply)
     }
 
+    /// Checks the assignor and the regex of a heartbeat.
+    fn check_subscription(
+        &self,
+        cx: &StepContext<'_>,
+        request: &ConsumerHeartbeat,
+    ) -> Result<(), GroupError> {
+        if let Some(name) = &request.assignor
+            && Assignor::of(name).is_none_or(|known| !cx.config.assignors.contains(&known))
+        {
+            return Err(GroupError::UnsupportedAssignor);
+        }
+        if let Some(Some(pattern)) = request.pattern() {
+            let none = Subscriptions::default();
+            let subscriptions =
+                self.consumers.as_ref().map_or(&none, |consumers| &consumers.subscriptions);
+            subscriptions.check(pattern)?;
+        }
+        Ok(())
+    }
+
     /// Handles a member that leaves, either permanently or temporarily.
     fn handle_leave(
         &mut self,
@@ -368,11 +383,13 @@ impl Group {
             }
         }
         let member = consumers.members.get_mut(id).ok_or(GroupError::UnknownMember)?;
+
         if is_temporary {
             let current = &mut member.current;
-            std::mem::take(&mut current.revoking)
-                .keys()
-                .for_each(|tp| consumers.owners.release(tp, id));
+            let revoked = std::mem::take(&mut current.revoking);
+            for tp in revoked.keys() {
+                consumers.owners.release(tp, id);
+            }
             if current.state == State::Unrevoked {
                 current.state = State::Unreleased;
             }
@@ -478,20 +495,26 @@ impl ConsumerGroup {
                 if member.current.state == State::Unrevoked {
                     member.current.state = State::Unreleased;
                 }
-                member.current.assigned.keys().for_each(|tp| self.owners.insert(*tp, &id));
+
+                for tp in member.current.assigned.keys() {
+                    self.owners.insert(*tp, &id);
+                }
                 self.subscriptions.add(&member.metadata, cx.cluster);
-                self.by_instance.extend(
-                    member.metadata.instance.clone().map(|instance| (instance, id.clone())),
-                );
+                if let Some(instance) = &member.metadata.instance {
+                    self.by_instance.insert(instance.clone(), id.clone());
+                }
                 records.extend(member.records(group));
                 self.members.insert(id.clone(), member);
                 id
             }
         };
+
         let member = self.members.get_mut(&id).expect("it is there by now");
-        if std::mem::take(&mut member.current.is_away) {
+        if member.current.is_away {
+            member.current.is_away = false;
             records.push(Record::Current(group.clone(), id.clone(), Some(member.current.clone())));
         }
+
         let Some(metadata) = update(&member.metadata) else { return (id, replaced_own_entry) };
         let subscription_changed = metadata.topics != member.metadata.topics
             || metadata.pattern != member.metadata.pattern;
@@ -503,8 +526,9 @@ impl ConsumerGroup {
             if let Some(before) = &member.metadata.instance {
                 self.by_instance.remove(before);
             }
-            self.by_instance
-                .extend(metadata.instance.clone().map(|instance| (instance, id.clone())));
+            if let Some(instance) = &metadata.instance {
+                self.by_instance.insert(instance.clone(), id.clone());
+            }
         }
         member.metadata = metadata;
         records.push(Record::Consumer(
@@ -550,17 +574,21 @@ impl ConsumerGroup {
             self.bump_epoch(group, cx.cluster, records);
         }
         self.assign_if_due(group, cx, records);
+
         let member = self.members.get_mut(id).expect("the caller has found it");
         if !subscription_changed && member.is_reconciled(self.assigned_epoch) {
             return false;
         }
+
         let previous: Vec<TopicIdPartition> = member.current.assigned.keys().copied().collect();
         let subscriptions = &self.subscriptions;
         let cluster = cx.cluster;
         let is_subscribed = |metadata: &ConsumerRecord, tp: &TopicIdPartition| {
             cluster.name(tp.0).is_some_and(|topic| subscriptions.includes(metadata, topic.as_str()))
         };
-        if !member.reconcile(self.assigned_epoch, owned, &mut self.owners, is_subscribed) {
+        let has_changed =
+            member.reconcile(self.assigned_epoch, owned, &mut self.owners, is_subscribed);
+        if !has_changed {
             return false;
         }
         records.push(Record::Current(group.clone(), id.clone(), Some(member.current.clone())));

@@ -164,6 +164,7 @@ impl Consumer {
             .filter(|tp| !(target.contains(tp) && is_subscribed(tp)))
             .copied()
             .collect();
+
         if current.state == State::Unrevoked {
             if reported.any(current.revoking.keys()) {
                 // Also revoke partitions that are no longer subscribed. A newer target waits until
@@ -175,9 +176,13 @@ impl Consumer {
                 }
                 return has_changed;
             }
-            std::mem::take(&mut current.revoking).keys().for_each(|tp| owners.release(tp, id));
+            let revoked = std::mem::take(&mut current.revoking);
+            for tp in revoked.keys() {
+                owners.release(tp, id);
+            }
             has_changed = true;
         }
+
         if !excess.is_empty() && reported.any(&excess) {
             for tp in excess {
                 let since = current.assigned.remove(&tp).unwrap_or_default();
@@ -193,6 +198,7 @@ impl Consumer {
             current.assigned.remove(tp);
             owners.release(tp, id);
         }
+
         let mut state = State::Stable;
         for tp in target.iter().filter(|tp| is_subscribed(tp)) {
             if current.assigned.contains_key(tp) {
@@ -206,6 +212,7 @@ impl Consumer {
                 state = State::Unreleased;
             }
         }
+
         has_changed |= current.epoch != to || current.state != state;
         current.enter(to, state);
         has_changed

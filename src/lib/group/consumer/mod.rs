@@ -191,6 +191,7 @@ impl ConsumerGroup {
         if in_transaction && commit.whom.is_anonymous() {
             return Ok(());
         }
+
         let member = commit
             .whom
             .member
@@ -200,6 +201,7 @@ impl ConsumerGroup {
         if member.metadata.classic.is_none() && !commit.knows_missing_groups && !in_transaction {
             return Err(GroupError::EpochsNotSpoken);
         }
+
         let owned_all_since = |since: Generation| {
             commit.offsets.iter().all(|offset| {
                 let tp = offset.committed.topic_id.map(|id| (id, offset.partition.partition));
@@ -209,7 +211,8 @@ impl ConsumerGroup {
                 .is_some_and(|epoch| *epoch <= since)
             })
         };
-        match commit.whom.generation.filter(|_| !member.current.is_away) {
+        let sent_epoch = if member.current.is_away { None } else { commit.whom.generation };
+        match sent_epoch {
             Some(epoch) if epoch == member.current.epoch => Ok(()),
             Some(epoch) if epoch < member.current.epoch && owned_all_since(epoch) => Ok(()),
             // TxnOffsetCommit has no error code for a stale member epoch.
@@ -303,10 +306,12 @@ impl ConsumerGroup {
         let assignor = self.assignor(&cx.config.assignors);
         let topics: BTreeMap<TopicId, i32> =
             self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect_map();
+
         // Resolve each distinct subscription once, because hundreds of members may subscribe to the
         // same thousands of topics.
         let mut resolved = BTreeMap::new();
-        let specs = self.members.values().map(|member| {
+        let mut specs = Vec::with_capacity(self.members.len());
+        for member in self.members.values() {
             let metadata = &member.metadata;
             // With ACLs, a regex can resolve to different topics for each member.
             let seen_by =
@@ -319,13 +324,14 @@ impl ConsumerGroup {
                         .topics_of(metadata, |topic| member.may_describe(topic, cx.cluster));
                     Rc::new(names.filter_map(|name| Some(cx.cluster.topic(name)?.0)).collect())
                 });
-            MemberSpec {
+            specs.push(MemberSpec {
                 name: metadata.instance.as_ref().map_or(member.id.as_str(), InstanceId::as_str),
                 topics: Rc::clone(reads),
                 previous: &member.target,
-            }
-        });
-        let targets = assignor.assign(&topics, &specs.collect::<Vec<_>>());
+            });
+        }
+
+        let targets = assignor.assign(&topics, &specs);
         for (member, target) in self.members.values_mut().zip(targets) {
             if member.target != target {
                 member.target = target;
@@ -336,6 +342,7 @@ impl ConsumerGroup {
                 ));
             }
         }
+
         self.assigned_epoch = self.epoch;
         self.assigned_at = Some(cx.now.tick);
         let value = TargetsRecord { epoch: self.assigned_epoch, at: cx.now.wall };
@@ -359,12 +366,9 @@ impl ConsumerGroup {
             self.by_instance.remove(instance);
         }
         self.subscriptions.remove(&member.metadata);
-        member
-            .current
-            .assigned
-            .keys()
-            .chain(member.current.revoking.keys())
-            .for_each(|tp| self.owners.release(tp, id));
+        for tp in member.current.assigned.keys().chain(member.current.revoking.keys()) {
+            self.owners.release(tp, id);
+        }
         records.extend(member_tombstones(group, id));
         Some(member)
     }
@@ -432,6 +436,7 @@ impl Group {
             }
             return;
         };
+
         let unwritten = std::mem::take(&mut self.unwritten);
         let mut all = consumers.records_for(&self.id, &unwritten, cx.now.wall);
         all.extend(records);
@@ -441,15 +446,17 @@ impl Group {
             }
             return;
         }
+
         self.is_written = true;
         let completion = response
             .map_or(Completion::Nothing, |(ticket, reply)| Completion::Reply(ticket, reply));
-        consumers.last_append = Some(cx.append_with_id(all, completion));
+        let append = cx.append_with_id(all, completion);
+        consumers.last_append = Some(append);
     }
 
     /// Marks the key of a failed record for rewriting by the next append.
     pub(super) fn mark_unwritten(&mut self, record: &Record) {
-        self.unwritten.insert(match record {
+        let key = match record {
             Record::Offset(..) => return,
             Record::Group(..) => RecordKey::ClassicTombstone,
             Record::Consumers(..) => RecordKey::Group,
@@ -457,7 +464,8 @@ impl Group {
             Record::Consumer(_, id, _) | Record::Target(_, id, _) | Record::Current(_, id, _) => {
                 RecordKey::Member(id.clone())
             }
-        });
+        };
+        self.unwritten.insert(key);
     }
 
     /// Schedules a rewrite, in case no further step happens. Otherwise a last member that left
@@ -559,12 +567,15 @@ impl Group {
         let ConsumerGroup { members, by_instance, owners, subscriptions, .. } = &mut **consumers;
         for (id, member) in members {
             subscriptions.add(&member.metadata, cx.cluster);
-            by_instance
-                .extend(member.metadata.instance.clone().map(|instance| (instance, id.clone())));
+            if let Some(instance) = &member.metadata.instance {
+                by_instance.insert(instance.clone(), id.clone());
+            }
             // Even if two records conflict, a partition must have a single owner.
             for held in [&mut member.current.assigned, &mut member.current.revoking] {
                 held.retain(|tp, _| owners.is_free(tp));
-                held.keys().for_each(|tp| owners.insert(*tp, id));
+                for tp in held.keys() {
+                    owners.insert(*tp, id);
+                }
             }
             let within_ms = session_timeout_ms(&self.id, member, cx);
             member.expect_heartbeat(&self.id, cx, within_ms);
@@ -572,6 +583,7 @@ impl Group {
                 member.start_rebalance_timer(&self.id, cx);
             }
         }
+
         if !consumers.is_empty() && consumers.epoch != consumers.assigned_epoch {
             // The previous coordinator had not computed the targets yet. Classic members would wait
             // for them forever.
@@ -594,6 +606,7 @@ impl Group {
         else {
             return;
         };
+
         // The hash check covers topic changes from before this coordinator was loaded, which
         // `changed` does not list.
         let was_hidden = consumers.are_hidden(changed, cx.cluster)
@@ -605,11 +618,13 @@ impl Group {
                 consumers.visible_topics(member, before)
                     != consumers.visible_topics(member, cx.cluster)
             });
+
         consumers.subscriptions.refresh(cx.cluster, changed);
         let hash = consumers.subscriptions.hash(cx.cluster);
         if !visibility_changed && hash == consumers.topics_hash {
             return;
         }
+
         let mut records = Vec::new();
         if !visibility_changed && was_hidden && consumers.are_hidden(changed, cx.cluster) {
             // Keep the epoch. A bump would reveal that the regex matches a hidden topic, and
@@ -647,12 +662,8 @@ impl Group {
         };
         member.timer = None;
         if cx.now.tick < member.deadline {
-            return cx.timers.arm(
-                &self.id,
-                Timer::Member(id.clone()),
-                &mut member.timer,
-                member.deadline,
-            );
+            cx.timers.arm(&self.id, Timer::Member(id.clone()), &mut member.timer, member.deadline);
+            return;
         }
         if !member.current.is_away {
             cx.report_expulsion(&self.id, id, Expulsion::Silent);
@@ -685,7 +696,8 @@ impl Group {
             return;
         }
         if self.can_downgrade(cx) {
-            return self.downgrade(cx, records);
+            self.downgrade(cx, records);
+            return;
         }
         let Some(consumers) = &mut self.consumers else { return };
         consumers.bump_epoch(&self.id, cx.cluster, &mut records);

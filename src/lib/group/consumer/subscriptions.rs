@@ -1,5 +1,6 @@
 //! Tracks the topics that the members of a consumer group subscribe to, by name or by regex.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
@@ -43,10 +44,12 @@ impl Pattern {
         // A pattern from the log that exceeds this version's limit matches nothing.
         let compiled = if self.regex.is_none() { compile(text, PATTERN_BYTES_MAX) } else { None };
         let Some(regex) = self.regex.as_ref().or(compiled.as_ref()) else { return };
-        let matched = names
-            .map(TopicName::as_str)
-            .filter(|name| regex.is_match(name) && self.topics.insert((*name).to_owned()));
-        matched.for_each(|name| increment(counts, name));
+        for name in names.map(TopicName::as_str).filter(|name| regex.is_match(name)) {
+            let is_new = self.topics.insert(name.to_owned());
+            if is_new {
+                increment(counts, name);
+            }
+        }
     }
 }
 
@@ -65,38 +68,45 @@ fn decrement(counts: &mut BTreeMap<String, usize>, topic: &str) {
 impl Subscriptions {
     /// Validates a regex.
     pub(super) fn check(&self, pattern: &str) -> Result<(), GroupError> {
-        match self.patterns.contains_key(pattern) {
-            true => Ok(()),
-            false => {
-                compile(pattern, PATTERN_BYTES_MAX).map(drop).ok_or(GroupError::InvalidPattern)
-            }
+        if !self.patterns.contains_key(pattern) {
+            compile(pattern, PATTERN_BYTES_MAX).ok_or(GroupError::InvalidPattern)?;
         }
+        Ok(())
     }
 
     /// Adds a member's subscription.
     pub(super) fn add(&mut self, metadata: &ConsumerRecord, cluster: &ClusterView) {
-        metadata.topics.iter().for_each(|topic| increment(&mut self.names, topic));
+        for topic in &metadata.topics {
+            increment(&mut self.names, topic);
+        }
         let Some(text) = &metadata.pattern else { return };
-        let pattern = self.patterns.entry(text.clone()).or_insert_with(|| {
-            let mut pattern = Pattern {
-                members_count: 0,
-                regex: compile(text, CACHED_REGEX_BYTES_MAX),
-                topics: BTreeSet::new(),
-            };
-            pattern.match_topics(text, cluster.names(), &mut self.names);
-            pattern
-        });
+        let pattern = match self.patterns.entry(text.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let mut pattern = Pattern {
+                    members_count: 0,
+                    regex: compile(text, CACHED_REGEX_BYTES_MAX),
+                    topics: BTreeSet::new(),
+                };
+                pattern.match_topics(text, cluster.names(), &mut self.names);
+                new.insert(pattern)
+            }
+        };
         pattern.members_count += 1;
     }
 
     /// Removes a subscription that was added earlier.
     pub(super) fn remove(&mut self, metadata: &ConsumerRecord) {
-        metadata.topics.iter().for_each(|topic| decrement(&mut self.names, topic));
+        for topic in &metadata.topics {
+            decrement(&mut self.names, topic);
+        }
         let Some(text) = &metadata.pattern else { return };
         let Some(pattern) = self.patterns.get_mut(text) else { return };
         pattern.members_count -= 1;
         if pattern.members_count == 0 {
-            pattern.topics.iter().for_each(|topic| decrement(&mut self.names, topic));
+            for topic in &pattern.topics {
+                decrement(&mut self.names, topic);
+            }
             self.patterns.remove(text);
         }
     }
@@ -110,7 +120,9 @@ impl Subscriptions {
     pub(super) fn refresh(&mut self, cluster: &ClusterView, changed: &[TopicName]) {
         for (text, pattern) in &mut self.patterns {
             let removed = pattern.topics.extract_if(.., |topic| cluster.topic(topic).is_none());
-            removed.for_each(|topic| decrement(&mut self.names, &topic));
+            for topic in removed {
+                decrement(&mut self.names, &topic);
+            }
             let mut existing =
                 changed.iter().filter(|name| cluster.topic(name.as_str()).is_some()).peekable();
             if existing.peek().is_some() {
