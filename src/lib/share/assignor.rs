@@ -27,11 +27,9 @@ pub fn assign(
         let rank = others.partition_point(|(other, _)| other.as_str() < id);
         let mut partitions = target(topic_id, partitions_count, rank, others.len() + 1);
         for partition in members.get(id).map_or(&[][..], |member| member.partitions(topic_id)) {
-            if !partitions.contains(partition)
-                && others
-                    .iter()
-                    .all(|(_, other)| other.partitions(topic_id).binary_search(partition).is_err())
-            {
+            let has_it =
+                |other: &Member| other.partitions(topic_id).binary_search(partition).is_ok();
+            if !partitions.contains(partition) && !others.iter().any(|(_, other)| has_it(other)) {
                 partitions.insert(*partition);
             }
         }

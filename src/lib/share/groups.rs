@@ -116,9 +116,9 @@ impl ShareGroups {
             ShareRecord::Member(key, Some(value)) => self.member(key).metadata = value,
             ShareRecord::Assignment(key, Some(value)) => self.member(key).assignment = value,
             ShareRecord::Member(key, None) | ShareRecord::Assignment(key, None) => {
-                self.groups
-                    .entry(key.group_id)
-                    .and_modify(|group| _ = group.members.remove(&key.member_id));
+                if let Some(group) = self.groups.get_mut(&key.group_id) {
+                    group.members.remove(&key.member_id);
+                }
             }
             ShareRecord::State(key, Some(value)) => {
                 self.groups
@@ -128,9 +128,9 @@ impl ShareGroups {
                     .insert((key.topic_id, key.partition), value);
             }
             ShareRecord::State(key, None) => {
-                self.groups.entry(key.group_id).and_modify(|group| {
-                    _ = group.partitions.remove(&(key.topic_id, key.partition))
-                });
+                if let Some(group) = self.groups.get_mut(&key.group_id) {
+                    group.partitions.remove(&(key.topic_id, key.partition));
+                }
             }
         }
     }
@@ -155,6 +155,7 @@ impl ShareGroups {
             MemberKey { group_id: request.group_id.clone(), member_id: request.member_id.clone() };
         let config = env.config(&key.group_id);
         let sent_epoch = request.member_epoch;
+
         let new_group = ShareGroup::default();
         let group = match self.find(env, &key.group_id) {
             Err(ShareError::GroupNotFound) if sent_epoch == JOIN_EPOCH => &new_group,
@@ -171,24 +172,21 @@ impl ShareGroups {
             (_, JOIN_EPOCH) => (),
             (None, _) => return Err(ShareError::UnknownMember),
             (Some(_), LEAVE_EPOCH) => {
-                return self.remove_member(env, key).map(|()| ShareGroupHeartbeatResponse {
-                    member_epoch: LEAVE_EPOCH,
-                    ..response
-                });
+                self.remove_member(env, key)?;
+                return Ok(ShareGroupHeartbeatResponse { member_epoch: LEAVE_EPOCH, ..response });
             }
             // The previous epoch means that the last response was lost.
             (Some(known), _)
                 if sent_epoch == known.member_epoch
-                    || sent_epoch == known.previous_member_epoch =>
-            {
-                ()
-            }
+                    || sent_epoch == known.previous_member_epoch => {}
             (Some(_), _) => return Err(ShareError::FencedMember),
         }
+
         let is_full = request.subscribed_topic_names.is_some();
         let records = heartbeat_records(env, group, &key, heartbeat);
         self.write(env, records)?;
         self.expect_expiry(env.now().plus_ms(config.session_timeout_ms.into()));
+
         let member = self.member(key);
         member.seen_at = env.now();
         response.member_epoch = member.assignment.member_epoch;
@@ -209,10 +207,11 @@ impl ShareGroups {
     /// Removes the members whose sessions have timed out, and returns them.
     pub fn expire_members(&mut self, env: &mut dyn Environment) -> Vec<MemberKey> {
         let now = env.now();
-        let mut expired = Vec::new();
-        if self.next_expiry.take_if(|at| *at <= now).is_none() {
-            return expired;
+        if self.next_expiry.is_none_or(|at| at > now) {
+            return Vec::new();
         }
+
+        let mut expired = Vec::new();
         let mut earliest = None;
         for (group_id, group) in self.groups.iter().filter(|(_, group)| !group.members.is_empty()) {
             let timeout_ms = env.config(group_id).session_timeout_ms.into();
@@ -220,15 +219,24 @@ impl ShareGroups {
                 let deadline = member.seen_at.plus_ms(timeout_ms);
                 // Expired members count too, so that a failed append is retried.
                 earliest = Some(deadline.min(earliest.unwrap_or(deadline)));
-                expired.extend((deadline <= now).then(|| MemberKey {
-                    group_id: group_id.clone(),
-                    member_id: member_id.clone(),
-                }));
+                if deadline <= now {
+                    expired.push(MemberKey {
+                        group_id: group_id.clone(),
+                        member_id: member_id.clone(),
+                    });
+                }
             }
         }
         self.next_expiry = earliest.map(|at| at.max(now.plus_ms(EXPIRY_INTERVAL_MS)));
-        expired.retain(|key| self.remove_member(env, key.clone()).is_ok());
-        expired
+
+        let mut removed = Vec::new();
+        for key in expired {
+            let result = self.remove_member(env, key.clone());
+            if result.is_ok() {
+                removed.push(key);
+            }
+        }
+        removed
     }
 
     pub(super) fn write(
@@ -239,7 +247,9 @@ impl ShareGroups {
         if !records.is_empty() {
             env.append(&records)?;
         }
-        records.into_iter().for_each(|record| self.apply(record));
+        for record in records {
+            self.apply(record);
+        }
         Ok(())
     }
 
@@ -308,6 +318,7 @@ fn heartbeat_records(
         client_host: heartbeat.client_host.to_owned(),
         subscribed_topic_names: topics,
     };
+
     let mut records = Vec::new();
     let mut member_epoch = group.epoch;
     if known.is_none_or(|member| member.assignment.assigned_partitions != assigned_partitions) {

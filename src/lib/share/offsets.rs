@@ -32,6 +32,7 @@ impl ShareGroups {
             // is upgraded or replaced.
             return Err(ShareError::Unavailable);
         }
+
         let group = self.get(&group_id).ok_or(ShareError::NoState)?;
         let stored = group.partitions.get(&(topic_id, partition));
         let record = |state| {
@@ -41,6 +42,7 @@ impl ShareGroups {
                 Some(StateValue { leader_epoch, state }),
             )]
         };
+
         if let Some(state) = state {
             let stored = &stored
                 .filter(|stored| stored.state.state_epoch == state.state_epoch)
@@ -53,6 +55,7 @@ impl ShareGroups {
             }
             return Ok(None);
         }
+
         let state = match stored {
             Some(stored) if leader_epoch < stored.leader_epoch => {
                 return Err(ShareError::FencedState);
@@ -85,7 +88,10 @@ impl ShareGroups {
             Err(ShareError::GroupNotFound) => None,
             found => Some(found?),
         };
-        let mut records = Vec::from_iter(group.is_none().then(|| group_record(id, 1)));
+        let mut records = Vec::new();
+        if group.is_none() {
+            records.push(group_record(id, 1));
+        }
         for (partition, offset) in offsets {
             let leader_epoch = group
                 .and_then(|group| group.partitions.get(partition))
@@ -133,7 +139,10 @@ impl ShareGroups {
             Vec::from_iter(group.partitions.keys().copied().filter(|(topic, _)| is_deleted(*topic)))
         };
         let found: Vec<_> = self.iter().map(|(id, group)| (id.clone(), deleted(group))).collect();
-        found.iter().try_for_each(|(id, partitions)| self.delete_states(env, id, partitions))
+        for (id, partitions) in &found {
+            self.delete_states(env, id, partitions)?;
+        }
+        Ok(())
     }
 
     fn delete_states(
@@ -142,19 +151,20 @@ impl ShareGroups {
         id: &str,
         partitions: &[PartitionId],
     ) -> Result<(), ShareError> {
-        let mut chunks = partitions.chunks(TOMBSTONES_PER_APPEND_MAX);
-        chunks.try_for_each(|chunk| {
-            self.write(
-                env,
-                chunk.iter().map(|partition| state_record(id, *partition, None)).collect(),
-            )
-        })
+        for chunk in partitions.chunks(TOMBSTONES_PER_APPEND_MAX) {
+            let tombstones =
+                chunk.iter().map(|partition| state_record(id, *partition, None)).collect();
+            self.write(env, tombstones)?;
+        }
+        Ok(())
     }
 
     fn find_empty(&self, env: &dyn Environment, id: &str) -> Result<&ShareGroup, ShareError> {
-        Some(self.find(env, id)?)
-            .filter(|group| group.members.is_empty())
-            .ok_or(ShareError::NonEmptyGroup)
+        let group = self.find(env, id)?;
+        if !group.members.is_empty() {
+            return Err(ShareError::NonEmptyGroup);
+        }
+        Ok(group)
     }
 }
 
@@ -197,7 +207,9 @@ pub fn is_archiving(state: &PartitionState) -> bool {
 pub fn truncate(state: &mut PartitionState, log_end: i64) {
     if state.ranges.last().map_or(state.start_offset, |last| last.end_offset) > log_end {
         state.start_offset = state.start_offset.min(log_end);
-        state.ranges.iter_mut().for_each(|range| range.end_offset = range.end_offset.min(log_end));
+        for range in &mut state.ranges {
+            range.end_offset = range.end_offset.min(log_end);
+        }
         state.sequence += 1;
     }
 }

@@ -1,9 +1,10 @@
 //! One group's delivery state in one partition, at the partition's leader.
 //!
 //! ```text
-//!  Available ── acquire ──► Acquired ── accept, gap ──────────────────────────────────────────────► Complete
-//!      ▲                     │   │                                                                     ▲
-//!      └────── release ──────┘   └─ reject, or a release at the delivery limit ──► Archiving ── written ┘
+//!  Available ── acquire ──► Acquired ── accept, gap ───────────────────────────────────► Complete
+//!      ▲                     │   │                                                          ▲
+//!      └────── release ──────┘   └─ reject, or a release ──────► Archiving ──── written ────┘
+//!                                   at the delivery limit
 //! ```
 //!
 //! Lock expiry and the end of a share session also release records. A group without a dead-letter
@@ -118,6 +119,7 @@ impl SharePartition {
                 dead_letter_cause,
             });
         }
+
         ranges.pop_if(|last| last.delivery_count == 0);
         PartitionState {
             state_epoch: self.state_epoch,
@@ -137,6 +139,7 @@ impl SharePartition {
             self.window.runs().iter().filter(|run| run.delivery.status == Status::Available);
         let candidates =
             available.map(|run| (run.offsets.clone(), throttled_len(&run.delivery, params.config)));
+
         let mut end_max = if end < limit { limit.saturating_add(OVERSHOOT_MAX) } else { end };
         let mut planned = None::<Range<i64>>;
         let mut left = params.records_max;
@@ -163,6 +166,7 @@ impl SharePartition {
                 break;
             }
         }
+
         planned.map(|offsets| ReadPlan {
             end_max: if params.is_exact { offsets.end } else { end_max },
             offsets,
@@ -186,7 +190,10 @@ impl SharePartition {
             self.archive(plan.offsets.start..read.start);
             return acquired;
         }
-        aborted.iter().for_each(|offsets| self.archive(offsets.clone()));
+
+        for offsets in aborted {
+            self.archive(offsets.clone());
+        }
         self.window.update(plan.offsets.start..read.end.min(plan.end_max), |offsets, delivery| {
             if delivery.status != Status::Available {
                 return;
@@ -261,6 +268,7 @@ impl SharePartition {
         let start = self.window.start();
         let mut previous_last = -1;
         let batches = batches.iter().filter(|batch| batch.last_offset >= start);
+
         for batch in batches.clone() {
             // Kafka reports offsets past the window as INVALID_REQUEST, unless the window is empty.
             if batch.last_offset >= self.window.end() && !self.window.runs().is_empty() {
@@ -282,6 +290,7 @@ impl SharePartition {
             }
             previous_last = batch.last_offset;
         }
+
         for batch in batches {
             let mut first = batch.first_offset;
             for same in batch.acknowledge_types.chunk_by(i8::eq) {
@@ -296,7 +305,9 @@ impl SharePartition {
                     REJECT => give_up(delivery, Cause::Rejected, config),
                     _ => *delivery = Delivery::COMPLETE,
                 });
-                self.sequence += i64::from(same[0] != RENEW);
+                if same[0] != RENEW {
+                    self.sequence += 1;
+                }
                 first = end;
             }
         }
@@ -383,9 +394,10 @@ fn release(delivery: &mut Delivery, config: &ShareConfig) {
 }
 
 fn give_up(delivery: &mut Delivery, cause: Cause, config: &ShareConfig) {
-    *delivery = match config.has_dead_letter_topic {
-        true => Delivery { status: Status::Archiving(cause), count: delivery.count, batch_len: 0 },
-        false => Delivery::COMPLETE,
+    *delivery = if config.has_dead_letter_topic {
+        Delivery { status: Status::Archiving(cause), count: delivery.count, batch_len: 0 }
+    } else {
+        Delivery::COMPLETE
     };
 }
 

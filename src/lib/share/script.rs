@@ -304,9 +304,11 @@ impl Environment for TestEnvironment {
     }
 
     fn append(&mut self, records: &[ShareRecord]) -> Result<(), ShareError> {
-        (!self.is_log_broken)
-            .then(|| self.log.extend(records.iter().map(ShareRecord::encode)))
-            .ok_or(ShareError::Unavailable)
+        if self.is_log_broken {
+            return Err(ShareError::Unavailable);
+        }
+        self.log.extend(records.iter().map(ShareRecord::encode));
+        Ok(())
     }
 }
 

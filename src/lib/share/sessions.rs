@@ -67,13 +67,16 @@ impl ShareSessions {
             }
             (Some(session), _) => added.retain(|partition| !session.partitions.contains(partition)),
         }
-        if matches!(epoch, OPEN_EPOCH | CLOSE_EPOCH) {
-            self.partitions_count -=
-                self.sessions.remove(key).map_or(0, |session| session.partitions.len());
+
+        if matches!(epoch, OPEN_EPOCH | CLOSE_EPOCH)
+            && let Some(closed) = self.sessions.remove(key)
+        {
+            self.partitions_count -= closed.partitions.len();
         }
         if epoch == CLOSE_EPOCH {
             return Ok(BTreeSet::new());
         }
+
         let kept = self.sessions.get(key).map_or(0, |session| session.partitions.len());
         let excess = (kept + added.len()).saturating_sub(UNKNOWN_PARTITIONS_MAX);
         if !added.is_empty() && excess > 0 && excess > cluster_partitions() {
@@ -87,6 +90,7 @@ impl ShareSessions {
         if self.partitions_count + added.len() > PARTITIONS_MAX {
             return Err(ShareError::SessionLimit);
         }
+
         let session = self
             .sessions
             .entry(key.clone())
@@ -94,8 +98,11 @@ impl ShareSessions {
         session.next_epoch = epoch.checked_add(1).unwrap_or(1);
         session.partitions.extend(&added);
         self.partitions_count += added.len();
-        self.partitions_count -=
-            forgotten.iter().filter(|partition| session.partitions.remove(partition)).count();
+        for partition in &forgotten {
+            if session.partitions.remove(partition) {
+                self.partitions_count -= 1;
+            }
+        }
         Ok(added)
     }
 
@@ -121,9 +128,11 @@ impl ShareSessions {
     /// Closes the sessions that a connection opened, and returns them.
     pub fn disconnect(&mut self, connection: u64) -> Vec<SessionKey> {
         let closed = self.sessions.extract_if(.., |_, session| session.connection == connection);
-        closed
-            .inspect(|(_, session)| self.partitions_count -= session.partitions.len())
-            .map(|(key, _)| key)
-            .collect()
+        let mut keys = Vec::new();
+        for (key, session) in closed {
+            self.partitions_count -= session.partitions.len();
+            keys.push(key);
+        }
+        keys
     }
 }

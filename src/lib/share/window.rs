@@ -91,8 +91,11 @@ impl Window {
         if self.end() < offsets.end {
             self.runs.push(Run { offsets: self.end()..offsets.end, delivery: Delivery::default() });
         }
-        let indexes = self.split_at(offsets.start)..self.split_at(offsets.end);
-        self.runs[indexes].iter_mut().for_each(|run| change(&run.offsets, &mut run.delivery));
+        let first = self.split_at(offsets.start);
+        let end = self.split_at(offsets.end);
+        for run in &mut self.runs[first..end] {
+            change(&run.offsets, &mut run.delivery);
+        }
     }
 
     /// Merges equal neighbours and advances the start past complete offsets. Call it after a series

@@ -55,6 +55,7 @@ pub(super) fn end_and_bump(
     if let Err(error) = txn.check(producer) {
         return error.into();
     }
+
     let bumped = match bump(txn, new_id) {
         Ok(bumped) => bumped,
         Err(error) => return error.into(),

@@ -38,7 +38,9 @@ fn scripts() {
 fn run(script: &str) -> String {
     let mut harness = Harness::new(TxnCoordinatorConfig::default());
     play(script, |commands| {
-        commands.iter().for_each(|line| harness.command(line));
+        for line in commands {
+            harness.command(line);
+        }
         std::mem::take(&mut harness.output)
     })
 }
@@ -145,9 +147,11 @@ impl Harness {
                 self.commit_appends();
             }
             "refuse" => self.reject_appends(word(1)),
-            "late" => self.waiting.clone().into_iter().for_each(|(append, _)| {
-                self.step(Event::Late(append, AppendFailure::NotReplicated))
-            }),
+            "late" => {
+                for (append, _) in self.waiting.clone() {
+                    self.step(Event::Late(append, AppendFailure::NotReplicated));
+                }
+            }
             "wait" => self.wait(word(1).parse().expect("milliseconds")),
             "overdue" => self.step(Event::AbortOverdue),
             "forget" => self.step(Event::ForgetUnused),
@@ -284,7 +288,8 @@ impl Harness {
                     panic!("nobody needs an id for {request:?}")
                 }
             };
-            return self.step(Event::Ask(ticket, id, request));
+            self.step(Event::Ask(ticket, id, request));
+            return;
         }
         let text = match reply {
             Ok(TxnResponse::Producer(producer)) => format!("is {}", name(producer)),

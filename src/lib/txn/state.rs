@@ -151,14 +151,12 @@ impl Txn {
     /// Whether the client's identity directly succeeds `producer`.
     fn follows(&self, producer: Producer) -> bool {
         let client = self.client();
-        match client.id == producer.id {
-            true => producer.next() == Some(client),
-            false => {
-                producer.is_exhausted()
-                    && client.epoch == ProducerEpoch::FIRST
-                    && producer.id == self.replaced_id()
-            }
+        if client.id == producer.id {
+            return producer.next() == Some(client);
         }
+        producer.is_exhausted()
+            && client.epoch == ProducerEpoch::FIRST
+            && producer.id == self.replaced_id()
     }
 
     /// Returns a copy with a new state and update time.
@@ -174,8 +172,10 @@ impl Txn {
 
     /// Whether the transaction is open and has exceeded its timeout.
     pub(super) fn is_timed_out(&self, now: WallMs) -> bool {
-        let began = self.started_at.filter(|_| self.state == TxnState::Ongoing);
-        began.is_some_and(|at| at.0.saturating_add(i64::from(self.timeout_ms)) <= now.0)
+        self.state == TxnState::Ongoing
+            && self
+                .started_at
+                .is_some_and(|at| at.0.saturating_add(i64::from(self.timeout_ms)) <= now.0)
     }
 
     /// Whether the id has been idle for `expiration_ms`.

@@ -71,14 +71,18 @@ impl Transactions {
     pub fn replay(&mut self, (id, txn): Record) {
         match txn {
             Some(txn) => self.ids.entry(id).or_default().txn = Some(txn),
-            None => drop(self.ids.remove(&id)),
+            None => {
+                self.ids.remove(&id);
+            }
         }
     }
 
     /// Finishes the replay, and requests the markers of all prepared transactions.
     pub fn replayed(&mut self, out: &mut Vec<Effect>) {
         for (id, entry) in &self.ids {
-            out.extend(entry.txn.as_ref().and_then(|txn| markers_for(id, txn)).map(Effect::Mark));
+            if let Some(markers) = entry.txn.as_ref().and_then(|txn| markers_for(id, txn)) {
+                out.push(Effect::Mark(markers));
+            }
         }
     }
 
@@ -101,11 +105,11 @@ impl Transactions {
             }
             Event::Late(append, cause) => {
                 let late = self.appends.iter_mut().find(|in_flight| in_flight.append == append);
-                out.extend(
-                    late.and_then(|late| late.reply.take()).map(|(ticket, _)| {
-                        Effect::Reply(ticket, Err(TxnError::NotCommitted(cause)))
-                    }),
-                );
+                if let Some(late) = late
+                    && let Some((ticket, _)) = late.reply.take()
+                {
+                    out.push(Effect::Reply(ticket, Err(TxnError::NotCommitted(cause))));
+                }
             }
             Event::Refused(append, cause) => {
                 if let Some(at) =
@@ -161,6 +165,7 @@ impl Transactions {
             }
             None => decide(None, id, &pending.request, &self.config, now.wall),
         };
+
         match decision {
             Decision::Reply(reply) => out.push(Effect::Reply(pending.ticket, reply)),
             Decision::Change(txn, response) => {
