@@ -142,7 +142,11 @@ pub enum ClusterError {
         holder: Option<String>,
     },
     /// Another process has locked a node's data directory.
-    #[error("the data directory of node {id}, {}, is in use{}", data.display(), holder_suffix(holder))]
+    #[error(
+        "the data directory of node {id}, {}, is in use{}",
+        data.display(),
+        holder_suffix(holder)
+    )]
     DataTaken {
         /// The node.
         id: BrokerId,
@@ -152,7 +156,10 @@ pub enum ClusterError {
         holder: Option<String>,
     },
     /// A data directory contains unrelated files and no node data.
-    #[error("cannot use {} as the data directory of node {id}: it contains unrelated files", data.display())]
+    #[error(
+        "cannot use {} as the data directory of node {id}: it contains unrelated files",
+        data.display()
+    )]
     DataForeign {
         /// The node.
         id: BrokerId,
@@ -191,7 +198,11 @@ pub enum ClusterError {
         last_words: String,
     },
     /// The nodes are running, but did not acknowledge a record in time.
-    #[error("no record was acknowledged by {} within {within:?}: {reason}{}", describe_node(*id), log_suffix(last_words))]
+    #[error(
+        "no record was acknowledged by {} within {within:?}: {reason}{}",
+        describe_node(*id),
+        log_suffix(last_words)
+    )]
     NotReady {
         /// The node that failed the check, or `None` if no single node did.
         id: Option<BrokerId>,

@@ -171,7 +171,8 @@ impl Cluster {
     /// if another command holds the lock for more than 45 seconds.
     pub async fn open(home: &Home) -> Result<Cluster, ClusterError> {
         let lock = home.turn().await?;
-        Ok(Cluster { home: home.clone(), state: Cluster::peek(home)?, lock })
+        let state = Cluster::peek(home)?;
+        Ok(Cluster { home: home.clone(), state, lock })
     }
 
     /// Reads the current state of a cluster without locking it.
@@ -248,19 +249,18 @@ impl Cluster {
         let mut visible = Vec::new();
         let mut invisible = None;
         for id in ids {
-            match self
-                .state
-                .node(*id)
-                .ok()
-                .filter(|node| node.alive().is_none())
-                .map(start::check_data_unlocked)
-            {
-                Some(Err(error @ ClusterError::DataTaken { holder: None, .. })) => {
+            let checked = match self.state.node(*id) {
+                Ok(node) if node.alive().is_none() => start::check_data_unlocked(node),
+                Ok(_) | Err(_) => Ok(()),
+            };
+            match checked {
+                Err(error @ ClusterError::DataTaken { holder: None, .. }) => {
                     invisible = invisible.or(Some(error))
                 }
-                Some(_) | None => visible.push(*id),
+                Ok(()) | Err(_) => visible.push(*id),
             }
         }
+
         let stopped = stop(&self.home, &mut self.state, &visible).await?;
         invisible.map_or(Ok(stopped), Err)
     }
@@ -334,10 +334,12 @@ impl Cluster {
         let to_notify: Vec<BrokerId> =
             ids.iter().copied().filter(|id| !takes_records || self.has_faults(*id)).collect();
         start::unless_dead(&started, self.send_faults_after_start(&to_notify)).await?;
+
         let is_hindered = ids.iter().any(|id| self.state.reaches_majority(*id) && !hidden(id));
         let otherwise = if is_hindered { Readiness::Hindered } else { Readiness::NotAwaited };
         if !takes_records {
-            return start::create_topics(&self.home, &self.state, topics).await.map(|()| otherwise);
+            start::create_topics(&self.home, &self.state, topics).await?;
+            return Ok(otherwise);
         }
         let ready = start::wait_until_ready(&self.home, &started, topics);
         if self.state.has_faults() {
@@ -398,7 +400,8 @@ impl Cluster {
         self.stop(&down).await?;
         let mut outcome = Ok(());
         for id in down {
-            outcome = outcome.and(self.start(&[id], program).await.map(drop));
+            let started = self.start(&[id], program).await;
+            outcome = outcome.and(started.map(drop));
         }
         outcome
     }
@@ -416,8 +419,11 @@ impl Cluster {
     pub fn remove(self) -> Result<(), ClusterError> {
         self.state.is_down()?;
         // A node that was started by hand is not in the state, but it locks its data directory.
-        self.state.nodes.iter().try_for_each(start::check_data_unlocked)?;
+        for node in &self.state.nodes {
+            start::check_data_unlocked(node)?;
+        }
         self.home.kill_services();
+
         // The cluster's directory may hold data of nodes that only an earlier state listed.
         let here = recovery::node_ids_in(self.home.folder())
             .into_iter()
@@ -435,6 +441,7 @@ impl Cluster {
                     && !data_dir::is_locked(data)
             })
             .collect();
+
         // Older versions allowed two clusters to share a data directory.
         let is_shared = |data: &PathBuf| {
             data.parent().is_some_and(|dir| recovery::owner_of(dir, &self.home).is_some())
@@ -457,10 +464,17 @@ impl Cluster {
 /// Reads the state file and adds running processes that it lacks. Without a file, recovers the
 /// state from running nodes or their data.
 fn load_state(home: &Home) -> Result<Option<ClusterState>, ClusterError> {
-    let from_data = || home.exists().then(|| recovery::from_data(home));
-    let mut saved = home.read()?;
-    saved.iter_mut().for_each(|state| recovery::adopt(home, state));
-    Ok(saved.or_else(|| recovery::from_running(home)).or_else(from_data))
+    if let Some(mut state) = home.read()? {
+        recovery::adopt(home, &mut state);
+        return Ok(Some(state));
+    }
+    if let Some(state) = recovery::from_running(home) {
+        return Ok(Some(state));
+    }
+    if !home.exists() {
+        return Ok(None);
+    }
+    Ok(Some(recovery::from_data(home)))
 }
 
 /// See [`Cluster::stop`].
@@ -478,6 +492,7 @@ async fn stop(
             None => node.process = None,
         }
     }
+
     // Save first, so that a `Watch` does not report a death. If the disk is full, stop anyway and
     // save again below.
     home.write(state).unwrap_or_default();
@@ -493,7 +508,10 @@ async fn stop(
 async fn settle(home: &Home, state: &mut ClusterState) -> Result<(), ClusterError> {
     let stops = |node: &&NodeState| node.wanted == DesiredState::Stopped && node.alive().is_some();
     let stopping: Vec<BrokerId> = state.nodes.iter().filter(stops).map(NodeState::id).collect();
-    if stopping.is_empty() { Ok(()) } else { stop(home, state, &stopping).await.map(drop) }
+    if !stopping.is_empty() {
+        stop(home, state, &stopping).await?;
+    }
+    Ok(())
 }
 
 /// Sends SIGTERM to all processes, waits, and kills those that do not exit in time.
@@ -525,10 +543,14 @@ async fn terminate_all(processes: Vec<(BrokerId, Process)>) -> Vec<Stopped> {
 pub fn kill_all(home: &Home) -> Result<(), ClusterError> {
     let mut state = Cluster::peek(home)?;
     home.kill_services();
-    let processes: Vec<Process> =
-        state.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
+    let mut processes = Vec::new();
+    for node in &mut state.nodes {
+        if let Some(process) = node.process.take() {
+            processes.push(process);
+        }
+        node.wanted = DesiredState::Stopped;
+    }
     start::kill(&processes);
-    state.nodes.iter_mut().for_each(|node| node.wanted = DesiredState::Stopped);
     home.write(&state)
 }
 
@@ -559,6 +581,7 @@ pub fn running() -> Result<Option<Running>, ClusterError> {
     if named_by_environment().is_some() {
         return Ok(running_in(&Home::pick(None)?));
     }
+
     // Skip clusters with an unreadable state. `klog cluster list` reports them.
     let mut found: Vec<Running> =
         names()?.iter().filter_map(|name| running_in(&Home::named(name).ok()?)).collect();
@@ -624,7 +647,9 @@ mod tests {
         assert!(matches!(cluster.stop(&ids).await, Err(ClusterError::NotNoted { .. })));
         assert_eq!(cluster.state().living(), []);
         // The children have already been reaped.
-        children.iter_mut().for_each(|child| drop(child.wait()));
+        for child in &mut children {
+            let _ = child.wait();
+        }
     }
 
     #[tokio::test]
@@ -639,6 +664,8 @@ mod tests {
             (&ids[1..], State::Stopped)
         );
         cluster.kill(ids[1]).unwrap();
-        children.iter_mut().for_each(|child| drop(child.wait()));
+        for child in &mut children {
+            let _ = child.wait();
+        }
     }
 }

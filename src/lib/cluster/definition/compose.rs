@@ -84,7 +84,8 @@ impl ComposeProject {
     /// Moves the listeners for containers to another host, or removes them.
     pub(super) fn set_exposed_host(&mut self, host: Option<&str>) {
         let Some(host) = host else {
-            return self.listeners.retain(|listener| !listener.is_exposed());
+            self.listeners.retain(|listener| !listener.is_exposed());
+            return;
         };
         for listener in self.listeners.iter_mut().filter(|listener| listener.is_exposed()) {
             host.clone_into(&mut listener.host);

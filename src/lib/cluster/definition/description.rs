@@ -5,7 +5,7 @@
 //!
 //! ```yaml
 //! name: dev
-//! nodes: 3                  # or a list: [{id: 1, port: 9092, settings: {broker.rack: a}}, {id: 2}]
+//! nodes: 3                  # or: [{id: 1, port: 9092, settings: {broker.rack: a}}, {id: 2}]
 //! port: 9092                # the first node's port, the others count up; or auto
 //! data: /srv/dev
 //! settings: {num.partitions: 3}
@@ -305,10 +305,9 @@ impl<'de, const IS_FOR_KLOG: bool> Visitor<'de> for TopicsVisitor<IS_FOR_KLOG> {
         let mut topics = Vec::new();
         let mut names = BTreeSet::new();
         let mut name_of = |name: &str| {
-            reject_duplicate(
-                name,
-                !names.insert(TopicName::new(name).map_err(|error| error.to_string())?),
-            )
+            let topic = TopicName::new(name).map_err(|error| error.to_string())?;
+            let is_new = names.insert(topic);
+            reject_duplicate(name, !is_new)
         };
         while let Some(name) = map.next_key_seed(NameSeed(&mut name_of))? {
             let DescribedTopic { partitions, replicas, configs } =

@@ -158,6 +158,7 @@ impl Environment {
             faults: file.faults.unwrap_or_default(),
         };
         environment.validate()?;
+
         let ClusterFile { name, nodes, port, data, mut settings, mut topics, .. } = file;
         if has_acls {
             settings
@@ -180,19 +181,20 @@ impl Environment {
     fn validate(&self) -> Result<(), String> {
         let mut seen = BTreeSet::new();
         for (index, User { name, .. }) in self.users.iter().enumerate() {
-            match name.as_str() {
-                "" => return Err(format!("users[{index}]: the name is empty")),
-                USER => {
-                    return Err(format!(
-                        "users[{index}]: the name '{USER}' is reserved for the generated super user"
-                    ));
-                }
-                _ if !seen.insert(name) => {
-                    return Err(format!("users[{index}]: duplicate user '{name}'"));
-                }
-                _ => (),
+            if name.is_empty() {
+                return Err(format!("users[{index}]: the name is empty"));
+            }
+            if name == USER {
+                return Err(format!(
+                    "users[{index}]: the name '{USER}' is reserved for the generated super user"
+                ));
+            }
+            let is_new = seen.insert(name);
+            if !is_new {
+                return Err(format!("users[{index}]: duplicate user '{name}'"));
             }
         }
+
         if let Some(index) = self
             .acls
             .iter()
@@ -203,12 +205,9 @@ impl Environment {
         for (index, fault) in self.faults.iter().enumerate() {
             fault.parse().map_err(|reason| format!("faults[{index}]: {reason}"))?;
         }
-        for file in self
-            .schemas
-            .iter()
-            .map(|schema| &schema.file)
-            .chain(self.seeds.iter().map(|seed| &seed.file))
-        {
+
+        let schema_files = self.schemas.iter().map(|schema| &schema.file);
+        for file in schema_files.chain(self.seeds.iter().map(|seed| &seed.file)) {
             let path = self.directory().join(file);
             path.metadata().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         }
@@ -253,13 +252,9 @@ impl ClusterFile {
         for service in names(&self.with).iter().flat_map(|list| config::items(list)) {
             changes.push(OptionChange::with(service)?);
         }
-        changes.extend(
-            self.schemas
-                .iter()
-                .flatten()
-                .next()
-                .map(|_| OptionChange::With(Service::Registry, None)),
-        );
+        if self.schemas.as_ref().is_some_and(|schemas| !schemas.is_empty()) {
+            changes.push(OptionChange::With(Service::Registry, None));
+        }
         changes.extend(self.registry_authorize.map(OptionChange::RegistryAuthorize));
         Ok(changes)
     }
@@ -268,8 +263,12 @@ impl ClusterFile {
 impl AclEntry {
     pub fn arguments(&self) -> Vec<String> {
         let mut args = vec!["acl", "add"];
-        args.extend(self.cluster.then_some("--cluster"));
-        args.extend(names(&self.deny).first().map(|_| "--deny"));
+        if self.cluster {
+            args.push("--cluster");
+        }
+        if !names(&self.deny).is_empty() {
+            args.push("--deny");
+        }
         let flags = [
             ("user", names(&self.user)),
             ("topic", names(&self.topic)),
@@ -298,11 +297,13 @@ impl Seed {
             Input::JsonLines => (Some("--json-lines"), "lines"),
             Input::Whole => (None, "whole"),
         };
-        let args: Vec<&str> = ["produce"]
-            .into_iter()
-            .chain(input)
-            .chain(self.tombstones.then_some("--null"))
-            .collect();
+
+        let mut args = vec!["produce"];
+        args.extend(input);
+        if self.tombstones {
+            args.push("--null");
+        }
+
         let flags = [
             (source, std::slice::from_ref(&self.file)),
             ("format", self.format.as_slice()),
@@ -322,13 +323,10 @@ impl Seed {
     }
 
     fn default_input(&self) -> Input {
+        if self.format.is_some() || self.delimiter.is_some() || self.key_delimiter.is_some() {
+            return Input::Lines;
+        }
         match self.file.to_ascii_lowercase().trim_end_matches(".gz").rsplit('.').next() {
-            _ if self.format.is_some()
-                || self.delimiter.is_some()
-                || self.key_delimiter.is_some() =>
-            {
-                Input::Lines
-            }
             Some("json" | "jsonl" | "ndjson") => Input::Json,
             Some("csv") => Input::Csv,
             Some("tsv") => Input::Tsv,

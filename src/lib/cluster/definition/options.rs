@@ -138,7 +138,9 @@ impl Options {
             OptionChange::Sasl(mechanism) => {
                 self.sasl = mechanism.map(|mechanism| mechanism.name().to_owned());
                 self.services.remove(&Service::Issuer);
-                self.services.extend(self.uses_oauth().then_some((Service::Issuer, None)));
+                if self.uses_oauth() {
+                    self.services.insert(Service::Issuer, None);
+                }
             }
             OptionChange::Expose(host) => {
                 self.expose.clone_from(host);
@@ -150,7 +152,9 @@ impl Options {
                 let saved = self.services.entry(*service).or_default();
                 *saved = port.or(*saved).filter(|port| *port != 0);
             }
-            OptionChange::Without(service) => drop(self.services.remove(service)),
+            OptionChange::Without(service) => {
+                self.services.remove(service);
+            }
             OptionChange::RegistryAuthorize(authorizes) => {
                 self.registry_authorizes = *authorizes;
                 if *authorizes {
@@ -163,10 +167,11 @@ impl Options {
                     std::mem::replace(&mut self.compose, project.clone()).unwrap_or_default();
                 let Some(project) = &mut self.compose else { return };
                 project.keep_ports(&saved);
-                if project.is_secured || was_secured {
-                    let mechanism = LoginMechanism::of_name(Mechanism::Sha256.name())
-                        .filter(|_| project.is_secured);
+                if project.is_secured {
+                    let mechanism = LoginMechanism::of_name(Mechanism::Sha256.name());
                     self.apply(&OptionChange::Sasl(mechanism));
+                } else if was_secured {
+                    self.apply(&OptionChange::Sasl(None));
                 }
             }
         }
@@ -239,9 +244,9 @@ impl Options {
         let published = self.published_listeners(node);
         let mut configs = Vec::new();
         let mut more: Vec<(&str, &str, String)> = Vec::new();
-        more.extend(self.expose.iter().map(|host| {
-            ("EXPOSED", protocol, format!("{host}:{}", node.exposed_port.unwrap_or(0)))
-        }));
+        if let Some(host) = &self.expose {
+            more.push(("EXPOSED", protocol, format!("{host}:{}", node.exposed_port.unwrap_or(0))));
+        }
         for listener in &published {
             let protocol =
                 if self.has_secured_project() { listener.protocol.as_str() } else { protocol };
@@ -257,6 +262,7 @@ impl Options {
         if more.is_empty() {
             return configs;
         }
+
         // A published listener may be named after the client listener's protocol.
         let (first, mut protocols) = if published.is_empty() {
             (protocol, Vec::new())
@@ -272,6 +278,7 @@ impl Options {
             advertised.push(format!("{name}://{address}"));
             protocols.push(format!("{name}:{protocol}"));
         }
+
         let lists = [
             ("listeners", listeners),
             ("advertised.listeners", advertised),
@@ -307,7 +314,10 @@ impl ClusterState {
         let listeners =
             |options: &Options| (options.tls, options.sasl.clone(), options.expose.clone());
         let before = self.options.clone();
-        changes.iter().for_each(|change| self.options.apply(change));
+        for change in changes {
+            self.options.apply(change);
+        }
+
         let is_changed = |node: &NodeState| {
             before.published_listeners(node) != self.options.published_listeners(node)
         };
@@ -323,6 +333,7 @@ impl ClusterState {
                  down' first",
             ));
         }
+
         if self.options.registry_authorizes
             && self.options.sasl.is_none()
             && self.options.services.contains_key(&Service::Registry)
@@ -332,6 +343,7 @@ impl ClusterState {
                  registry-authorize",
             ));
         }
+
         let is_secured = self.options.tls || self.options.sasl.is_some();
         for node in &self.nodes {
             let controlled = self.options.broker_configs(node);

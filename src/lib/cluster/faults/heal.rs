@@ -12,7 +12,8 @@ use crate::types::BrokerId;
 /// finish.
 pub async fn heal(home: &Home, ids: &[BrokerId]) -> Result<ClusterState, ClusterError> {
     let lock = home.lock(LockScope::Faults).await?;
-    let mut cluster = Cluster { home: home.clone(), state: Cluster::peek(home)?, lock };
+    let state = Cluster::peek(home)?;
+    let mut cluster = Cluster { home: home.clone(), state, lock };
     cluster.heal(ids)?;
     cluster.tell_faults().await?;
     Ok(cluster.state)

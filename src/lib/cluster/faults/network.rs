@@ -41,9 +41,10 @@ impl Cluster {
     /// effect at [`Cluster::tell_faults`].
     pub fn delay(&mut self, id: BrokerId, ms: u32) -> Result<(), ClusterError> {
         self.check_nodes_exist([id].iter())?;
-        match ms {
-            0 => drop(self.state.delays.remove(&id.get())),
-            ms => drop(self.state.delays.insert(id.get(), ms)),
+        if ms == 0 {
+            self.state.delays.remove(&id.get());
+        } else {
+            self.state.delays.insert(id.get(), ms);
         }
         Ok(())
     }
@@ -85,24 +86,24 @@ impl Cluster {
         const BY_NAME: i16 = 12;
         let request = async {
             let node = self.state.node(id).ok().filter(|node| node.state() == State::Running)?;
-            let connection = probe::connect_internal(
-                &node.internal_address(),
-                id,
-                &self.home.secret().ok()?,
-                REQUEST_TIMEOUT,
-            )
-            .await
-            .ok()?;
+            let secret = self.home.secret().ok()?;
+            let address = node.internal_address();
+            let connection =
+                probe::connect_internal(&address, id, &secret, REQUEST_TIMEOUT).await.ok()?;
             connection.call(BY_NAME, &FetchRequest::for_repair(tp, Uuid::ZERO, at)).await.ok()
         };
-        matches!(tokio::time::timeout(REQUEST_TIMEOUT, request).await, Ok(Some(_)))
+        let response = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
+        matches!(response, Ok(Some(_)))
     }
 
     fn check_nodes_exist<'a>(
         &self,
-        mut ids: impl Iterator<Item = &'a BrokerId>,
+        ids: impl Iterator<Item = &'a BrokerId>,
     ) -> Result<(), ClusterError> {
-        ids.try_for_each(|id| self.state.node(*id).map(drop))
+        for id in ids {
+            self.state.node(*id)?;
+        }
+        Ok(())
     }
 
     /// Saves the network faults and applies them to every running node.
@@ -150,11 +151,9 @@ impl Cluster {
         for id in ids {
             let node = self.state.node(*id)?;
             let request = faults_request(&self.state, *id);
-            let sent = tokio::time::timeout(
-                within,
-                send(&node.internal_address(), *id, &secret, &request, within),
-            )
-            .await;
+            let address = node.internal_address();
+            let sending = send(&address, *id, &secret, &request, within);
+            let sent = tokio::time::timeout(within, sending).await;
             let reason = match sent {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => error.to_string(),
@@ -190,7 +189,9 @@ async fn send(
     request: &FaultsRequest,
     within: Duration,
 ) -> Result<(), PeerError> {
-    probe::connect_internal(address, id, secret, within).await?.call(0, request).await.map(drop)
+    let connection = probe::connect_internal(address, id, secret, within).await?;
+    connection.call(0, request).await?;
+    Ok(())
 }
 
 #[cfg(test)]

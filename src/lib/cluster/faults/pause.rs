@@ -36,9 +36,14 @@ impl Cluster {
             .alive()
             .cloned()
             .ok_or_else(|| ClusterError::WrongState { id, is: node.state() })?;
-        if !others_can_elect(&self.state) || !self.wait_until_fenced(id).await {
+        if !others_can_elect(&self.state) {
             return Ok(false);
         }
+        let is_fenced = self.wait_until_fenced(id).await;
+        if !is_fenced {
+            return Ok(false);
+        }
+
         let failed = |source| ClusterError::Io {
             path: format!("the sockets of process {}", process.pid).into(),
             source,
@@ -47,9 +52,9 @@ impl Cluster {
         let other_ports = ports::listening_ports_of(process.pid)
             .into_iter()
             .filter(|port| *port != node.internal_port);
-        close_clients(&process, &other_ports.chain([node.port]).collect::<Vec<_>>())
-            .map(|()| true)
-            .map_err(failed)
+        let client_ports: Vec<u16> = other_ports.chain([node.port]).collect();
+        close_clients(&process, &client_ports).map_err(failed)?;
+        Ok(true)
     }
 
     /// Waits until another node stops listing node `id` as a broker. Returns `false` on timeout.
@@ -63,12 +68,9 @@ impl Cluster {
         let deadline = Instant::now() + FENCE_TIMEOUT;
         while Instant::now() < deadline {
             for other in &others {
-                if timeout(REQUEST_TIMEOUT, reports_fenced(&self.state, other, id))
-                    .await
-                    .ok()
-                    .flatten()
-                    == Some(true)
-                {
+                let reported =
+                    timeout(REQUEST_TIMEOUT, reports_fenced(&self.state, other, id)).await;
+                if matches!(reported, Ok(Some(true))) {
                     return true;
                 }
             }
@@ -109,8 +111,11 @@ fn close_clients(process: &Process, client_ports: &[u16]) -> io::Result<()> {
         if socket.local_addr().is_ok_and(|local| client_ports.contains(&local.port())) {
             let is_listener = sys::is_listening(&socket) == Ok(true);
             // The client may have closed the connection already.
-            if is_listener { stop_listening(&socket) } else { socket.shutdown(Shutdown::Both) }
-                .unwrap_or_default();
+            if is_listener {
+                let _ = stop_listening(&socket);
+            } else {
+                let _ = socket.shutdown(Shutdown::Both);
+            }
         }
     }
     Ok(())

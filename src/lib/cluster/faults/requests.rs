@@ -39,7 +39,8 @@ pub fn request_faults(home: &Home) -> Result<Vec<StoredFault>, ClusterError> {
 /// load it, it is removed again.
 pub async fn add_request_fault(home: &Home, spec: &FaultSpec) -> Result<StoredFault, ClusterError> {
     let _lock = home.lock(LockScope::Faults).await?;
-    add(home, &Cluster::peek(home)?, spec, false).await
+    let state = Cluster::peek(home)?;
+    add(home, &state, spec, false).await
 }
 
 /// Removes the request faults with these ids, or all of them if `ids` is empty. Returns the removed
@@ -54,6 +55,7 @@ pub async fn remove_request_faults(home: &Home, ids: &[u64]) -> Result<Vec<u64>,
             "it does not exist; see 'klog cluster fault list'".to_owned(),
         ));
     }
+
     let removed = remove(home, &|id| ids.is_empty() || ids.contains(&id))?;
     // The faults have ended with their files. This only releases delayed requests, so a failure
     // does not matter.
@@ -109,7 +111,10 @@ impl ClusterState {
     /// Fails if `spec` selects a node that does not exist.
     pub(super) fn check_selected_node(&self, spec: &FaultSpec) -> Result<(), ClusterError> {
         let id = spec.node.and_then(|id| BrokerId::new(i32::try_from(id).unwrap_or(i32::MAX)));
-        id.map_or(Ok(()), |id| self.node(id).map(drop))
+        if let Some(id) = id {
+            self.node(id)?;
+        }
+        Ok(())
     }
 }
 
@@ -122,17 +127,24 @@ async fn add(
     let dir = home.folder();
     spec.parse().map_err(|reason| state.invalid(&reason))?;
     state.check_selected_node(spec)?;
+
     let id = store::add(dir, spec, is_declared).map_err(io_error_at(dir))?;
     let stored = StoredFault::read(dir, id).map_err(io_error_at(dir));
     let loaded = load_on_nodes(home, state, Some(id)).await;
-    loaded.and(stored).inspect_err(|_| store::remove(dir, id).unwrap_or_default())
+    let added = loaded.and(stored);
+    if added.is_err() {
+        let _ = store::remove(dir, id);
+    }
+    added
 }
 
 fn remove(home: &Home, is_selected: &dyn Fn(u64) -> bool) -> Result<Vec<u64>, ClusterError> {
     let dir = home.folder();
     let mut ids = store::ids(dir).map_err(io_error_at(dir))?;
     ids.retain(|id| is_selected(*id));
-    ids.iter().try_for_each(|id| store::remove(dir, *id)).map_err(io_error_at(dir))?;
+    for id in &ids {
+        store::remove(dir, *id).map_err(io_error_at(dir))?;
+    }
     Ok(ids)
 }
 
@@ -157,11 +169,10 @@ async fn load_on_nodes(
             .await?;
             connection.call(0, &LoadFaultsRequest {}).await
         };
+
         let context = format!("cannot add the fault to node {}", node.id());
-        let error = match tokio::time::timeout(REQUEST_TIMEOUT, load)
-            .await
-            .unwrap_or(Err(PeerError::TimedOut))
-        {
+        let loaded = tokio::time::timeout(REQUEST_TIMEOUT, load).await;
+        let error = match loaded.unwrap_or(Err(PeerError::TimedOut)) {
             Ok(response) if expected.is_none_or(|id| response.ids.contains(&id.cast_signed())) => {
                 continue;
             }

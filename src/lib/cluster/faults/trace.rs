@@ -76,20 +76,24 @@ impl RequestTrace {
             next_state_read: Instant::now(),
             is_stopping: false,
         };
+
         for node in state.nodes.iter().filter(|node| node.state() == State::Running) {
             let id = node.id();
             let context = format!("cannot trace node {}", node.id());
-            let result =
-                Ok(trace.connect(node).await.map_err(|error| node_failed(context, id, &error))?);
+            let connected = trace.connect(node).await;
+            let result = Ok(connected.map_err(|error| node_failed(context, id, &error))?);
             trace.polled.push(id);
             trace.polls.spawn(Box::pin(async move {
                 Poll { id, is_first: false, is_last: false, result }
             }) as PollFuture);
         }
-        match state.nodes.first().filter(|_| trace.polled.is_empty()) {
-            Some(node) => Err(ClusterError::WrongState { id: node.id(), is: node.state() }),
-            None => Ok(trace),
+
+        if trace.polled.is_empty()
+            && let Some(node) = state.nodes.first()
+        {
+            return Err(ClusterError::WrongState { id: node.id(), is: node.state() });
         }
+        Ok(trace)
     }
 
     /// Returns the traced nodes.
@@ -108,6 +112,7 @@ impl RequestTrace {
                 self.follow(&state?)?;
             }
         }
+
         if self.polls.is_empty() && !self.is_stopping {
             tokio::time::sleep_until(self.next_state_read).await;
             return Some(Vec::new());
@@ -118,8 +123,9 @@ impl RequestTrace {
         let Poll { id, is_first, is_last, result } = joined?.ok()?;
         let Ok((connection, response)) = result else {
             self.polled.retain(|other| *other != id);
-            return Some(Vec::from_iter((!is_first).then_some(TraceEvent::Detached(id))));
+            return Some(if is_first { Vec::new() } else { vec![TraceEvent::Detached(id)] });
         };
+
         if is_last {
             self.polled.retain(|other| *other != id);
         } else {
@@ -138,9 +144,10 @@ impl RequestTrace {
                 }
             }) as PollFuture);
         }
+
         let requests =
             TraceEvent::Requests(id, response.requests, response.lost_count.unsigned_abs());
-        Some(is_first.then_some(TraceEvent::Attached(id)).into_iter().chain([requests]).collect())
+        Some(if is_first { vec![TraceEvent::Attached(id), requests] } else { vec![requests] })
     }
 
     /// Attaches to the nodes that have started. While stopping, returns `None` if only paused nodes
@@ -160,7 +167,8 @@ impl RequestTrace {
                 let connect = self.connect(node);
                 self.polled.push(id);
                 self.polls.spawn(Box::pin(async move {
-                    Poll { id, is_first: true, is_last: false, result: connect.await }
+                    let result = connect.await;
+                    Poll { id, is_first: true, is_last: false, result }
                 }) as PollFuture);
             }
         }

@@ -77,19 +77,23 @@ pub async fn run(
     let mut quit = signal(SignalKind::quit())?;
     // If SIGCHLD was inherited as ignored, the kernel would discard the command's exit status.
     let _children = signal(SignalKind::child())?;
+
     let mut command = Command::new(name);
     end_with_us(command.as_std_mut());
     // An inherited value would send klog's own commands to another registry.
     if home.service_url(Service::Registry).is_some() {
         command.env_remove("KLOG_SCHEMA_REGISTRY_URL");
     }
-    command.args(args).envs(home.variables(state)).env("PATH", path_with(&link_to(program, home)?));
+    command.args(args).envs(home.variables(state));
+    let link_dir = link_to(program, home)?;
+    command.env("PATH", path_with(&link_dir));
     let mut child = command.kill_on_drop(true).spawn()?;
     if !HAS_PARENT_DEATH_SIGNAL
         && let Some(command) = child.id().and_then(|id| Process::of(id.cast_signed()))
     {
         temporary::terminate_with_owner(home, &command)?;
     }
+
     let mut outcome = CommandOutcome { code: 0, died: Vec::new() };
     let record_deaths = |changes: Vec<Change>, outcome: &mut CommandOutcome| {
         for change in changes {
@@ -105,21 +109,26 @@ pub async fn run(
         tokio::select! {
             status = child.wait() => {
                 // A node may have died since the last poll.
-                record_deaths(watch.look(), &mut outcome);
+                let changes = watch.look();
+                record_deaths(changes, &mut outcome);
                 break status?;
             }
             changes = watch.changes() => record_deaths(changes, &mut outcome),
             _ = quit.recv() => {
-                let is_ours_alone = quits.pending().last().is_some_and(|sent| !is_from_terminal(&sent));
-                if let Some(id) = child.id().filter(|_| is_ours_alone) {
+                let sent = quits.pending().last();
+                let is_ours_alone = sent.is_some_and(|sent| !is_from_terminal(&sent));
+                if is_ours_alone && let Some(id) = child.id() {
                     let _ = kill(Pid::from_raw(id.cast_signed()), Signal::SIGQUIT);
                 }
             }
             asked = signals.next() => {
                 // The terminal sent SIGINT to the command too. It may continue, as an interpreter
                 // does, or take time to clean up.
-                if asked == ShutdownSignal::Interrupt && interrupts.pending().last().is_some_and(|sent| is_from_terminal(&sent)) {
-                    continue;
+                if asked == ShutdownSignal::Interrupt {
+                    let sent = interrupts.pending().last();
+                    if sent.is_some_and(|sent| is_from_terminal(&sent)) {
+                        continue;
+                    }
                 }
                 // The command may have received this SIGINT too. Many programs skip their cleanup
                 // on a second one, so do not forward it.
@@ -129,6 +138,7 @@ pub async fn run(
             }
         }
     };
+
     // A command that succeeds after Ctrl-C has handled the signal, and is responsible for its own
     // children.
     if was_terminated || was_signalled.load(Ordering::SeqCst) && !status.success() {
@@ -160,9 +170,9 @@ impl Home {
                 ("KLOG_LIBRDKAFKA_PROPERTIES", librdkafka.into()),
             ]);
         }
-        variables.extend(
-            state.exposed_brokers().map(|brokers| ("KLOG_EXPOSED_BROKERS", brokers.into())),
-        );
+        if let Some(brokers) = state.exposed_brokers() {
+            variables.push(("KLOG_EXPOSED_BROKERS", brokers.into()));
+        }
         variables
     }
 }
@@ -183,16 +193,23 @@ async fn terminate_orphans(home: &Home) {
             .filter_map(Process::of)
             .collect()
     };
+
     // They may have received the signal too and still be cleaning up.
     wait_for_all(&orphans()).await;
     let remaining = orphans();
-    // An orphan may have exited already.
-    remaining.iter().for_each(|orphan| _ = orphan.signal(rustix::process::Signal::TERM));
+    for orphan in &remaining {
+        // It may have exited already.
+        let _ = orphan.signal(rustix::process::Signal::TERM);
+    }
     wait_for_all(&remaining).await;
-    std::iter::repeat_with(orphans)
-        .take(KILL_ROUNDS_MAX)
-        .take_while(|left| !left.is_empty())
-        .for_each(|left| start::kill(&left));
+
+    for _ in 0..KILL_ROUNDS_MAX {
+        let left = orphans();
+        if left.is_empty() {
+            break;
+        }
+        start::kill(&left);
+    }
 }
 
 async fn wait_for_all(processes: &[Process]) {
@@ -227,7 +244,8 @@ fn exit_code(status: ExitStatus) -> u8 {
 fn link_to(program: &Path, home: &Home) -> io::Result<PathBuf> {
     let dir = home.folder().join("bin");
     std::fs::create_dir(&dir)?;
-    std::os::unix::fs::symlink(program, dir.join("klog")).map(|()| dir)
+    std::os::unix::fs::symlink(program, dir.join("klog"))?;
+    Ok(dir)
 }
 
 fn path_with(dir: &Path) -> OsString {

@@ -66,16 +66,17 @@ pub async fn maintain_logs(
     if let Some(id) = state.apart().into_iter().find(has_replica) {
         return Err(ClusterError::CutOff { id });
     }
+
     let nodes = Nodes { state: &state, secret: &secret, topic };
     // Ask the other nodes too. One of them may be the only one that has applied a recent change of
     // the topic's configs.
     let all: Vec<BrokerId> =
         state.ids().into_iter().filter(|id| has_replica(id) || state.is_available(*id)).collect();
     let replicas: Vec<BrokerId> = all.iter().copied().filter(has_replica).collect();
+
     let before = nodes.call_all(&all, DESCRIBE, &[]).await?;
-    let mut after = nodes
-        .call_all(&replicas, if action == LogAction::Compact { COMPACT } else { EXPIRE }, &before)
-        .await?;
+    let code = if action == LogAction::Compact { COMPACT } else { EXPIRE };
+    let mut after = nodes.call_all(&replicas, code, &before).await?;
     if action == LogAction::Expire {
         let has_leader = |partition: &&PartitionInfo| {
             states_of(&after, partition).any(|(_, replica)| replica.is_leader)
@@ -87,6 +88,7 @@ pub async fn maintain_logs(
         // start offset.
         after = nodes.call_all(&replicas, EXPIRE, &after).await?;
     }
+
     let mut results = Vec::new();
     for partition in &topic.partitions {
         for (node, replica) in states_of(&after, partition) {
@@ -173,10 +175,8 @@ async fn call(
 ) -> Result<NodeResponse, ClusterError> {
     let address = state.node(id)?.internal_address();
     let mut call = std::pin::pin!(async {
-        probe::connect_internal(&address, id, secret, CONNECT_TIMEOUT)
-            .await?
-            .call(0, &request)
-            .await
+        let connection = probe::connect_internal(&address, id, secret, CONNECT_TIMEOUT).await?;
+        connection.call(0, &request).await
     });
     let response = loop {
         match tokio::time::timeout(CHECK_INTERVAL, &mut call).await {
@@ -184,6 +184,7 @@ async fn call(
             Err(_) => check_running(state, id)?,
         }
     };
+
     let reason = match response {
         Ok(MaintainLogsResponse { error_message: Some(message), .. }) => message,
         Ok(response) => return Ok((id, response)),

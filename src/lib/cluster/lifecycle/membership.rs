@@ -72,6 +72,7 @@ impl ClusterState {
         let quorum =
             quorum.map_err(|_| ClusterError::NoController { within: QUORUM_TIMEOUT })??;
         let (cluster, moving) = client.admin().after_reassignments().await?;
+
         let available = cluster
             .brokers
             .keys()
@@ -83,11 +84,13 @@ impl ClusterState {
             .into_iter()
             .filter(|other| *other != id && !cordoned.contains(other))
             .collect();
+
         // Both checks are needed: metadata still lists a node that just died, and a running node
         // may be isolated, fenced or unregistered.
         let serves =
             |other: BrokerId| self.is_available(other) && cluster.brokers.contains_key(&other);
         check_majority_without(id, &quorum, serves)?;
+
         let secret = self.dir().and_then(|dir| Home::at(dir).read_secret().ok()?);
         let probe_topic = secret.as_deref().map(probe::topic_name);
         let topics = cluster
@@ -96,6 +99,7 @@ impl ClusterState {
             .filter(|topic| Some(topic.name.as_str()) != probe_topic.as_deref());
         let mut moves =
             moves(topics, id, &others, serves, |id| cluster.brokers.get(&id)?.rack.as_deref())?;
+
         if let Some(id) =
             moves.iter().find_map(|planned| self.isolated_node_needed_by(planned, &cluster))
         {
@@ -107,7 +111,9 @@ impl ClusterState {
                 .filter(|moving| moving.removing.contains(&id))
                 .map(|moving| (moving.tp.clone(), moving.target())),
         );
-        moves.iter().try_for_each(|planned| self.check_can_complete(planned, &cluster))?;
+        for planned in &moves {
+            self.check_can_complete(planned, &cluster)?;
+        }
         Ok((moves, cluster))
     }
 
@@ -117,8 +123,10 @@ impl ClusterState {
     /// Such topics were created or reassigned while the cluster was smaller. The result is empty if
     /// no node responds.
     pub async fn narrow_topics(&self) -> Vec<TopicName> {
-        let request =
-            async { self.connect_launcher(&self.brokers()).await?.metadata(Topics::All).await };
+        let request = async {
+            let client = self.connect_launcher(&self.brokers()).await?;
+            client.metadata(Topics::All).await
+        };
         let Ok(Ok(cluster)) = timeout(QUORUM_TIMEOUT, request).await else { return Vec::new() };
         let is_narrow = |topic: &&TopicInfo| {
             topic.partitions.iter().any(|partition| partition.replicas.len() < VOTERS_MIN)
@@ -160,9 +168,8 @@ impl ClusterState {
         cluster: &crate::client::Cluster,
     ) -> Result<(), ClusterError> {
         let in_sync = in_sync(tp, cluster);
-        if let Some(last) =
-            in_sync.first().filter(|_| !in_sync.iter().any(|id| self.is_running(*id)))
-        {
+        let has_source = in_sync.iter().any(|id| self.is_running(*id));
+        if !has_source && let Some(last) = in_sync.first() {
             return Err(ClusterError::SourceDown {
                 tp: tp.clone(),
                 id: *last,
@@ -188,8 +195,13 @@ impl ClusterState {
         cluster: &crate::client::Cluster,
     ) -> Option<BrokerId> {
         let in_sync = in_sync(tp, cluster);
-        let sources = in_sync.iter().filter(|_| !in_sync.iter().any(|id| self.is_available(*id)));
-        sources.chain(replicas).copied().find(|id| self.is_running(*id) && !self.is_available(*id))
+        let has_source = in_sync.iter().any(|id| self.is_available(*id));
+        let sources = if has_source { &[] } else { in_sync };
+        sources
+            .iter()
+            .chain(replicas)
+            .copied()
+            .find(|id| self.is_running(*id) && !self.is_available(*id))
     }
 }
 
@@ -215,24 +227,22 @@ impl Cluster {
             return Err(ClusterError::TooFewVoters { down: down.map(NodeState::id).collect() });
         }
         let could_lead = |node: &NodeState| node.voter && self.state.is_available(node.id());
-        if let Some(id) =
-            self.state.apart().first().filter(|_| !self.state.nodes.iter().any(could_lead))
+        if let Some(id) = self.state.apart().first()
+            && !self.state.nodes.iter().any(could_lead)
         {
             return Err(ClusterError::CutOff { id: *id });
         }
+
         let last =
             self.state.nodes.last().map_or(0, |node| node.id().get()).max(self.state.last_id);
-        let id = last
-            .checked_add(1)
-            .and_then(BrokerId::new)
-            .filter(|_| self.state.nodes.len() < NODES_MAX);
-        let has = || error::format_nodes(&self.state.ids());
-        let full = || ClusterError::Different {
-            name: self.state.name.clone(),
-            has: has(),
-            asked: "another node".to_owned(),
-        };
-        id.ok_or_else(full)
+        match last.checked_add(1).and_then(BrokerId::new) {
+            Some(id) if self.state.nodes.len() < NODES_MAX => Ok(id),
+            Some(_) | None => Err(ClusterError::Different {
+                name: self.state.name.clone(),
+                has: error::format_nodes(&self.state.ids()),
+                asked: "another node".to_owned(),
+            }),
+        }
     }
 
     /// Starts a new node and waits until it acknowledges a record. Without a `port`, a free one is
@@ -263,20 +273,24 @@ impl Cluster {
                 holder,
             });
         }
+
         let mut undo =
             StartGuard::new(&self.home, PreviousState::Saved(Box::new(self.state.clone())));
         let dir = self.state.data_folder().unwrap_or(self.home.folder()).to_owned();
         let mut node = NodeState::new(id, dir.join(format!("node-{id}")), log_path(&self.home, id));
-        (node.voter, node.port, node.port_fixed) = (false, port.unwrap_or(0), port.is_some());
+        node.voter = false;
+        node.port = port.unwrap_or(0);
+        node.port_fixed = port.is_some();
+
         // Put the new node on the majority's side of a network partition. Otherwise isolated nodes
         // could reach the others through it.
         let isolated = self.state.apart();
         self.state.nodes.push(node);
         self.cut(&[id], &isolated)?;
-        self.send_faults(
-            &isolated.into_iter().filter(|other| self.state.is_running(*other)).collect::<Vec<_>>(),
-        )
-        .await?;
+        let to_notify: Vec<BrokerId> =
+            isolated.into_iter().filter(|other| self.state.is_running(*other)).collect();
+        self.send_faults(&to_notify).await?;
+
         let started = start::start(&self.home, &mut self.state, &[id], program, &mut undo).await?;
         if self.has_faults(id) {
             start::unless_dead(&started, self.send_faults_after_start(&[id])).await?;
@@ -290,14 +304,11 @@ impl Cluster {
     /// voter along with it remains a voter.
     pub async fn forget(&mut self, id: BrokerId) -> Result<(), ClusterError> {
         // There is nothing to undo if the node never started, or if it was added successfully.
-        if self
-            .state
-            .node(id)
-            .ok()
-            .is_none_or(|node| node.process.is_none() || node.alive().is_some())
-        {
+        let Ok(node) = self.state.node(id) else { return Ok(()) };
+        if node.process.is_none() || node.alive().is_some() {
             return Ok(());
         }
+
         let unregistering = async {
             self.delete_probe(id).await?;
             // A new topic may have replicas on the node until the controller notices that it is
@@ -312,6 +323,7 @@ impl Cluster {
         let quorum = timeout(UNDO_TIMEOUT, unregistering)
             .await
             .unwrap_or(Err(ClusterError::NotLetGo { id, within: UNDO_TIMEOUT }))?;
+
         self.heal(&[id])?;
         self.state.nodes.retain(|node| node.id() != id);
         self.set_voters(&quorum);
@@ -321,16 +333,11 @@ impl Cluster {
     /// Deletes the probe topic of an interrupted start, through a node other than `id`. If that
     /// fails, the next readiness probe deletes it.
     async fn delete_probe(&self, id: BrokerId) -> Result<(), ClusterError> {
-        if let Some(other) = self
-            .state
-            .nodes
-            .iter()
-            .find(|node| node.id() != id && self.state.is_available(node.id()))
-        {
-            probe::delete_probe_topic(&NodeAddress::of(&self.state, other), &self.home.secret()?)
-                .await
-                .unwrap_or_default();
-        }
+        let is_usable = |node: &&NodeState| node.id() != id && self.state.is_available(node.id());
+        let Some(other) = self.state.nodes.iter().find(is_usable) else { return Ok(()) };
+        let address = NodeAddress::of(&self.state, other);
+        let secret = self.home.secret()?;
+        let _ = probe::delete_probe_topic(&address, &secret).await;
         Ok(())
     }
 
@@ -349,10 +356,13 @@ impl Cluster {
         loop {
             let (moves, cluster) = self.state.plan(id).await?;
             if moves.is_empty() {
-                let has_probe =
-                    cluster.topics.contains_key(probe::topic_name(&self.home.secret()?).as_str());
-                return if has_probe { self.delete_probe(id).await } else { Ok(()) };
+                let secret = self.home.secret()?;
+                if cluster.topics.contains_key(probe::topic_name(&secret).as_str()) {
+                    self.delete_probe(id).await?;
+                }
+                return Ok(());
             }
+
             progress.moves.extend(moves.iter().cloned());
             let mut requests = Vec::new();
             for (tp, to) in &moves {
@@ -364,12 +374,11 @@ impl Cluster {
                     requests.push((tp.clone(), Some(to.clone())));
                 }
             }
-            client
-                .admin()
-                .reassign(&requests)
-                .await?
-                .into_iter()
-                .try_for_each(|(_, requests)| requests)?;
+
+            let results = client.admin().reassign(&requests).await?;
+            for (_, result) in results {
+                result?;
+            }
             // Plan again afterwards, because a topic may have been created during the wait.
             self.allowing_heal(self.wait_for_reassignments(&client, id, &moves)).await?;
         }
@@ -391,9 +400,14 @@ impl Cluster {
             let left: Vec<&PlannedReassignment> =
                 moves.iter().filter(|(tp, _)| held.contains(tp)).collect();
             let Some((tp, _)) = left.first() else { return Ok(()) };
-            left.iter().try_for_each(|planned| self.state.check_can_complete(planned, &cluster))?;
+            for planned in &left {
+                self.state.check_can_complete(planned, &cluster)?;
+            }
+
             if left.len() < remaining_count {
-                (remaining_count, copied, since) = (left.len(), 0, Instant::now());
+                remaining_count = left.len();
+                copied = 0;
+                since = Instant::now();
             }
             if since.elapsed() >= STALL_TIMEOUT {
                 let copied_now = copied_bytes(client, &cluster, &left).await;
@@ -405,7 +419,8 @@ impl Cluster {
                         within: STALL_TIMEOUT,
                     });
                 }
-                (copied, since) = (copied_now, Instant::now());
+                copied = copied_now;
+                since = Instant::now();
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -430,34 +445,36 @@ impl Cluster {
                 .iter()
                 .filter(|(tp, _)| progress.previous_replicas.contains_key(tp))
                 .collect();
-            let moving = admin
-                .list_reassignments(None)
-                .await?
-                .into_iter()
-                .map(|moving| (moving.tp.clone(), moving.target()));
+            let in_progress = admin.list_reassignments(None).await?;
+            let moving = in_progress.into_iter().map(|moving| (moving.tp.clone(), moving.target()));
             let cancels: Vec<_> =
                 moving.filter(|moving| ours.contains(moving)).map(|(tp, _)| (tp, None)).collect();
+
             let mut restores = Vec::new();
-            for (tp, cancelled) in admin.reassign(&cancels).await? {
+            let results = admin.reassign(&cancels).await?;
+            for (tp, cancelled) in results {
                 match cancelled {
                     // Cancelling does not restore the replica order, which determines the preferred
                     // leader.
-                    Ok(()) => restores.extend(
-                        progress
-                            .previous_replicas
-                            .get(&tp)
-                            .map(|before| (tp.clone(), Some(before.clone()))),
-                    ),
+                    Ok(()) => {
+                        if let Some(before) = progress.previous_replicas.get(&tp) {
+                            restores.push((tp, Some(before.clone())));
+                        }
+                    }
                     // The reassignment has just completed, or the topic was deleted.
-                    Err(ClientError::Broker {
-                        code:
-                            ErrorCode::NoReassignmentInProgress | ErrorCode::UnknownTopicOrPartition,
-                        ..
-                    }) => (),
+                    Err(
+                        ClientError::Broker { code: ErrorCode::NoReassignmentInProgress, .. }
+                        | ClientError::Broker { code: ErrorCode::UnknownTopicOrPartition, .. },
+                    ) => (),
                     Err(error) => return Err(error.into()),
                 }
             }
-            Ok(admin.reassign(&restores).await?.into_iter().try_for_each(|(_, result)| result)?)
+
+            let results = admin.reassign(&restores).await?;
+            for (_, result) in results {
+                result?;
+            }
+            Ok(())
         };
         timeout(UNDO_TIMEOUT, cancelling)
             .await
@@ -486,16 +503,18 @@ impl Cluster {
                     self.drain(id, progress).await?;
                     if progress.moves.len() > move_count {
                         stalled_since = None;
-                    } else if stalled_since.get_or_insert_with(Instant::now).elapsed()
-                        >= QUORUM_TIMEOUT
-                    {
-                        return Err(ClusterError::HiddenReplicas { id });
+                    } else {
+                        let since = stalled_since.get_or_insert_with(Instant::now);
+                        if since.elapsed() >= QUORUM_TIMEOUT {
+                            return Err(ClusterError::HiddenReplicas { id });
+                        }
                     }
                     sleep(POLL_INTERVAL).await;
                 }
                 left => break left?,
             }
         };
+
         self.set_voters(&quorum);
         self.stop(&[id]).await?;
         let data = self.state.node(id)?.data.clone();
@@ -587,6 +606,7 @@ impl Cluster {
                 sleep(POLL_INTERVAL).await;
             }
         };
+
         if let Ok(Some(quorum)) = timeout(QUORUM_TIMEOUT, settled).await {
             self.set_voters(&quorum);
         }
@@ -620,9 +640,10 @@ fn check_majority_without(
     let promoted_count = usize::from(
         is_even && quorum.observers.iter().any(|observer| observer.id != id && serves(observer.id)),
     );
-    match serving.len() + promoted_count > down.len() {
-        true => Ok(()),
-        false => Err(ClusterError::NoMajority { id, down }),
+    if serving.len() + promoted_count > down.len() {
+        Ok(())
+    } else {
+        Err(ClusterError::NoMajority { id, down })
     }
 }
 
@@ -680,6 +701,7 @@ fn moves<'a>(
         hosts,
         topics.iter().flat_map(|topic| &topic.partitions).map(|partition| &partition.replicas[..]),
     );
+
     let mut moves = Vec::new();
     for topic in topics {
         for partition in

@@ -70,6 +70,7 @@ impl Provisioner<'_> {
         for (index, acl) in self.environment.acls.iter().enumerate() {
             self.klog(&format!("cannot add acls[{index}]"), acl.arguments()).await?;
         }
+
         // Users come after the ACLs: once a node has applied a user, it also has the earlier ACLs.
         for user in &self.environment.users {
             let nodes: Vec<NodeAddress> = state
@@ -78,26 +79,25 @@ impl Provisioner<'_> {
                 .filter(|node| state.is_available(node.id()))
                 .map(|node| NodeAddress::of(state, node))
                 .collect();
-            let set =
-                probe::set_password(&nodes, &home.secret()?, &user.name, &user.password).await;
+            let secret = home.secret()?;
+            let set = probe::set_password(&nodes, &secret, &user.name, &user.password).await;
             set.map_err(|why| self.failed(format!("cannot create user '{}': {why}", user.name)))?;
         }
+
         for schema in &self.environment.schemas {
             let context = format!("cannot register subject '{}'", schema.subject);
             if let Some(level) = &schema.compatibility {
-                self.klog(
-                    &context,
-                    command_line(
-                        &["schema", "compatibility"],
-                        &[],
-                        &[schema.subject.clone(), level.clone()],
-                    ),
-                )
-                .await?;
+                let operands = [schema.subject.clone(), level.clone()];
+                let arguments = command_line(&["schema", "compatibility"], &[], &operands);
+                self.klog(&context, arguments).await?;
             }
             self.klog(&context, schema.arguments()).await?;
         }
-        if self.environment.seeds.is_empty() { Ok(()) } else { self.seed().await }
+
+        if !self.environment.seeds.is_empty() {
+            self.seed().await?;
+        }
+        Ok(())
     }
 
     /// Seeds the topics that have never had a record. [`SEEDING`] lists those whose seeding began
@@ -107,11 +107,13 @@ impl Provisioner<'_> {
         let client = state.connect_launcher(&state.brokers()).await?;
         // The topics may have been created through another node a moment ago.
         client.admin().catch_up().await?;
+
         let text = home.read_text(SEEDING)?.unwrap_or_default();
         let mut incomplete: BTreeSet<&str> = text.lines().collect();
         let save = |topics: &BTreeSet<&str>| {
             home.write_private(SEEDING, &Vec::from_iter(topics.iter().copied()).join("\n"))
         };
+
         for topic in self.environment.seeds.iter().map(|seed| &seed.topic).collect::<BTreeSet<_>>()
         {
             if was_written(&client, topic).await? {
@@ -124,6 +126,7 @@ impl Provisioner<'_> {
                 }
                 continue;
             }
+
             incomplete.insert(topic.as_str());
             save(&incomplete)?;
             for seed in self.environment.seeds.iter().filter(|seed| seed.topic == *topic) {
@@ -152,14 +155,13 @@ impl Provisioner<'_> {
             .envs(spawn::client_environment(&self.cluster.home))
             .stdin(Stdio::null())
             .kill_on_drop(true);
+
         let output = command.output().await.map_err(io_error_at(self.program))?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(self.failed(format!(
-                "{context}:\n{}",
-                String::from_utf8_lossy(&output.stderr).trim_end()
-            ))),
+        if !output.status.success() {
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            return Err(self.failed(format!("{context}:\n{}", stderr.trim_end())));
         }
+        Ok(())
     }
 
     fn failed(&self, message: String) -> ClusterError {
@@ -173,7 +175,8 @@ async fn was_written(client: &Client, topic: &TopicName) -> Result<bool, Cluster
         (TopicPartition { topic: topic.clone(), partition: partition.index }, OffsetSpec::Latest)
     };
     let requests: Vec<_> = info.partitions.iter().map(latest).collect();
-    for (_, end) in client.admin().list_offsets(&requests, Isolation::ReadUncommitted).await? {
+    let ends = client.admin().list_offsets(&requests, Isolation::ReadUncommitted).await?;
+    for (_, end) in ends {
         if end?.offset.is_some_and(|end| end != Offset::default()) {
             return Ok(true);
         }

@@ -62,14 +62,15 @@ impl Home {
                 "{error}; name the cluster file again with 'klog cluster up -d -f FILE'"
             ))
         };
-        let parsed = self
-            .read_text(DEFINITION)?
+        let text = self.read_text(DEFINITION)?;
+        let parsed = text
             .map(|text| serde_json::from_str(&text).map_err(|error| error.to_string()))
             .transpose();
         let SavedDefinition { file, mut topics, users } = parsed
             .map_err(invalid)
             .map_err(io_error_at(&self.folder().join(DEFINITION)))?
             .unwrap_or_default();
+
         let Some(file) = file else {
             let users = users
                 .into_iter()
@@ -77,6 +78,7 @@ impl Home {
                 .collect();
             return Ok((None, topics, Environment { users, ..Environment::default() }));
         };
+
         if !can_read_again(&file) {
             return Err(io_error_at(&file)(invalid(
                 "a reset needs this cluster file, but it is gone".to_owned(),
@@ -111,6 +113,7 @@ impl Home {
         if path.as_os_str().is_empty() && plan.topics.is_empty() {
             return Ok(());
         }
+
         // A pipe or a converted file of another format cannot be read again, so its topics and
         // users are saved instead.
         let needs_file = !(acls.is_empty() && schemas.is_empty() && seeds.is_empty());
@@ -121,11 +124,10 @@ impl Home {
         // take topics as flags.
         let topics =
             if file.is_none() || plan.owner.is_some() { plan.topics.clone() } else { Vec::new() };
-        let users = users
-            .iter()
-            .filter(|_| file.is_none())
-            .map(|user| (user.name.clone(), user.password.reveal().to_owned()))
-            .collect();
+        let credentials = |user: &User| (user.name.clone(), user.password.reveal().to_owned());
+        let users =
+            if file.is_none() { users.iter().map(credentials).collect() } else { Vec::new() };
+
         let text = serde_json::to_string(&SavedDefinition { file, topics, users })
             .map_err(io::Error::other);
         self.write_private(DEFINITION, &text.map_err(io_error_at(path))?)
@@ -149,6 +151,7 @@ impl Cluster {
                 snapshot.name
             )))(io::Error::other(reason)));
         }
+
         let staged = StagedData::new(&self.state)?;
         let pairs: Vec<_> = snapshot
             .nodes
@@ -159,6 +162,7 @@ impl Cluster {
         for (_, copy) in pairs.iter().filter(|(_, copy)| copy.join(BOOT).exists()) {
             DataFolder::trust_copy(copy).map_err(io_error_at(copy))?;
         }
+
         // Find a damaged snapshot before any node is stopped.
         self.read_metadata(&staged.dir).map_err(io_error_at(&snapshot.dir))?;
         Ok(staged)
@@ -182,17 +186,20 @@ impl Cluster {
         let parent = self.state.data_folder().unwrap_or(self.home.folder());
         let current = self.read_metadata(parent).map_err(io_error_at(parent))?;
         self.write_metadata(&current.emptied().replacing(&current), &staged.dir)?;
+
         let Environment { users, acls, schemas, .. } = environment;
         if topics.is_empty() && users.is_empty() && acls.is_empty() && schemas.is_empty() {
             return Ok(staged);
         }
+
         let home = Home::at(&staged.dir);
         if let Some(password) = self.home.read_text(PASSWORD)? {
             home.write_private(PASSWORD, &password)?;
         }
         // The lock of this cluster also covers its staging directory, so `turn` never waits.
-        let mut loader =
-            Cluster { lock: home.turn().await?, state: loader_state(&self.state, &home), home };
+        let lock = home.turn().await?;
+        let mut loader = Cluster { lock, state: loader_state(&self.state, &home), home };
+
         // This guard is never disarmed, so it kills the loader's processes in any case.
         let mut processes = StartGuard::new(&loader.home, PreviousState::NoState);
         loader.start_and_verify(&self.state.ids(), program, topics, &mut processes).await?;
@@ -214,16 +221,16 @@ impl Cluster {
         staged: StagedData,
         program: &Path,
     ) -> Result<(), ClusterError> {
-        self.state
-            .nodes
-            .iter()
-            .filter(|node| node.alive().is_none())
-            .try_for_each(start::check_data_unlocked)?;
+        for node in self.state.nodes.iter().filter(|node| node.alive().is_none()) {
+            start::check_data_unlocked(node)?;
+        }
+
         let ids = self.state.ids();
         let mut stopped = self.state.clone();
         let mut processes = Vec::new();
         for id in &ids {
-            processes.extend(stopped.set_desired(*id, DesiredState::Stopped)?.alive().cloned());
+            let node = stopped.set_desired(*id, DesiredState::Stopped)?;
+            processes.extend(node.alive().cloned());
         }
         // Save first, so that a `Watch` does not report deaths.
         self.home.write(&stopped)?;
@@ -232,31 +239,32 @@ impl Cluster {
         start::kill(&processes);
         self.heal(&[])?;
         self.home.write(&self.state)?;
+
         // The current metadata is final only now that no node can assign another producer id or
         // leader epoch.
-        let parent = self.state.data_folder().unwrap_or(self.home.folder());
-        let prepared =
-            self.read_metadata(&staged.dir).map_err(io_error_at(&staged.dir)).and_then(|new| {
-                let current = self.read_metadata(parent).ok();
-                self.write_metadata(&new.replacing(current.as_ref().unwrap_or(&new)), &staged.dir)
-            });
+        let prepared = self.update_staged_metadata(&staged);
         if prepared.is_ok() {
             staged.commit()?;
             self.home.remove_file(SEEDING)?;
         }
+
         // Deleting the old data takes a while, so it overlaps with the start.
         let deletion = tokio::task::spawn_blocking(move || drop(staged));
         let mut started = self.start(&ids, program).await.map(drop);
         if started.is_ok() {
-            started = self
-                .start_services(
-                    &Vec::from_iter(self.state.options.services.keys().copied()),
-                    program,
-                )
-                .await;
+            let services = Vec::from_iter(self.state.options.services.keys().copied());
+            started = self.start_services(&services, program).await;
         }
         deletion.await.unwrap_or_default();
         prepared.and(started)
+    }
+
+    /// Rewrites the staged metadata, so that it can replace the current metadata.
+    fn update_staged_metadata(&self, staged: &StagedData) -> Result<(), ClusterError> {
+        let parent = self.state.data_folder().unwrap_or(self.home.folder());
+        let new = self.read_metadata(&staged.dir).map_err(io_error_at(&staged.dir))?;
+        let current = self.read_metadata(parent).ok();
+        self.write_metadata(&new.replacing(current.as_ref().unwrap_or(&new)), &staged.dir)
     }
 
     fn read_metadata(&self, parent: &Path) -> io::Result<StoredMetadata> {
@@ -274,10 +282,11 @@ impl Cluster {
                 .map(NodeState::id)
                 .collect::<Vec<_>>()
         };
-        let mut data_dirs = self.state.nodes.iter().map(|node| node_dir(parent, node.id()));
-        data_dirs.try_for_each(|data| {
-            metadata.write(&data, &ids(true), &ids(false)).map_err(io_error_at(&data))
-        })
+        for node in &self.state.nodes {
+            let data = node_dir(parent, node.id());
+            metadata.write(&data, &ids(true), &ids(false)).map_err(io_error_at(&data))?;
+        }
+        Ok(())
     }
 }
 
@@ -290,7 +299,8 @@ fn loader_state(state: &ClusterState, home: &Home) -> ClusterState {
             node_dir(home.folder(), original.id()),
             recovery::log_path(home, original.id()),
         );
-        (node.voter, node.settings) = (original.voter, original.settings.clone());
+        node.voter = original.voter;
+        node.settings = original.settings.clone();
         node
     };
     let mut loader = ClusterState::new(state.name.clone(), state.nodes.iter().map(node).collect());
@@ -303,6 +313,7 @@ fn loader_state(state: &ClusterState, home: &Home) -> ClusterState {
             key != MECHANISMS && !LISTENER_CONFIGS.iter().any(|prefix| key.starts_with(prefix))
         });
     }
+
     let registry = state
         .options
         .services

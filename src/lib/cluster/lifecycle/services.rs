@@ -158,8 +158,12 @@ impl Home {
         let state = record
             .as_ref()
             .map_or(State::Stopped, |record| State::of(Some(&record.process), record.wanted));
-        let pid = record.filter(|_| state.lives()).map(|record| record.process.pid);
-        let url = pid.and_then(|_| self.saved_service_url(service, None));
+        let (pid, url) = match record {
+            Some(record) if state.lives() => {
+                (Some(record.process.pid), self.saved_service_url(service, None))
+            }
+            Some(_) | None => (None, None),
+        };
         ServiceStatus {
             service,
             state,
@@ -193,8 +197,8 @@ impl Home {
     }
 
     fn record(&self, service: Service) -> Option<Record> {
-        let record: Record =
-            serde_json::from_str(&self.read_text(&format!("{service}.json")).ok()??).ok()?;
+        let text = self.read_text(&format!("{service}.json")).ok()??;
+        let record: Record = serde_json::from_str(&text).ok()?;
         (record.directory_inode == self.inode()).then_some(record)
     }
 
@@ -219,11 +223,12 @@ impl Home {
             .filter(runs_one)
             .filter_map(Process::of)
             .collect();
+
         for service in services {
             let Some(record) = self.record(*service) else { continue };
-            processes.extend(
-                Some(record.process.clone()).filter(|process| !processes.contains(process)),
-            );
+            if !processes.contains(&record.process) {
+                processes.push(record.process.clone());
+            }
             // A full disk must not prevent the stop.
             self.write_record(*service, &Record { wanted, ..record }).unwrap_or_default();
         }
@@ -231,24 +236,26 @@ impl Home {
     }
 
     pub(in crate::cluster) fn kill_services(&self) {
-        start::kill(&self.mark_for_shutdown(&Service::ALL, DesiredState::Stopped));
+        let processes = self.mark_for_shutdown(&Service::ALL, DesiredState::Stopped);
+        start::kill(&processes);
     }
 }
 
 impl Cluster {
     /// Kills services with SIGKILL.
     pub fn kill_services(&self, services: &[Service]) {
-        start::kill(&self.home.mark_for_shutdown(services, DesiredState::Killed));
+        let processes = self.home.mark_for_shutdown(services, DesiredState::Killed);
+        start::kill(&processes);
     }
 
     /// Stops services with SIGTERM, and kills those that do not exit in time.
     pub async fn stop_services(&self, services: &[Service]) {
         let processes = self.home.mark_for_shutdown(services, DesiredState::Stopped);
         for process in &processes {
-            process
-                .signal(Signal::TERM)
-                .and_then(|_| process.signal(Signal::CONT))
-                .unwrap_or_default();
+            let terminated = process.signal(Signal::TERM);
+            if terminated.is_ok() {
+                let _ = process.signal(Signal::CONT);
+            }
             process.gone(STOP_TIMEOUT).await;
         }
         start::kill(&processes);
@@ -306,11 +313,10 @@ impl Cluster {
                         || before.options.registry_authorizes
                             == self.state.options.registry_authorizes)
             };
-            self.stop_services(
-                &Service::ALL.into_iter().skip_while(is_current).collect::<Vec<_>>(),
-            )
-            .await;
+            let outdated: Vec<Service> = Service::ALL.into_iter().skip_while(is_current).collect();
+            self.stop_services(&outdated).await;
         }
+
         for service in wanted.keys() {
             self.start_service(*service, program, undo).await?;
         }
@@ -325,9 +331,10 @@ impl Cluster {
             .filter(|record| record.process.lives());
         let own_ports: Vec<u16> = running.map(|record| record.address.port()).collect();
         for (service, port) in &self.state.options.services {
-            if let Some(port) = port.filter(|port| !own_ports.contains(port))
-                && self.home.take_port(self.service_address(*service).ip(), port).is_err()
-            {
+            let Some(port) = port.filter(|port| !own_ports.contains(port)) else { continue };
+            let ip = self.service_address(*service).ip();
+            let is_taken = self.home.take_port(ip, port).is_err();
+            if is_taken {
                 return Err(self.service_port_error(*service, port));
             }
         }
@@ -359,6 +366,7 @@ impl Cluster {
             // A launcher that was killed may have left a process without a record.
             self.stop_services(&[service]).await;
         }
+
         let mut address = self.service_address(service);
         let out = format!("{service}.out");
         let log_from = spawn::log_len(&log);
@@ -366,19 +374,8 @@ impl Cluster {
         if is_ipv6_loopback_in_use(address) && !self.home.has_had_port(address.port()) {
             return Err(self.service_port_error(service, address.port()));
         }
-        let flags = ["--listen", &address.to_string()];
-        let mut args: Vec<OsString> = ["klog"]
-            .iter()
-            .chain(service.spec().subcommand)
-            .chain(&flags)
-            .map(OsString::from)
-            .collect();
-        args.extend(self.state.launcher_flags().map(OsString::from));
-        if service == Service::Registry && self.state.options.registry_authorizes {
-            args.push("--authorize".into());
-        } else {
-            args.extend(self.compose_flag(service).map(OsString::from));
-        }
+        let args = self.service_arguments(service, address);
+
         self.home.remove_file(&out)?;
         let process = spawn::spawn_service(
             program,
@@ -389,6 +386,7 @@ impl Cluster {
         );
         let process = process.map_err(io_error_at(program))?;
         undo.kill_on_rollback(&process);
+
         let failed = |why: &str| {
             let source =
                 io::Error::other(format!("{why}\n{}", spawn::log_tail(&log, log_from)).trim_end());
@@ -396,12 +394,14 @@ impl Cluster {
         };
         let deadline = Instant::now() + READY_TIMEOUT;
         let (port, path) = loop {
-            match self.home.read_text(&out)?.as_deref().and_then(|text| text.split_once('\n')) {
+            let printed = self.home.read_text(&out)?;
+            match printed.as_deref().and_then(|text| text.split_once('\n')) {
                 Some((url, _)) => {
                     break port_and_path(url).ok_or_else(|| failed("it printed no URL"))?;
                 }
                 None if !process.lives() => {
-                    return Err(failed(&process.reap().unwrap_or_else(|| "it exited".to_owned())));
+                    let how = process.reap().unwrap_or_else(|| "it exited".to_owned());
+                    return Err(failed(&how));
                 }
                 None if Instant::now() >= deadline => {
                     return Err(failed(&format!("not ready after {READY_TIMEOUT:?}")));
@@ -409,6 +409,7 @@ impl Cluster {
                 None => sleep(POLL_EVERY).await,
             }
         };
+
         address.set_port(port);
         self.home.write_record(
             service,
@@ -421,6 +422,23 @@ impl Cluster {
             },
         )?;
         credentials::write_client_files(&self.home, &self.state)
+    }
+
+    fn service_arguments(&self, service: Service, address: SocketAddr) -> Vec<OsString> {
+        let flags = ["--listen", &address.to_string()];
+        let mut args: Vec<OsString> = ["klog"]
+            .iter()
+            .chain(service.spec().subcommand)
+            .chain(&flags)
+            .map(OsString::from)
+            .collect();
+        args.extend(self.state.launcher_flags().map(OsString::from));
+        if service == Service::Registry && self.state.options.registry_authorizes {
+            args.push("--authorize".into());
+        } else if let Some(flag) = self.compose_flag(service) {
+            args.push(flag.into());
+        }
+        args
     }
 
     /// The flag that makes a service behave like the container that it replaces.
@@ -441,19 +459,21 @@ impl Cluster {
     fn service_address(&self, service: Service) -> SocketAddr {
         let options = &self.state.options;
         let spec = service.spec();
-        let ip = options.exposed_ip().filter(|_| spec.is_exposed).unwrap_or(HOST);
+        let ip = if spec.is_exposed { options.exposed_ip().unwrap_or(HOST) } else { HOST };
+        if let Some(Some(requested)) = options.services.get(&service) {
+            return SocketAddr::new(ip, *requested);
+        }
+
         let previous = self.home.record(service).map(|record| record.address.port());
-        let usual = self
-            .state
-            .nodes
-            .first()
-            .filter(|node| node.port == KAFKA_PORT)
-            .map(|_| spec.usual_port);
-        let free = || previous.into_iter().chain(usual).find(|port| ports::take(ip, *port).is_ok());
-        SocketAddr::new(
-            ip,
-            options.services.get(&service).copied().flatten().or_else(free).unwrap_or(0),
-        )
+        let has_kafka_port = self.state.nodes.first().is_some_and(|node| node.port == KAFKA_PORT);
+        let usual = has_kafka_port.then_some(spec.usual_port);
+        for port in previous.into_iter().chain(usual) {
+            let is_free = ports::take(ip, port).is_ok();
+            if is_free {
+                return SocketAddr::new(ip, port);
+            }
+        }
+        SocketAddr::new(ip, 0)
     }
 }
 

@@ -100,10 +100,14 @@ impl Drop for StartGuard {
         match &mut self.before {
             PreviousState::Saved(state) => {
                 state.drop_healed_faults(&self.home);
-                drop(self.home.write(state));
+                let _ = self.home.write(state);
             }
-            PreviousState::NoState => drop(self.home.forget()),
-            PreviousState::Nothing => drop(self.home.remove()),
+            PreviousState::NoState => {
+                let _ = self.home.forget();
+            }
+            PreviousState::Nothing => {
+                let _ = self.home.remove();
+            }
         }
     }
 }
@@ -135,6 +139,7 @@ pub async fn start(
     home.write(state)?;
     credentials::generate(home, state)?;
     credentials::write_client_files(home, state)?;
+
     let params = SpawnParams { program, home: home.folder(), secret: &secret };
     let mut started = Vec::new();
     for (id, sockets) in bound {
@@ -157,6 +162,7 @@ pub async fn start(
             log_from,
         });
     }
+
     started.order_by_key(|started| started.id);
     home.write(state)?;
     Ok(started)
@@ -264,6 +270,7 @@ async fn wait_until_ready_within(
             within += time_limit;
             continue;
         }
+
         let of = |id| started.iter().find(|started| started.id == id);
         let log_tail = failure.id.and_then(of).map(StartedNode::log_tail).unwrap_or_default();
         return Err(ClusterError::NotReady {
@@ -281,7 +288,11 @@ pub async fn create_topics(
     state: &ClusterState,
     topics: &[Topic],
 ) -> Result<(), ClusterError> {
-    let Some(first) = state.nodes.first().filter(|_| !topics.is_empty()) else { return Ok(()) };
+    if topics.is_empty() {
+        return Ok(());
+    }
+    let Some(first) = state.nodes.first() else { return Ok(()) };
+
     // Prefer a node that reaches a majority. An isolated one would hold the request until the
     // network is healed.
     let running = state
@@ -291,13 +302,10 @@ pub async fn create_topics(
         .min_by_key(|node| !state.reaches_majority(node.id()));
     let running =
         running.ok_or_else(|| ClusterError::WrongState { id: first.id(), is: first.state() })?;
-    let created = probe::ensure_topics(
-        &NodeAddress::of(state, running),
-        &home.secret()?,
-        topics,
-        CREATE_TOPICS_TIMEOUT,
-    )
-    .await;
+
+    let address = NodeAddress::of(state, running);
+    let secret = home.secret()?;
+    let created = probe::ensure_topics(&address, &secret, topics, CREATE_TOPICS_TIMEOUT).await;
     created.map_err(|reason| ClusterError::NoTopics {
         reason: format!("node {}: {reason}", running.id()),
     })
@@ -339,21 +347,9 @@ async fn bind_ports(
     ids: &[BrokerId],
 ) -> Result<Vec<Sockets>, ClusterError> {
     let all_down = state.living().is_empty();
-    let mut reserved: BTreeSet<u16> = state
-        .nodes
-        .iter()
-        .flat_map(|node| [node.port, node.internal_port, node.exposed_port.unwrap_or(0)])
-        .collect();
-    reserved.extend(
-        state
-            .options
-            .compose
-            .iter()
-            .flat_map(|project| &project.listeners)
-            .map(|listener| listener.port),
-    );
-    reserved.extend(state.options.services.values().flatten());
+    let reserved = reserved_ports(state);
     let exposed_ip = state.options.exposed_ip();
+
     let mut bound = Vec::new();
     for id in ids {
         let node = state.node_mut(*id)?;
@@ -363,71 +359,46 @@ async fn bind_ports(
         if !node.data.starts_with(home.folder()) && is_foreign(&node.data) {
             return Err(ClusterError::DataForeign { id: *id, data: node.data.clone() });
         }
-        let clients = bind_port(
-            home,
-            HOST,
-            node.port,
-            all_down && !node.port_fixed,
-            &reserved,
-            &format!("client listener of node {id}"),
-        )?;
-        let nodes = bind_port(
-            home,
-            HOST,
-            node.internal_port,
-            all_down,
-            &reserved,
-            &format!("inter-broker listener of node {id}"),
-        )?;
-        (node.port, node.internal_port) = (clients.port, nodes.port);
-        let usual = node.port.checked_add(EXPOSED_PORT_OFFSET).filter(|_| node.port_fixed);
-        let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) }
-            .unwrap_or(0);
-        let exposed = exposed_ip
-            .map(|ip| {
-                bind_port(
-                    home,
-                    ip,
-                    port,
-                    true,
-                    &reserved,
-                    &format!("exposed listener of node {id}"),
-                )
-            })
-            .transpose()?;
-        node.exposed_port = exposed.as_ref().map(|exposed| exposed.port);
-        let mut sockets: Vec<BoundPort> = [clients, nodes].into_iter().chain(exposed).collect();
+
+        let what = format!("client listener of node {id}");
+        let may_move = all_down && !node.port_fixed;
+        let clients = bind_port(home, HOST, node.port, may_move, &reserved, &what)?;
+        let what = format!("inter-broker listener of node {id}");
+        let internal = bind_port(home, HOST, node.internal_port, all_down, &reserved, &what)?;
+        node.port = clients.port;
+        node.internal_port = internal.port;
+        let mut sockets = vec![clients, internal];
+
+        if let Some(ip) = exposed_ip {
+            let what = format!("exposed listener of node {id}");
+            let port = preferred_exposed_port(node, all_down);
+            let exposed = bind_port(home, ip, port, true, &reserved, &what)?;
+            node.exposed_port = Some(exposed.port);
+            sockets.push(exposed);
+        } else {
+            node.exposed_port = None;
+        }
+
         for listener in
             state.options.compose.iter_mut().flat_map(|project| project.listeners_mut(*id))
         {
             let what = format!("listener {} of node {id}", listener.name);
-            let ip = exposed_ip.filter(|_| listener.is_exposed()).unwrap_or(HOST);
-            let socket = bind_port(
-                home,
-                ip,
-                listener.port,
-                all_down && !listener.port_fixed,
-                &reserved,
-                &what,
-            )?;
+            let ip = if listener.is_exposed() { exposed_ip.unwrap_or(HOST) } else { HOST };
+            let may_move = all_down && !listener.port_fixed;
+            let socket = bind_port(home, ip, listener.port, may_move, &reserved, &what)?;
             listener.port = socket.port;
             sockets.push(socket);
         }
         bound.push((*id, sockets));
     }
+
     // The starting nodes need the inter-broker ports of all others. If the state file was lost and
     // rebuilt from the data directories, those ports are 0. Each socket is held until all ports are
     // chosen, so that no port is chosen twice.
     let mut held = Vec::new();
     for node in state.nodes.iter_mut().filter(|node| node.internal_port == 0) {
-        let later = bind_port(
-            home,
-            HOST,
-            0,
-            false,
-            &reserved,
-            &format!("inter-broker listener of node {}", node.id()),
-        )?;
+        let what = format!("inter-broker listener of node {}", node.id());
+        let later = bind_port(home, HOST, 0, false, &reserved, &what)?;
         node.internal_port = later.port;
         held.push(later);
     }
@@ -435,6 +406,26 @@ async fn bind_ports(
         ports::release_for_later(later).await;
     }
     Ok(bound)
+}
+
+/// Returns the ports that the state gives to nodes and services.
+fn reserved_ports(state: &ClusterState) -> BTreeSet<u16> {
+    let mut reserved = BTreeSet::new();
+    for node in &state.nodes {
+        reserved.extend([node.port, node.internal_port, node.exposed_port.unwrap_or(0)]);
+    }
+    if let Some(project) = &state.options.compose {
+        reserved.extend(project.listeners.iter().map(|listener| listener.port));
+    }
+    reserved.extend(state.options.services.values().flatten());
+    reserved
+}
+
+/// Returns the port to try first for a node's exposed listener, or 0 for any port.
+fn preferred_exposed_port(node: &NodeState, all_down: bool) -> u16 {
+    let usual = if node.port_fixed { node.port.checked_add(EXPOSED_PORT_OFFSET) } else { None };
+    let port = if all_down { usual.or(node.exposed_port) } else { node.exposed_port.or(usual) };
+    port.unwrap_or(0)
 }
 
 /// Binds `port`, or any free port if it is 0. `listener` names the listener in errors.

@@ -146,12 +146,14 @@ fn clean_up_and_exit(home: &Path) -> ! {
     let file = home.join(COMMAND_FILE);
     // Only the node that removes the file sends the signal, because many programs skip their
     // cleanup on a second one.
-    if let Some(command) =
-        fs::read(&file).ok().and_then(|json| serde_json::from_slice::<Process>(&json).ok())
-        && fs::remove_file(&file).is_ok()
-    {
-        let _ = command.signal(Signal::TERM);
+    let json = fs::read(&file).ok();
+    if let Some(command) = json.and_then(|json| serde_json::from_slice::<Process>(&json).ok()) {
+        let removed = fs::remove_file(&file);
+        if removed.is_ok() {
+            let _ = command.signal(Signal::TERM);
+        }
     }
+
     // Paused nodes cannot notice the owner's exit themselves.
     let others = spawn::running_nodes_of(home).into_iter().filter_map(|(pid, _)| Process::of(pid));
     let paused: Vec<Process> =
@@ -165,7 +167,8 @@ fn clean_up_and_exit(home: &Path) -> ! {
 /// cleanup of temporary files.
 fn remove(home: &Path) {
     for _ in 0..REMOVE_ATTEMPTS_MAX {
-        if crate::os::remove_tree(home).is_ok() && !home.exists() {
+        let removed = crate::os::remove_tree(home);
+        if removed.is_ok() && !home.exists() {
             break;
         }
         std::thread::park_timeout(REMOVE_BACKOFF);

@@ -118,14 +118,18 @@ impl Plan {
         // Arm the guard before anything can fail, so that a new directory is removed again. Check
         // the contents, not who created it: another command may have locked it first and started
         // the cluster.
-        let undo =
-            self.home.is_unused()?.then(|| StartGuard::new(&self.home, PreviousState::Nothing));
+        let undo = if self.home.is_unused()? {
+            Some(StartGuard::new(&self.home, PreviousState::Nothing))
+        } else {
+            None
+        };
+
         let mut before = self.home.read()?;
         if let Some(state) = &mut before {
             recovery::adopt(&self.home, state);
             settle(&self.home, state).await?;
         }
-        let recovered = before.is_none().then(|| recovery::from_running(&self.home)).flatten();
+        let recovered = if before.is_none() { recovery::from_running(&self.home) } else { None };
         let mut state = match before.clone().or_else(|| recovered.clone()) {
             Some(state) => self.update_state(state)?,
             None => self.new_state()?,
@@ -133,52 +137,27 @@ impl Plan {
         self.check_replicas(&state)?;
         state.change_options(&environment.changes)?;
         environment.check(&state)?;
-        // The saved voters cannot be trusted if the state was lost or predates a promotion. The
-        // metadata log then has the actual ones.
-        let is_settled = |state: &ClusterState| {
-            let voters_count = state.nodes.iter().filter(|node| node.voter).count();
-            !state.is_unplaced()
-                && !Voting { voters_count, followers_count: state.nodes.len() - voters_count }
-                    .lacks_voter()
-        };
-        let voters_are_known = before.as_ref().is_some_and(is_settled)
-            || !state.nodes.iter().any(|node| data_dir::has_quorum(&node.data));
-        let outdated = state
-            .nodes
-            .iter()
-            .filter(|node| is_outdated(&state, node))
-            .map(NodeState::id)
-            .collect();
+
+        let voters_are_known = are_voters_known(before.as_ref(), &state);
+        let outdated = ids_where(&state, |node| is_outdated(&state, node));
         let mut cluster = Cluster { home: self.home.clone(), state, lock };
         if recovered.is_some() {
             // The lost file was the only record of the network faults, so clear them on the nodes.
             cluster.tell_faults().await?;
         }
-        let missing: Vec<BrokerId> = cluster
-            .state
-            .nodes
-            .iter()
-            .filter(|node| !node.state().lives())
-            .map(NodeState::id)
-            .collect();
+
+        let missing = ids_where(&cluster.state, |node| !node.state().lives());
         let was_recovered = recovered.is_some();
         let before = before.or(recovered);
         let mut undo = undo.unwrap_or_else(|| {
-            StartGuard::new(
-                &self.home,
-                before
-                    .clone()
-                    .map_or(PreviousState::NoState, |state| PreviousState::Saved(Box::new(state))),
-            )
+            let previous = match &before {
+                Some(state) => PreviousState::Saved(Box::new(state.clone())),
+                None => PreviousState::NoState,
+            };
+            StartGuard::new(&self.home, previous)
         });
         let outcome = if missing.is_empty() {
-            let paused = cluster
-                .state
-                .nodes
-                .iter()
-                .filter(|node| node.state() == State::Paused)
-                .map(NodeState::id)
-                .collect();
+            let paused = ids_where(&cluster.state, |node| node.state() == State::Paused);
             start::create_topics(&cluster.home, &cluster.state, &self.topics).await?;
             self.home.write(&cluster.state)?;
             StartOutcome::Already { found: was_recovered, paused }
@@ -192,12 +171,14 @@ impl Plan {
                 cluster.start_and_verify(&missing, &self.program, &self.topics, &mut undo).await?;
             StartOutcome::Started { ids: missing, readiness }
         };
+
         Box::pin(cluster.reconcile_services(before.as_ref(), &self.program, &mut undo)).await?;
         Box::pin(Provisioner { cluster: &cluster, environment, program: &self.program }.run())
             .await?;
         Box::pin(cluster.declare_request_faults(environment)).await?;
         self.home.save_definition(self, environment)?;
         undo.disarm();
+
         if let Some(dir) = cluster.state.data_folder() {
             self.home.note_data(dir)?;
         }
@@ -240,6 +221,7 @@ impl Plan {
         if let Some(name) = recovery::owner_of(&dir, &self.home) {
             return Err(ClusterError::DataOfOther { folder: dir, name });
         }
+
         let described = match self.nodes.as_ref().filter(|nodes| !nodes.is_empty()) {
             Some(nodes) => nodes.clone(),
             None if existing_ids.is_empty() => numbered(NODES_DEFAULT),
@@ -258,6 +240,7 @@ impl Plan {
                 asked: error::format_nodes(&ids),
             });
         }
+
         // An even number of voters tolerates no more failures than one fewer, so the last node
         // becomes an observer.
         let voters = described.len().min(VOTERS_MAX);
@@ -274,6 +257,7 @@ impl Plan {
             node.settings = described.settings.clone();
             node
         };
+
         let mut state =
             ClusterState::new(self.home.name(), described.iter().enumerate().map(node).collect());
         state.owner = self.owner.clone();
@@ -338,6 +322,7 @@ impl Plan {
                 }
                 (None, _) => continue,
             };
+
             match requested {
                 Some(requested) if is_running && requested != node.port => {
                     return Err(ClusterError::PortKept {
@@ -349,7 +334,8 @@ impl Plan {
                 }
                 _ if is_running => (),
                 requested => {
-                    (node.port, node.port_fixed) = (requested.unwrap_or(0), requested.is_some())
+                    node.port = requested.unwrap_or(0);
+                    node.port_fixed = requested.is_some();
                 }
             }
         }
@@ -360,7 +346,10 @@ impl Plan {
     fn apply_configs(&self, state: &mut ClusterState) {
         let is_kept = |key: &String| !self.anew && !self.unset.contains(key);
         state.settings.retain(|key, _| is_kept(key));
-        state.nodes.iter_mut().for_each(|node| node.settings.retain(|key, _| is_kept(key)));
+        for node in &mut state.nodes {
+            node.settings.retain(|key, _| is_kept(key));
+        }
+
         state.settings.extend(self.settings.clone());
         for described in self.nodes.iter().flatten() {
             if let Ok(node) = state.node_mut(described.id) {
@@ -368,6 +357,22 @@ impl Plan {
             }
         }
     }
+}
+
+/// Whether `state` lists the actual voters. The saved ones cannot be trusted if the state was lost
+/// or predates a promotion. The metadata log then has the actual ones.
+fn are_voters_known(saved: Option<&ClusterState>, state: &ClusterState) -> bool {
+    let is_settled = |saved: &ClusterState| {
+        let voters_count = saved.nodes.iter().filter(|node| node.voter).count();
+        let voting = Voting { voters_count, followers_count: saved.nodes.len() - voters_count };
+        !saved.is_unplaced() && !voting.lacks_voter()
+    };
+    saved.is_some_and(is_settled)
+        || !state.nodes.iter().any(|node| data_dir::has_quorum(&node.data))
+}
+
+fn ids_where(state: &ClusterState, predicate: impl Fn(&NodeState) -> bool) -> Vec<BrokerId> {
+    state.nodes.iter().filter(|node| predicate(node)).map(NodeState::id).collect()
 }
 
 /// Whether a live node's configs differ from those that a restart would give it.

@@ -56,7 +56,11 @@ pub async fn spread_leaders(state: &ClusterState) {
     let is_off = settings
         .filter_map(|set| set.get("auto.leader.rebalance.enable"))
         .any(|value| value.trim().eq_ignore_ascii_case("false"));
-    let (false, [any, _, ..]) = (is_off, &state.nodes[..]) else { return };
+    if is_off {
+        return;
+    }
+    let [any, _, ..] = &state.nodes[..] else { return };
+
     let _ = until_fully_replicated(state, STEP_TIMEOUT).await;
     if let Some(connection) = QueryConnection::open(state, any, STEP_TIMEOUT).await {
         let request =

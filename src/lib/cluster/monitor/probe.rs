@@ -111,15 +111,15 @@ impl QueryConnection {
         connect(&address, &SecurityConfig { login: false, ..security.clone() }, time_limit)
             .await
             .ok()?;
+
         if let Some(Ok(Some(secret))) = state.dir().map(|dir| Home::at(dir).read_secret())
             && let Ok(internal) =
                 connect_internal(&node.internal_address(), node.id(), &secret, time_limit).await
         {
             return Some(QueryConnection::Internal(internal));
         }
-        Some(QueryConnection::Client(Box::new(
-            connect(&address, &security, time_limit).await.ok()?,
-        )))
+        let client = connect(&address, &security, time_limit).await.ok()?;
+        Some(QueryConnection::Client(Box::new(client)))
     }
 
     /// Sends a request. Every node must support `version`. The caller must apply a timeout.
@@ -208,6 +208,7 @@ pub async fn set_password(
     if nodes.is_empty() {
         return Err("no running node can reach a majority of the voters".to_owned());
     }
+
     // With a stable salt, repeating the change does not fail authentications that are in progress.
     let salt = Bytes::copy_from_slice(&Sha256::digest(format!("salt:{user}:{secret}")));
     for mechanism in Mechanism::ALL {
@@ -224,11 +225,8 @@ pub async fn set_password(
         let request =
             AlterUserScramCredentialsRequest { upsertions: vec![upsertion], deletions: Vec::new() };
         for node in nodes {
-            let response = timeout_at(
-                Instant::now() + REQUEST_TIMEOUT,
-                call_internal(node, secret, 0, &request),
-            )
-            .await;
+            let deadline = Instant::now() + REQUEST_TIMEOUT;
+            let response = timeout_at(deadline, call_internal(node, secret, 0, &request)).await;
             let results =
                 response.map_err(|_| format!("no response from node {}", node.id))??.results;
             with_context(
@@ -376,6 +374,7 @@ async fn create_probe_topic(
     if nodes.is_empty() {
         return Ok(nodes);
     }
+
     let ids: Vec<i32> = nodes.iter().map(|node| node.id.get()).collect();
     let assignment = |(partition, first): (i32, usize)| {
         let mut broker_ids = ids.clone();
@@ -403,6 +402,7 @@ async fn create_probe_topic(
         timeout_ms: REQUEST_TIMEOUT_MS,
         ..CreateTopicsRequest::default()
     };
+
     let response = call_internal(any, secret, CREATE_VERSION, &request).await?;
     match first_error(
         response.topics.iter().map(|topic| (topic.error_code, topic.error_message.clone())),
@@ -434,6 +434,7 @@ async fn produce(node: &NodeAddress, secret: &str, partition: i32) -> Result<(),
         topic_data: vec![topic],
         ..ProduceRequest::default()
     };
+
     let response = call_internal(node, secret, PRODUCE_VERSION_MAX, &request).await?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     with_context(
@@ -501,14 +502,17 @@ async fn try_create_topic(
             response.topics.into_iter().map(|topic| (topic.error_code, topic.error_message)),
         ))
     };
+
     let mut result = create().await?;
     // A fenced node causes this error too, so only a second attempt with all nodes is final.
     if let Err(error @ (ErrorCode::InvalidReplicationFactor, _)) = &result {
-        if fetch_brokers(node, secret).await?.brokers.len() < node.nodes_count {
+        let metadata = fetch_brokers(node, secret).await?;
+        if metadata.brokers.len() < node.nodes_count {
             return Err(describe(error));
         }
         result = create().await?;
     }
+
     match result {
         Ok(()) | Err((ErrorCode::TopicAlreadyExists, _)) => Ok(Ok(())),
         Err(error)

@@ -140,9 +140,11 @@ pub async fn stranded(state: &ClusterState, gone: &[BrokerId]) -> Vec<String> {
         let node = running
             .iter()
             .find(|node| !gone.contains(&node.id()) && !state.hidden.contains(&node.id().get()))?;
-        QueryConnection::open(state, node, REQUEST_TIMEOUT).await?.metadata().await
+        let connection = QueryConnection::open(state, node, REQUEST_TIMEOUT).await?;
+        connection.metadata().await
     };
     let Ok(Some(metadata)) = timeout(REQUEST_TIMEOUT, request).await else { return Vec::new() };
+
     let is_gone = |replica: &i32| gone.iter().any(|id| id.get() == *replica);
     let serves =
         |replica: &i32| !is_gone(replica) && running.iter().any(|node| node.id().get() == *replica);
@@ -160,12 +162,11 @@ async fn query_all(state: &ClusterState) -> (Option<NodeView>, BTreeMap<BrokerId
     let running = state.nodes.iter().filter(|node| node.state() == State::Running);
     // Each step has its own timeout, but their sum is too long for an interactive command.
     let query = |node| async move {
-        (
-            NodeState::id(node),
-            timeout(2 * REQUEST_TIMEOUT, query_node(state, node)).await.ok().flatten(),
-        )
+        let view = timeout(2 * REQUEST_TIMEOUT, query_node(state, node)).await;
+        (NodeState::id(node), view.ok().flatten())
     };
     let queries: Vec<_> = running.map(query).collect();
+
     let mut best = None::<NodeView>;
     let mut responded = BTreeMap::new();
     for (id, view) in concurrently(queries).await {
@@ -185,6 +186,7 @@ fn recency(view: &NodeView) -> (i32, i64) {
 async fn query_node(state: &ClusterState, node: &NodeState) -> Option<NodeView> {
     let connection = QueryConnection::open(state, node, REQUEST_TIMEOUT).await?;
     let metadata = timeout(REQUEST_TIMEOUT, connection.metadata()).await.ok()??;
+
     // Without a controller this request times out. The node's metadata is still usable.
     let topic = RequestTopic {
         topic_name: METADATA_TOPIC.to_owned(),
@@ -246,6 +248,7 @@ fn status_of(
         me if me == *two => BrokerId::new(*one),
         _ => None,
     };
+
     NodeStatus {
         pid: process.map(|process| process.pid),
         state: node.state(),

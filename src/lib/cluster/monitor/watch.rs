@@ -96,12 +96,17 @@ impl Watch {
             let Ok(Some(now)) = self.home.read() else { return Vec::new() };
             state = now;
         }
-        state
-            .nodes
-            .iter()
-            .flat_map(|node| [self.poll_death(node, &exited), self.poll_state(node)])
-            .flatten()
-            .collect()
+
+        let mut changes = Vec::new();
+        for node in &state.nodes {
+            if let Some(death) = self.poll_death(node, &exited) {
+                changes.push(death);
+            }
+            if let Some(change) = self.poll_state(node) {
+                changes.push(change);
+            }
+        }
+        changes
     }
 
     /// Reports a death once, even if the node was restarted or stopped between two polls.
@@ -109,16 +114,14 @@ impl Watch {
         let is_current = node.process.as_ref().is_some_and(|process| exited.contains(process))
             && node.state() == State::Died;
         let process = if is_current { &node.process } else { &node.died }.clone()?;
-        if self
-            .reported_deaths
-            .insert(node.id(), process.clone())
-            .is_some_and(|reported_deaths| reported_deaths == process)
-        {
+        let reported = self.reported_deaths.insert(node.id(), process.clone());
+        if reported.as_ref() == Some(&process) {
             return None;
         }
         // After a restart, the end of the log belongs to the new process.
         let last_words = if is_current { spawn::log_tail(&node.log, 0) } else { String::new() };
-        Some(Change::Died(Died { id: node.id(), how: process.reap(), last_words }))
+        let how = process.reap();
+        Some(Change::Died(Died { id: node.id(), how, last_words }))
     }
 
     fn poll_state(&mut self, node: &NodeState) -> Option<Change> {
@@ -128,6 +131,7 @@ impl Watch {
         if before.as_ref() == Some(&now) {
             return None;
         }
+
         // Reap the nodes that this process started. `poll_death` reaps those that died, to get
         // their exit status.
         if let (State::Stopped | State::Killed, Some(process)) =
@@ -135,6 +139,7 @@ impl Watch {
         {
             process.reap();
         }
+
         match (now.0, before) {
             (State::Died, _) => None,
             (State::Running, before) if before.as_ref().is_none_or(|before| before.1 != now.1) => {
@@ -167,8 +172,8 @@ mod tests {
         );
         let child =
             std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
-        (state.nodes[0].process, state.nodes[0].wanted) =
-            (Process::of(child.id().cast_signed()), DesiredState::Running);
+        state.nodes[0].process = Process::of(child.id().cast_signed());
+        state.nodes[0].wanted = DesiredState::Running;
         (home, id, state, child)
     }
 
@@ -230,8 +235,8 @@ mod tests {
         let mut child =
             std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
         let process = Process::of(child.id().cast_signed()).unwrap();
-        (state.nodes[0].process, state.nodes[0].wanted) =
-            (Some(process.clone()), DesiredState::Running);
+        state.nodes[0].process = Some(process.clone());
+        state.nodes[0].wanted = DesiredState::Running;
         home.write(&state).unwrap();
         assert_eq!(watch.changes().await, [Change::Started(id)]);
         assert_eq!(watch.look(), []);

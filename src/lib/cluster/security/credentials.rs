@@ -45,14 +45,18 @@ pub fn generate(home: &Home, state: &ClusterState) -> Result<(), ClusterError> {
     let options = &state.options;
     let is_missing = |name| !home.folder().join(name).exists();
     if options.sasl.is_some() && is_missing(PASSWORD) {
-        home.write_private(PASSWORD, &random_secret().map_err(io_error_at(home.folder()))?)?;
+        let password = random_secret().map_err(io_error_at(home.folder()))?;
+        home.write_private(PASSWORD, &password)?;
     }
     if options.uses_oauth() {
-        home.write_private(JWKS, &issuer::key_set(&key_pair(home, ISSUER_KEY)?).to_string())?;
+        let key = key_pair(home, ISSUER_KEY)?;
+        home.write_private(JWKS, &issuer::key_set(&key).to_string())?;
     }
+
     let needs_ca = is_missing(CA) || is_missing(CA_KEY);
     if options.tls && (needs_ca || is_missing(BROKER_KEYSTORE) || state.living().is_empty()) {
-        let issued = certificates(key_pair(home, CA_KEY)?, options);
+        let ca_key = key_pair(home, CA_KEY)?;
+        let issued = certificates(ca_key, options);
         let (ca, keystore) = issued
             .map_err(io::Error::other)
             .map_err(io_error_at(&home.folder().join(BROKER_KEYSTORE)))?;
@@ -88,15 +92,17 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
         rcgen::date_time_ymd(i32::from(start.year()) + years, start.month().unsigned_abs(), 1)
     };
     let params = |name: &str, hosts: Vec<String>, years| {
-        CertificateParams::new(hosts).map(|mut params| {
-            params.distinguished_name.push(DnType::CommonName, name);
-            (params.not_before, params.not_after) = (date(0), date(years));
-            params
-        })
+        let mut params = CertificateParams::new(hosts)?;
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.not_before = date(0);
+        params.not_after = date(years);
+        Ok::<_, rcgen::Error>(params)
     };
+
     let mut ca = params("klog local cluster CA", Vec::new(), CA_YEARS)?;
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+
     let hosts = ["localhost".to_owned(), HOST.to_string(), "::1".to_owned()]
         .into_iter()
         .chain(options.expose.clone())
@@ -105,6 +111,7 @@ fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), 
     broker.use_authority_key_identifier_extension = true;
     broker.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     broker.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+
     let ca_pem = ca.self_signed(&ca_key)?.pem();
     let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     Ok((ca_pem, key.serialize_pem() + &broker.signed_by(&key, &Issuer::new(ca, ca_key))?.pem()))
@@ -121,12 +128,13 @@ impl ClusterState {
         security.trusted.source =
             self.options.tls.then(|| StoreSource::File(self.path(CA).display().to_string()));
         if let Some(mechanism) = self.options.password_mechanism() {
-            (security.login, security.mechanism, security.username) =
-                (true, LoginMechanism::of_name(mechanism), USER.to_owned());
+            security.login = true;
+            security.mechanism = LoginMechanism::of_name(mechanism);
+            security.username = USER.to_owned();
             // Without the file, authentication fails until the next start of a node sets a new
             // password.
-            security.password =
-                Password::new(fs::read_to_string(self.path(PASSWORD)).unwrap_or_default().trim());
+            let password = fs::read_to_string(self.path(PASSWORD)).unwrap_or_default();
+            security.password = Password::new(password.trim());
         }
         security
     }
@@ -156,15 +164,16 @@ pub fn write_client_files(home: &Home, state: &ClusterState) -> Result<(), Clust
         (EXPOSED_FILES, state.exposed_brokers(), state.options.expose.as_deref()),
     ] {
         let Some(brokers) = brokers else {
-            names.into_iter().try_for_each(|name| home.remove_file(name))?;
+            for name in names {
+                home.remove_file(name)?;
+            }
             continue;
         };
         let texts =
             client_properties(state, &brokers, &|service| home.saved_service_url(service, host));
-        names
-            .into_iter()
-            .zip(texts)
-            .try_for_each(|(name, text)| home.write_private(name, &text))?;
+        for (name, text) in names.into_iter().zip(texts) {
+            home.write_private(name, &text)?;
+        }
     }
     Ok(())
 }
@@ -181,12 +190,14 @@ fn client_properties(
         format!("bootstrap.servers={brokers}\nsecurity.protocol={}\n", options.protocol());
     let mut java = String::new();
     let mut librdkafka = String::new();
+
     if options.tls {
         let ca = state.path(CA).display().to_string();
         java +=
             &format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", java_escaped(&ca));
         librdkafka += &format!("ssl.ca.location={ca}\n");
     }
+
     if let Some(mechanism) = &options.sasl {
         const PACKAGE: &str = "org.apache.kafka.common.security";
         common += &format!("sasl.mechanism={mechanism}\n");
@@ -196,7 +207,8 @@ fn client_properties(
                 url_of(Service::Issuer).unwrap_or_default()
             );
             java += &format!(
-                "sasl.login.callback.handler.class={PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n"
+                "sasl.login.callback.handler.class=\
+                 {PACKAGE}.oauthbearer.OAuthBearerLoginCallbackHandler\n"
             );
             // The default validator of Kafka 4.3 needs jose4j, which kafka-clients does not bring.
             java += &format!(
@@ -220,9 +232,10 @@ fn client_properties(
              {password_option}=\"{password}\";\n"
         );
     }
+
     // librdkafka rejects properties that it does not know.
-    if let Some(url) =
-        url_of(Service::Registry).filter(|_| options.services.contains_key(&Service::Registry))
+    if options.services.contains_key(&Service::Registry)
+        && let Some(url) = url_of(Service::Registry)
     {
         java += &format!("schema.registry.url={url}\n");
         if security.login {

@@ -84,12 +84,15 @@ impl TokenIssuer {
             let issuer = Arc::clone(&issuer);
             let service = service_fn(move |request: Request<_>| {
                 let issuer = Arc::clone(&issuer);
-                let authorization = request
-                    .headers()
-                    .get(AUTHORIZATION)
-                    .filter(|_| request.method() == Method::POST)
-                    .cloned();
-                async move { Ok::<_, Infallible>(response(issuer.grant(authorization).await)) }
+                let authorization = if request.method() == Method::POST {
+                    request.headers().get(AUTHORIZATION).cloned()
+                } else {
+                    None
+                };
+                async move {
+                    let granted = issuer.grant(authorization).await;
+                    Ok::<_, Infallible>(response(granted))
+                }
             });
             connections.spawn(timeout(
                 CONNECTION_TIMEOUT,
@@ -123,7 +126,13 @@ impl TokenIssuer {
     fn sign(&self, user: &str) -> Option<String> {
         let now = jiff::Timestamp::now().as_second();
         let header = json!({ "alg": "ES256", "typ": "JWT", "kid": KEY_ID });
-        let claims = json!({ "iss": ISSUER, "aud": AUDIENCE, "sub": user, "iat": now, "exp": now + TOKEN_SECONDS });
+        let claims = json!({
+            "iss": ISSUER,
+            "aud": AUDIENCE,
+            "sub": user,
+            "iat": now,
+            "exp": now + TOKEN_SECONDS,
+        });
         let signed =
             [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.key.sign(&SystemRandom::new(), signed.as_bytes()).ok()?;
@@ -158,5 +167,15 @@ pub fn key_set(key: &KeyPair) -> Value {
     let point = key.public_key_raw().get(1..).unwrap_or_default();
     let [x, y] = <[&[u8]; 2]>::from(point.split_at(point.len() / 2))
         .map(|coordinate| URL_SAFE_NO_PAD.encode(coordinate));
-    json!({ "keys": [{ "kty": "EC", "crv": "P-256", "alg": "ES256", "use": "sig", "kid": KEY_ID, "x": x, "y": y }] })
+    json!({
+        "keys": [{
+            "kty": "EC",
+            "crv": "P-256",
+            "alg": "ES256",
+            "use": "sig",
+            "kid": KEY_ID,
+            "x": x,
+            "y": y,
+        }]
+    })
 }

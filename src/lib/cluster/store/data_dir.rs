@@ -43,8 +43,8 @@ pub fn cluster_id(data: &Path) -> Option<String> {
 /// Whether a running node holds the lock on this directory. If the lock file is unreadable, this
 /// returns false and the node reports the error.
 pub fn is_locked(data: &Path) -> bool {
-    fs::File::open(data.join(LOCK))
-        .is_ok_and(|lock| matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)))
+    let Ok(lock) = fs::File::open(data.join(LOCK)) else { return false };
+    matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock))
 }
 
 /// Whether `process` is still opening the logs in this directory. Recovery after a power loss can
@@ -57,19 +57,18 @@ pub fn is_opening_logs(data: &Path, process: &Process) -> bool {
 /// down or paused.
 pub fn copy_all(pairs: &[(PathBuf, PathBuf)]) -> Result<(), ClusterError> {
     std::thread::scope(|scope| {
-        let spawn = |(from, to)| {
-            std::thread::Builder::new()
-                .spawn_scoped(scope, move || copy(from, to))
-                .map_err(io_error_at(to))
-        };
-        let copies = pairs
-            .iter()
-            .map(|(from, to)| (from.as_path(), to.as_path()))
-            .map(spawn)
-            .collect::<Result<Vec<_>, _>>()?;
-        copies.into_iter().try_for_each(|copy| {
-            copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        })
+        let mut copies = Vec::new();
+        for (from, to) in pairs {
+            let spawned = std::thread::Builder::new().spawn_scoped(scope, move || copy(from, to));
+            copies.push(spawned.map_err(io_error_at(to))?);
+        }
+        for copy in copies {
+            match copy.join() {
+                Ok(copied) => copied?,
+                Err(panic) => std::panic::resume_unwind(panic),
+            }
+        }
+        Ok(())
     })
 }
 
@@ -139,7 +138,11 @@ fn remove_node_files(data: &Path) -> io::Result<()> {
         // A node's `.tmp` entries are always files, so such a directory is the user's.
         let is_copy = is_dir && name.ends_with(".tmp");
         if (is_node_file(&name) && !is_copy) || (path.is_dir() && is_partition(&name, &path)) {
-            if is_dir { remove_tree(&path) } else { fs::remove_file(&path) }?;
+            if is_dir {
+                remove_tree(&path)?;
+            } else {
+                fs::remove_file(&path)?;
+            }
         }
     }
     fs::remove_dir(data)

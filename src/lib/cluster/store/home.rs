@@ -152,17 +152,23 @@ impl Home {
             let home = if is_path { Home::at(Path::new(&name)) } else { Home::named(&name)? };
             // A path may name an unrelated directory, for example after shell completion in the
             // working directory.
-            return match home.exists_or_restore()? && (!is_path || home.has_cluster()) {
-                true => Ok(home),
-                false => Err(ClusterError::Unknown { name, known: names()? }),
-            };
+            let exists = home.exists_or_restore()?;
+            if exists && (!is_path || home.has_cluster()) {
+                return Ok(home);
+            }
+            return Err(ClusterError::Unknown { name, known: names()? });
         }
+
         let known = names()?;
         match known.as_slice() {
-            [] => match Home::named(DEFAULT_NAME)? {
-                home if home.exists_or_restore()? => Ok(home),
-                _ => Err(ClusterError::Unknown { name: DEFAULT_NAME.to_owned(), known }),
-            },
+            [] => {
+                let home = Home::named(DEFAULT_NAME)?;
+                let exists = home.exists_or_restore()?;
+                if !exists {
+                    return Err(ClusterError::Unknown { name: DEFAULT_NAME.to_owned(), known });
+                }
+                Ok(home)
+            }
             [only] => Home::named(only),
             several if several.iter().any(|name| name == DEFAULT_NAME) => Home::named(DEFAULT_NAME),
             _ => Err(ClusterError::Several { known }),
@@ -182,17 +188,19 @@ impl Home {
         let serves = |state: &ClusterState, node: &NodeState| {
             ports.contains(&node.port) && (state.owner.is_some() || node.alive().is_some())
         };
+
         let by_path = named_by_environment()
             .filter(|name| name.contains('/'))
             .map(|path| Home::at(Path::new(&path)));
         let named =
             names().unwrap_or_default().into_iter().filter_map(|name| Home::named(&name).ok());
-        by_path.into_iter().chain(named).find(|home| {
-            home.read()
-                .ok()
-                .flatten()
-                .is_some_and(|state| state.nodes.iter().any(|node| serves(&state, node)))
-        })
+        for home in by_path.into_iter().chain(named) {
+            let Ok(Some(state)) = home.read() else { continue };
+            if state.nodes.iter().any(|node| serves(&state, node)) {
+                return Some(home);
+            }
+        }
+        None
     }
 
     /// Returns the cluster's directory.
@@ -266,21 +274,19 @@ impl Home {
         loop {
             let unknown =
                 || ClusterError::Unknown { name: self.name(), known: names().unwrap_or_default() };
-            let file = match OpenOptions::new()
-                .read(true)
-                .write(true)
-                .create(true)
-                .truncate(false)
-                .open(&path)
-            {
+            let opened =
+                OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&path);
+            let file = match opened {
                 Ok(file) => file,
                 Err(_) if !self.exists() => return Err(unknown()),
                 Err(error) => return Err(io_error_at(&path)(error)),
             };
-            let locked = file.try_lock().and_then(|()| match scope {
-                LockScope::Everything => lock_directory(&self.dir),
-                LockScope::Faults => Ok(None),
-            });
+
+            let locked = match (file.try_lock(), scope) {
+                (Err(error), _) => Err(error),
+                (Ok(()), LockScope::Everything) => lock_directory(&self.dir),
+                (Ok(()), LockScope::Faults) => Ok(None),
+            };
             match locked {
                 // The previous holder may have removed the cluster, and a third command may have
                 // recreated it since. We would then hold a lock on a deleted file, so check that
@@ -297,6 +303,7 @@ impl Home {
                 Ok(_) | Err(TryLockError::WouldBlock) => (),
                 Err(TryLockError::Error(error)) => return Err(io_error_at(&path)(error)),
             }
+
             drop(file);
             if Instant::now() >= deadline {
                 return Err(ClusterError::Busy { name: self.name(), within: LOCK_TIMEOUT });
@@ -369,10 +376,9 @@ impl Home {
             .mode(0o600)
             .open(&temporary)
             .map_err(io_error_at(&path))?;
-        file.write_all(text.as_bytes())
-            .and_then(|()| file.sync_data())
-            .and_then(|()| fs::rename(&temporary, &path))
-            .map_err(io_error_at(&path))
+        file.write_all(text.as_bytes()).map_err(io_error_at(&path))?;
+        file.sync_data().map_err(io_error_at(&path))?;
+        fs::rename(&temporary, &path).map_err(io_error_at(&path))
     }
 
     /// Reads the state file without adjusting it to a copied or moved directory.
@@ -393,6 +399,7 @@ impl Home {
             }
             Err(error) => return Err(io_error_at(&path)(error)),
         };
+
         let state: ClusterState = serde_json::from_slice(&text)
             .map_err(|error| ClusterError::StateFile { path, reason: error.to_string() })?;
         Ok(Some(state).filter(|state| !state.nodes.is_empty()))
@@ -458,9 +465,10 @@ impl Home {
             return Ok(secret);
         }
         let path = self.dir.join(SECRET);
-        let secret = spawn::secret_of_nodes(&self.dir)
-            .map_or_else(random_secret, Ok)
-            .map_err(io_error_at(&path))?;
+        let secret = match spawn::secret_of_nodes(&self.dir) {
+            Some(secret) => secret,
+            None => random_secret().map_err(io_error_at(&path))?,
+        };
         let mut file = OpenOptions::new()
             .write(true)
             .create(true)
@@ -492,6 +500,7 @@ impl Home {
         };
         let mut names: Vec<String> =
             entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();
+
         // Names such as ca.pem may be the user's own in a cluster that never had options.
         let had_options = self.has_options();
         names.retain(|name| {
@@ -500,14 +509,18 @@ impl Home {
         });
         // Remove the lock file last, so that waiting commands do not see a half-removed cluster.
         names.order_by_key(|name| name == LOCK);
-        names.iter().try_for_each(|name| self.remove_file(name))?;
+        for name in &names {
+            self.remove_file(name)?;
+        }
+
         let is_link_to_empty_dir = self.dir.is_symlink()
             && fs::read_dir(&self.dir).is_ok_and(|mut left| left.next().is_none());
-        match if is_link_to_empty_dir {
+        let removed = if is_link_to_empty_dir {
             fs::remove_file(&self.dir)
         } else {
             fs::remove_dir(&self.dir)
-        } {
+        };
+        match removed {
             Err(error)
                 if !matches!(
                     error.kind(),

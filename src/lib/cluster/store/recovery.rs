@@ -31,15 +31,16 @@ pub fn from_running(home: &Home) -> Option<ClusterState> {
         }
     }
     nodes.order_by_key(NodeState::id);
+
     let mut state = ClusterState::new(home.name(), nodes);
     state.last_id = peers.keys().next_back().copied().unwrap_or(0);
     state.options = home.options().unwrap_or_default();
     for node in &mut state.nodes {
-        node.exposed_port = state
-            .options
-            .expose
-            .as_ref()
-            .and_then(|_| spawn::port_of(node.process.as_ref()?, spawn::EXPOSED_LISTENER_FD));
+        if state.options.expose.is_some()
+            && let Some(process) = &node.process
+        {
+            node.exposed_port = spawn::port_of(process, spawn::EXPOSED_LISTENER_FD);
+        }
         let derived = state.options.broker_configs(node);
         node.settings.retain(|key, _| {
             !derived.contains_key(key) && (state.options.sasl.is_none() || key != MECHANISMS)

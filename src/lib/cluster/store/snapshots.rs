@@ -89,12 +89,8 @@ impl Home {
     pub(super) fn remove_snapshots(&self) -> Result<(), ClusterError> {
         let parent = self.folder().join(SNAPSHOTS);
         if parent.is_dir() {
-            for dir in self
-                .snapshots()
-                .into_iter()
-                .map(|snapshot| snapshot.dir)
-                .chain([NEW, OLD].map(|name| parent.join(name)))
-            {
+            let saved = self.snapshots().into_iter().map(|snapshot| snapshot.dir);
+            for dir in saved.chain([NEW, OLD].map(|name| parent.join(name))) {
                 remove_tree(&dir).map_err(io_error_at(&dir))?;
             }
             fs::remove_dir(parent).unwrap_or_default();
@@ -113,62 +109,64 @@ impl Cluster {
         let new = parent.join(NEW);
         let old = parent.join(OLD);
         let dir = parent.join(&name);
-        let prepare = || {
-            remove_tree(&old)
-                .and_then(|()| remove_tree(&new))
-                .and_then(|()| fs::create_dir_all(&new))
-        };
-        prepare().map_err(io_error_at(&new))?;
-        checkpoint_logs(&self.state, &self.home.secret()?).await;
+
+        remove_tree(&old).map_err(io_error_at(&new))?;
+        remove_tree(&new).map_err(io_error_at(&new))?;
+        fs::create_dir_all(&new).map_err(io_error_at(&new))?;
+        let secret = self.home.secret()?;
+        checkpoint_logs(&self.state, &secret).await;
+
         let publish = || {
             sync_all(&new)?;
             if self.home.snapshot(&name).is_some() {
                 fs::rename(&dir, &old)?;
             }
-            fs::rename(&new, &dir)
-                .and_then(|()| sync_folder(&parent))
-                .and_then(|()| remove_tree(&old))
+            fs::rename(&new, &dir)?;
+            sync_folder(&parent)?;
+            remove_tree(&old)
         };
-        let saved = self.copy_data(&new).and_then(|()| publish().map_err(io_error_at(&dir)));
-        saved.inspect_err(|_| remove_tree(&new).unwrap_or_default())?;
+        let mut saved = self.copy_data(&new);
+        if saved.is_ok() {
+            saved = publish().map_err(io_error_at(&dir));
+        }
+        if let Err(error) = saved {
+            let _ = remove_tree(&new);
+            return Err(error);
+        }
         self.home.snapshot(&name).ok_or_else(|| io_error_at(&dir)(io::ErrorKind::NotFound.into()))
     }
 
     /// The copy is what a crash of all nodes would leave: a node that is paused earlier has
     /// received nothing that another sent later.
     fn copy_data(&self, to: &Path) -> Result<(), ClusterError> {
-        self.state
-            .nodes
-            .iter()
-            .filter(|node| node.alive().is_none())
-            .try_for_each(check_data_unlocked)?;
+        for node in self.state.nodes.iter().filter(|node| node.alive().is_none()) {
+            check_data_unlocked(node)?;
+        }
+
         let running = self.state.nodes.iter().filter(|node| node.state() == State::Running);
         let paused = ResumeOnDrop(running.filter_map(|node| node.process.clone()).collect());
         // Signal all nodes before waiting for any, so that none has the time to notice that another
         // has stopped.
-        paused
-            .0
-            .iter()
-            .try_for_each(|process| process.signal(Signal::STOP).map(drop))
-            .map_err(io_error_at(to))?;
-        paused
-            .0
-            .iter()
-            .try_for_each(|process| process.pause().map(drop))
-            .map_err(io_error_at(to))?;
+        for process in &paused.0 {
+            process.signal(Signal::STOP).map_err(io_error_at(to))?;
+        }
+        for process in &paused.0 {
+            process.pause().map_err(io_error_at(to))?;
+        }
+
         let with_data =
             self.state.nodes.iter().filter(|node| data_dir::cluster_id(&node.data).is_some());
         let pairs: Vec<_> =
             with_data.map(|node| (node.data.clone(), node_dir(to, node.id()))).collect();
         data_dir::copy_all(&pairs)?;
         // In a snapshot, this file means only that the copy is complete.
-        for (_, copy) in pairs
-            .iter()
-            .filter(|(data, copy)| !DataFolder::is_complete(data) && copy.join(BOOT).exists())
-        {
-            fs::remove_file(copy.join(BOOT)).map_err(io_error_at(copy))?;
+        for (data, copy) in &pairs {
+            if !DataFolder::is_complete(data) && copy.join(BOOT).exists() {
+                fs::remove_file(copy.join(BOOT)).map_err(io_error_at(copy))?;
+            }
         }
         drop(paused);
+
         let copies: Vec<PathBuf> = pairs.into_iter().map(|(_, copy)| copy).collect();
         StoredMetadata::read(&copies).map(drop).map_err(io_error_at(self.home.folder()))
     }
@@ -178,10 +176,9 @@ impl Cluster {
     pub fn delete_snapshot(&self, snapshot: &Snapshot) -> Result<(), ClusterError> {
         // Rename it first, so that an interruption leaves no partial snapshot.
         let old = snapshot.dir.with_file_name(OLD);
-        remove_tree(&old)
-            .and_then(|()| fs::rename(&snapshot.dir, &old))
-            .and_then(|()| remove_tree(&old))
-            .map_err(io_error_at(&snapshot.dir))
+        remove_tree(&old).map_err(io_error_at(&snapshot.dir))?;
+        fs::rename(&snapshot.dir, &old).map_err(io_error_at(&snapshot.dir))?;
+        remove_tree(&old).map_err(io_error_at(&snapshot.dir))
     }
 }
 

@@ -54,9 +54,8 @@ impl StagedData {
     /// Commits the new directories and moves them into place. The nodes must be down. Call
     /// [`clean_up`] afterwards.
     pub(in crate::cluster) fn commit(&self) -> Result<(), ClusterError> {
-        fs::rename(&self.dir, self.parent.join(COMMITTED))
-            .and_then(|()| sync_folder(&self.parent))
-            .map_err(io_error_at(&self.dir))?;
+        fs::rename(&self.dir, self.parent.join(COMMITTED)).map_err(io_error_at(&self.dir))?;
+        sync_folder(&self.parent).map_err(io_error_at(&self.dir))?;
         swap(&self.parent)
     }
 }
@@ -78,11 +77,13 @@ pub fn swap(parent: &Path) -> Result<(), ClusterError> {
     let committed = parent.join(COMMITTED);
     for id in ids_in(&committed, "node-") {
         let data = node_dir(parent, id);
-        match fs::rename(&data, committed.join(format!("old-{id}"))) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-            Ok(()) | Err(_) => fs::rename(node_dir(&committed, id), &data),
+        let moved = fs::rename(&data, committed.join(format!("old-{id}")));
+        if let Err(error) = moved
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(io_error_at(&data)(error));
         }
-        .map_err(io_error_at(&data))?;
+        fs::rename(node_dir(&committed, id), &data).map_err(io_error_at(&data))?;
     }
     Ok(())
 }
@@ -95,14 +96,18 @@ pub fn clean_up(parent: &Path) {
             remove_tree(&entry.path()).unwrap_or_default();
         }
     }
+
     let committed = parent.join(COMMITTED);
-    let remove_old =
-        |id| remove_replaced(&committed.join(format!("old-{id}")), &node_dir(parent, id)).is_some();
-    if ids_in(&committed, "node-").is_empty()
-        && ids_in(&committed, "old-").into_iter().all(remove_old)
-    {
-        remove_tree(&committed).unwrap_or_default();
+    if !ids_in(&committed, "node-").is_empty() {
+        return;
     }
+    for id in ids_in(&committed, "old-") {
+        let removed = remove_replaced(&committed.join(format!("old-{id}")), &node_dir(parent, id));
+        if removed.is_none() {
+            return;
+        }
+    }
+    remove_tree(&committed).unwrap_or_default();
 }
 
 /// Deletes the files that a node wrote in `old`, and moves all others to the directory that has
@@ -110,11 +115,10 @@ pub fn clean_up(parent: &Path) {
 fn remove_replaced(old: &Path, new: &Path) -> Option<()> {
     remove_tree(&old.join(DIVERGED_QUORUM)).ok()?;
     data_dir::remove(old).ok()?;
-    fs::read_dir(old)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .try_for_each(|entry| fs::rename(entry.path(), new.join(entry.file_name())).ok())
+    for entry in fs::read_dir(old).into_iter().flatten().flatten() {
+        fs::rename(entry.path(), new.join(entry.file_name())).ok()?;
+    }
+    Some(())
 }
 
 /// Returns the sorted ids of the entries of `dir` that are named `PREFIX` and a node id.

@@ -343,11 +343,9 @@ impl ClusterState {
 
     fn is_majority(&self, counts: impl Fn(BrokerId) -> bool) -> bool {
         let voters = self.nodes.iter().filter(|node| node.voter);
-        2 * voters
-            .clone()
-            .filter(|node| node.state() == State::Running && counts(node.id()))
-            .count()
-            > voters.count()
+        let running =
+            voters.clone().filter(|node| node.state() == State::Running && counts(node.id()));
+        2 * running.count() > voters.count()
     }
 }
 
@@ -417,7 +415,7 @@ mod tests {
             [(&[][..], false), (&[0], false), (&[0, 3], false), (&[0, 1], true), (&[0, 1, 2], true)]
         {
             for (index, node) in state.nodes.iter_mut().enumerate() {
-                node.process = running.contains(&index).then(|| me.clone()).flatten();
+                node.process = if running.contains(&index) { me.clone() } else { None };
             }
             assert_eq!(state.has_majority(), expected, "{running:?}");
         }

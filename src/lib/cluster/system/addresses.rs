@@ -21,12 +21,8 @@ impl ClusterState {
     #[doc(hidden)]
     pub fn pin_nodes(&self, options: &mut ConnectOptions) {
         for node in &self.nodes {
-            if self
-                .settings
-                .keys()
-                .chain(node.settings.keys())
-                .any(|key| key.starts_with("advertised."))
-            {
+            let mut keys = self.settings.keys().chain(node.settings.keys());
+            if keys.any(|key| key.starts_with("advertised.")) {
                 options.pinned.insert(node.id(), node.address());
             }
         }
@@ -41,7 +37,11 @@ impl ClusterState {
             addresses.push(format!("{ip}:{port} (EXPOSED)"));
         }
         for listener in self.options.published_listeners(node) {
-            let ip = self.options.exposed_ip().filter(|_| listener.is_exposed()).unwrap_or(HOST);
+            let ip = if listener.is_exposed() {
+                self.options.exposed_ip().unwrap_or(HOST)
+            } else {
+                HOST
+            };
             addresses.push(format!("{ip}:{} ({})", listener.port, listener.name));
         }
         // The client listener replaces the first configured one. The node binds the others itself.

@@ -139,10 +139,9 @@ pub fn port_of(process: &Process, descriptor: i32) -> Option<u16> {
             .find(|(own, _)| *own == descriptor)
             .map(|(_, port)| port);
     };
-    TcpListener::from(sys::borrow_descriptor(&handle?, descriptor).ok()?)
-        .local_addr()
-        .ok()
-        .map(|address| address.port())
+    let socket = sys::borrow_descriptor(&handle?, descriptor).ok()?;
+    let address = TcpListener::from(socket).local_addr().ok()?;
+    Some(address.port())
 }
 
 #[cfg(test)]

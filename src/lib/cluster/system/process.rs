@@ -84,12 +84,16 @@ impl Process {
     /// unavailable, as on macOS, in gVisor or under an old seccomp profile.
     pub(in crate::cluster) fn handle(&self) -> io::Result<Option<OwnedFd>> {
         let Some(pid) = Pid::from_raw(self.pid) else { return Ok(None) };
-        match sys::open_process(pid) {
-            Err(Errno::SRCH) => Ok(None),
-            // The pid may have been reused before the handle was opened, but not afterwards, so
-            // check the identity second.
-            handle => Ok(Some(handle?).filter(|_| self.current_state() != ProcessState::Gone)),
+        let handle = match sys::open_process(pid) {
+            Err(Errno::SRCH) => return Ok(None),
+            opened => opened?,
+        };
+        // The pid may have been reused before the handle was opened, but not afterwards, so check
+        // the identity second.
+        if self.current_state() == ProcessState::Gone {
+            return Ok(None);
         }
+        Ok(Some(handle))
     }
 
     /// Sends a signal. Returns `false` if the process has already exited.

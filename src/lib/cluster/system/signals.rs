@@ -67,10 +67,8 @@ impl ShutdownSignals {
     /// signal only after the runtime has woken up.
     pub fn has_come(&self) -> io::Result<Arc<AtomicBool>> {
         let flag = Arc::new(AtomicBool::new(false));
-        for kind in [SignalKind::interrupt(), SignalKind::terminate()]
-            .into_iter()
-            .chain(self.hangup.as_ref().map(|_| SignalKind::hangup()))
-        {
+        let hangup = self.hangup.is_some().then(SignalKind::hangup);
+        for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {
             signal_hook::flag::register(kind.as_raw_value(), Arc::clone(&flag))?;
         }
         Ok(flag)

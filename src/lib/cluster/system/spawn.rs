@@ -79,11 +79,13 @@ pub fn spawn(
     let mut sensitive = state.options.broker_configs(node);
     sensitive.retain(|name, _| is_sensitive(name));
     environment.insert(SENSITIVE_CONFIGS.into(), serde_json::json!(sensitive).to_string().into());
+
     let mut args = arguments(state, node);
     if state.options.sasl.is_some() {
         args.extend(["--first-user", credentials::USER].map(OsString::from));
         environment.insert("KLOG_NEW_PASSWORD".into(), state.security().password.reveal().into());
     }
+
     let spawned =
         spawn_detached(params.program, &args, &environment, [&node.log, &node.log], &sockets);
     spawned.map_err(|source| ClusterError::Spawn {
@@ -104,9 +106,8 @@ pub fn spawn_service(
     let mut environment = with_markers(client_environment(home), SERVICE_OF, home.folder(), state);
     let needs_token =
         state.options.compose.as_ref().is_some_and(|project| project.console_needs_token);
-    if let Some(token) =
-        home.console_token().filter(|_| needs_token || state.options.sasl.is_some())
-    {
+    let keeps_token = needs_token || state.options.sasl.is_some();
+    if keeps_token && let Some(token) = home.console_token() {
         environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(token.into());
     } else if needs_token {
         environment.entry("KLOG_CONSOLE_TOKEN".into()).or_insert(random_secret()?.into());
@@ -128,6 +129,7 @@ fn spawn_detached(
     let standard = [File::open("/dev/null")?, stdout?, stderr?]
         .map(|file| rustix::io::fcntl_dupfd_cloexec(&file, EXPOSED_LISTENER_FD + 1));
     let standard = standard.into_iter().collect::<Result<Vec<_>, _>>()?;
+
     let mut files = PosixSpawnFileActions::init()?;
     let mut last = 0;
     for (source, number) in standard.iter().chain(sockets.iter().map(|socket| &socket.fd)).zip(0..)
@@ -140,27 +142,24 @@ fn spawn_detached(
     for other in sys::inheritable_descriptors()?.into_iter().filter(|other| *other > last) {
         // libc rejects a descriptor above `ulimit -n`, which may have been lowered after it was
         // opened. It then stays open.
-        files
-            .add_close(other)
-            .or_else(|error| if error == Errno::EBADF { Ok(()) } else { Err(error) })?;
+        match files.add_close(other) {
+            Ok(()) | Err(Errno::EBADF) => (),
+            Err(error) => return Err(error.into()),
+        }
     }
+
     let mut attributes = PosixSpawnAttr::init()?;
     // The node must not inherit blocked signals, such as SIGTERM.
     attributes.set_sigmask(&SigSet::empty())?;
     attributes.set_flags(sys::SPAWN_DETACHED | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK)?;
+
     let args = c_strings(args.iter().map(OsString::as_os_str))?;
     let pairs: Vec<OsString> = environment
         .iter()
         .map(|(name, value)| [name.as_os_str(), value].join(OsStr::new("=")))
         .collect();
-    let pid = posix_spawn(
-        program,
-        &files,
-        &attributes,
-        &args,
-        &c_strings(pairs.iter().map(OsString::as_os_str))?,
-    )?
-    .as_raw();
+    let pairs = c_strings(pairs.iter().map(OsString::as_os_str))?;
+    let pid = posix_spawn(program, &files, &attributes, &args, &pairs)?.as_raw();
     Process::child(pid).ok_or_else(|| io::Error::other("cannot find its process"))
 }
 
@@ -227,12 +226,9 @@ fn with_markers(
 ) -> Variables {
     environment.retain(|name, _| ![NODE_OF, SERVICE_OF, OWNER].iter().any(|own| name == own));
     environment.insert(marker.into(), home.into());
-    environment.extend(
-        state
-            .owner
-            .as_ref()
-            .map(|owner| (OWNER.into(), serde_json::json!(owner).to_string().into())),
-    );
+    if let Some(owner) = &state.owner {
+        environment.insert(OWNER.into(), serde_json::json!(owner).to_string().into());
+    }
     environment
 }
 
