@@ -30,7 +30,8 @@ pub fn run_with_faults(cluster: &mut TestCluster, steps: u32) {
             27..29 if up => cluster.quorum(node).leader_gone(),
             29..31 if up => cluster.quorum(node).campaign(),
             31..33 if up => {
-                drop(cluster.quorum(node).transfer_to(BrokerId::new(nodes[0]).expect("positive")))
+                let to = BrokerId::new(nodes[0]).expect("positive");
+                let _ = cluster.quorum(node).transfer_to(to);
             }
             33..70 => {
                 if let Some(leader) = cluster.leader() {
